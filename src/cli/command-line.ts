@@ -19,6 +19,7 @@ import { checkCommand } from './simulator/check.ts'
 import { completionCommand } from './completion/command.ts'
 import { consoleCommand } from './serve/console.ts'
 import { downCommand, upCommand } from './system/daemons.ts'
+import { mountCommand, shellCommand } from './files/mount.ts'
 import { davCommand } from './serve/dav.ts'
 import { demoCommand } from './system/demo.ts'
 import { doctorCommand } from './system/doctor.ts'
@@ -115,6 +116,7 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
   Durable: [workCommand],
   Files: [
     ...[putCommand, getCommand, catCommand, cpCommand, statCommand, duCommand],
+    ...[mountCommand, shellCommand],
     ...[exportCommand, undeleteCommand, verifyCommand, copiesCommand, collectCommand, usageCommand],
   ],
   Serve: [httpCommand, davCommand, gatewayCommand, forwardCommand],

@@ -50,6 +50,7 @@ export { columnNames } from '../column-names.ts'
 export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './rows.ts'
 export { decodeHead, decodeRow, headKeyOf, headsPrefix, rowsPrefix, rowsPrefixOf, soleKeyOf } from './rows.ts'
 export type { Row } from './changes.ts'
+export { NameLease, type Recall } from './leases.ts'
 export { escapedLengthMax } from './names.ts'
 export { namesIn } from './paths.ts'
 export { type DirectoryChange, type Found, type Masks, namesToRow }

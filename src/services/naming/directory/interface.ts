@@ -191,4 +191,23 @@ export const DirectoryService = defineService('directory', {
   },
 })
 
+/** What the system's own server answers. Other servers of directories need not grant leases. */
+export const LeasingDirectoryService = defineService('directory', {
+  ...DirectoryService.operations,
+  /**
+   * Renews the caller's lease on cached names, confirms that it has dropped those of the last answer, and waits a moment
+   * for more. Without `lease`, it begins a new one. Since a holder can delay changes, it must own the root.
+   */
+  recalls: {
+    input: objectOf({ lease: optional(wholeNumber()) }),
+    output: objectOf({
+      lease: wholeNumber(),
+      recalls: listOf(objectOf({ directory: wholeNumber(), name }), rowsPerPageMax),
+    }),
+  },
+  /** Adds the called directory to the caller's lease. */
+  lease: { input: objectOf({ lease: wholeNumber() }) },
+})
+
+export type LeasingOperations = (typeof LeasingDirectoryService)['operations']
 export type DirectoryOperations = (typeof DirectoryService)['operations']

@@ -21,7 +21,8 @@ import { hasColumn, isOwner, mayKnowOf, needColumn, needRight } from './access.t
 import { rootWrite } from './root.ts'
 import { type Asking, type Edit, planEdit, planMove, type PlannedChange } from './edits.ts'
 import { Feeds } from './feeds.ts'
-import { directoryIdentity, type DirectoryOperations, DirectoryService, rootObject } from './interface.ts'
+import { directoryIdentity, type LeasingOperations, LeasingDirectoryService, rootObject } from './interface.ts'
+import { Leases } from './leases.ts'
 import { nameOf } from './names.ts'
 import { ObjectNumbers } from './object-numbers.ts'
 import { Positions } from './positions.ts'
@@ -43,6 +44,7 @@ interface Parts {
   readonly reads: Reads
   readonly writes: Writes
   readonly feeds: Feeds
+  readonly leases: Leases
   readonly numbers: ObjectNumbers
 }
 
@@ -57,7 +59,7 @@ export class DirectoryServer {
    */
   static async start(member: Member, onBlocked: () => void): Promise<DirectoryServer> {
     const server = new DirectoryServer(member)
-    const served = await member.serve(DirectoryService, server.#handlers(), {
+    const served = await member.serve(LeasingDirectoryService, server.#handlers(), {
       identity: directoryIdentity,
       objects: server.#hooks(),
       concurrency: directoryCallsRunningMax,
@@ -86,6 +88,7 @@ export class DirectoryServer {
   /** Watchers continue at the next server by themselves. */
   async close(): Promise<void> {
     this.#parts.feeds.close()
+    this.#parts.leases.close()
     await this.#parts.served.close()
   }
 
@@ -108,7 +111,7 @@ export class DirectoryServer {
     }
   }
 
-  #handlers(): Handlers<DirectoryOperations> {
+  #handlers(): Handlers<LeasingOperations> {
     return {
       lookup: async ({ path }, context) => {
         const answer = await this.#parts.reads.lookup({ operation: 'lookup', context }, path)
@@ -130,6 +133,18 @@ export class DirectoryServer {
         return { sequence: version, columns: value.columns }
       },
       watch: ({ from }, context) => this.#watch(from, context),
+      recalls: async ({ lease }, { object, rights: held, caller }) => {
+        if (object !== rootObject || !isOwner(held))
+          throw new CardumenError('right-missing', 'A lease on names needs the column owner of the root directory.')
+        const { served, leases } = this.#parts
+        const answer = await leases.renew(caller, lease)
+        if (served.isOurs()) return answer
+        throw new CardumenError('address-unknown', 'Another member has taken over the directory.')
+      },
+      lease: ({ lease }, { object, rights: held, caller }) => {
+        needColumn(held)
+        this.#parts.leases.extend(caller, lease, object, held)
+      },
       enter: (input, context) => this.#edit('enter', input.path, { ...input, kind: 'enter' }, context),
       replace: (input, context) => this.#edit('replace', input.path, { ...input, kind: 'replace' }, context),
       remove: (input, context) => this.#edit('remove', input.path, { ...input, kind: 'remove' }, context),
@@ -223,7 +238,7 @@ export class DirectoryServer {
     }
   }
 
-  async *#watch(from: number | undefined, context: CallContext): ReturnType<Handlers<DirectoryOperations>['watch']> {
+  async *#watch(from: number | undefined, context: CallContext): ReturnType<Handlers<LeasingOperations>['watch']> {
     const { served, feeds } = this.#parts
     const { object, rights: held, signal, capability, caller } = context
     needColumn(held)
@@ -276,7 +291,7 @@ export class DirectoryServer {
   }
 }
 
-type Written = Awaited<ReturnType<Handlers<DirectoryOperations>['enter']>>
+type Written = Awaited<ReturnType<Handlers<LeasingOperations>['enter']>>
 
 function partsOf(member: Member, served: Served): Parts {
   const { engine, clock, audit } = member
@@ -288,12 +303,13 @@ function partsOf(member: Member, served: Served): Parts {
   const reads = new Reads({ store, walks, port, clock, positions })
   let hasFiles = false
   member.onceInUse(filesFeature, () => void (hasFiles = true))
+  const leases = new Leases(member)
   const writes = new Writes({
-    ...{ store, walks },
+    ...{ store, walks, leases },
     audited: ({ context }, changes) => auditRowsOf(audit, context, changes),
     isKept: (row) => row.capabilities.some((each) => mayBeFile(each) || (hasFiles && Capability.portOf(each) === port)),
   })
-  return { served, store, reads, writes, feeds: new Feeds(engine, clock), numbers: new ObjectNumbers(fence) }
+  return { served, store, reads, writes, leases, feeds: new Feeds(engine, clock), numbers: new ObjectNumbers(fence) }
 }
 
 async function makeRoot(store: DirectoryStore): Promise<void> {

@@ -12,6 +12,7 @@ import type { Operation } from '../../../platform/engine.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { Plan, type PlannedChange, type Target } from './edits.ts'
+import type { Leases } from './leases.ts'
 import { type DirectoryRow, type Head, putRemovedRow } from './rows.ts'
 import { absentRow, type DirectoryStore, expectedHead, type Read, unknownDirectory } from './store.ts'
 import { type Onward, type RowLocation, RefusedOnTheWay, refusedWith, type Start, type Walks } from './walk.ts'
@@ -26,6 +27,7 @@ export interface WritesOptions {
   readonly audited: (start: Start, changes: readonly PlannedChange[]) => readonly Operation[]
   /** Whether `undelete` should be able to bring this row back. */
   readonly isKept: (row: DirectoryRow) => boolean
+  readonly leases: Pick<Leases, 'recall'>
 }
 
 /** Plans a change of the rows that the paths lead to, in the order of the paths. */
@@ -82,10 +84,16 @@ export class Writes {
       else throw leadsElsewhere()
     }
     const directories = [...new Set(locations.map(({ directory }) => directory))]
-    const { version } = await this.#mutex.run(directories, () =>
+    const { version, plan } = await this.#mutex.run(directories, () =>
       this.#send(start, locations, directories, decide, skipsRows),
     )
-    return await version
+    try {
+      return await version
+    } finally {
+      // Also after an error, since the change may have been committed.
+      const recalling = this.#options.leases.recall(start.context.caller, () => plan.changes)
+      if (recalling !== undefined) await recalling
+    }
   }
 
   /** Resolves when the transaction is on its way. */
@@ -95,7 +103,7 @@ export class Writes {
     directories: readonly number[],
     decide: Decide,
     skipsRows: boolean,
-  ): Promise<{ readonly version: Promise<number | undefined> }> {
+  ): Promise<{ readonly version: Promise<number | undefined>; readonly plan: Plan }> {
     const { store, audited, isKept } = this.#options
     if (!skipsRows) for (const directory of directories) await this.#sent.get(directory)?.answered
     const [heads, rows] = await Promise.all([
@@ -135,7 +143,7 @@ export class Writes {
         answered: version.then((written) => (written === undefined ? forget() : undefined), forget),
       })
     }
-    return { version }
+    return { version, plan }
   }
 }
 

@@ -1,0 +1,85 @@
+/** `cardumen mount` and `cardumen shell`: the system's files for every program. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, join, posix } from 'node:path'
+import process from 'node:process'
+import { fileURLToPath } from 'node:url'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { visible } from '../../base/safe-text.ts'
+import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/state-folder.ts'
+import { siblingModule } from '../../os/sibling-module.ts'
+import { argument, defineCommand, option } from '../shell/command.ts'
+import { signalExitCode } from '../shell/exit-code.ts'
+import { Interruption, onInterruption } from '../shell/interruption.ts'
+import { note } from '../shell/terminal.ts'
+
+export const mountCommand = defineCommand({
+  name: 'mount',
+  summary: 'show the files in a local folder',
+  description:
+    'Shows the files of the system to all your programs on Linux, through FUSE, until it is interrupted or the folder is unmounted. A file is stored when it is closed, and other hosts see it at their next open.',
+  inputs: [argument('<folder>', 'an empty or new folder on this machine')],
+  examples: [['cardumen mount ~/shared', 'until Ctrl-C']],
+  async run(options, folder: string) {
+    const { Mount } = await import('../../node/mount/mount.ts')
+    using interruption = new Interruption()
+    const interrupted = once(interruption.signal, 'abort')
+    await using mount = await Mount.at(folder, { ...locationOf(options), onFailure: note })
+    note(`Mounted at ${visible(mount.folder)}. Ctrl-C unmounts it.`)
+    if ((await Promise.race([interrupted, mount.ended])) !== false) return interruption.serverExitCode
+    throw new CardumenError('closed', `The server of ${visible(mount.folder)} has ended.`, { hint: 'Mount it again.' })
+  },
+})
+
+export const shellCommand = defineCommand({
+  name: 'shell',
+  summary: 'start your shell inside the files',
+  description:
+    'Starts the shell in SHELL in a mount that only it and its programs see, with the commands of Cardumen on its path. It needs Linux with FUSE, and no root. The exit code is that of the shell.',
+  inputs: [
+    argument('[path]', 'the folder of the system to start in (default: /)'),
+    option('-c, --run <line>', 'run this command line, and end'),
+  ],
+  examples: [
+    ['cardumen shell', 'until you type exit'],
+    ['cardumen shell /projects/zlib -c make', 'one command'],
+  ],
+  async run(options, path?: string) {
+    const { Mount } = await import('../../node/mount/mount.ts')
+    await using mount = await Mount.private({ ...locationOf(options), onFailure: note })
+    using commands = commandsFolder()
+    const shellArgs = options.run === undefined ? [] : ['-c', options.run]
+    const { file, args } = mount.commandLine(process.env['SHELL'] || '/bin/sh', shellArgs, {
+      path: posix.resolve('/', path ?? ''),
+    })
+    // A command that sees this variable would return to the folder where npm was called.
+    const { INIT_CWD: _, ...inherited } = process.env
+    const own = { PATH: `${commands.path}${delimiter}${process.env['PATH'] ?? ''}`, CARDUMEN_MOUNT: mount.folder }
+    const shell = spawn(file, args, {
+      stdio: 'inherit',
+      env: { ...inherited, ...variablesFor(stateFolderOf(options), engineAddressOf(options)), ...own },
+    })
+    // The terminal sends Ctrl-C to the shell itself. An interactive shell ignores SIGTERM.
+    using _forwarding = onInterruption(
+      (name) => name !== 'SIGINT' && shell.kill(options.run === undefined ? 'SIGHUP' : name),
+    )
+    const [code, signal] = (await once(shell, 'exit')) as [number | null, NodeJS.Signals]
+    return code ?? signalExitCode(signal)
+  },
+})
+
+/** Scripts that start this very installation with this Node, wherever the shell goes. */
+function commandsFolder(): Disposable & { readonly path: string } {
+  const path = mkdtempSync(join(tmpdir(), 'cardumen-shell-'))
+  for (const [name, entry] of Object.entries(commandEntries())) {
+    const words = [process.execPath, fileURLToPath(entry)].map((word) => `'${word.replaceAll("'", String.raw`'\''`)}'`)
+    writeFileSync(join(path, name), `#!/bin/sh\nexec ${words.join(' ')} "$@"\n`, { mode: 0o755 })
+  }
+  return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) }
+}
+
+function commandEntries(): Record<string, URL> {
+  return { cardumen: siblingModule(import.meta.url, '../main') }
+}

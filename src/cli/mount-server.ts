@@ -1,0 +1,57 @@
+/** The process that serves a mount. `src/node/mount/mount.ts` starts it, with the folder if that must be unmounted at the end. */
+import { accessSync, constants } from 'node:fs'
+import { tmpdir } from 'node:os'
+import process from 'node:process'
+import { systemFiles } from '../admin/system-files.ts'
+import { redacted, visible } from '../base/safe-text.ts'
+import { messageOf } from '../base/thrown.ts'
+import { FileSystem } from '../node/mount/file-system.ts'
+import { isAbandoned, unmount } from '../node/mount/mount.ts'
+import { join } from '../node/join.ts'
+import { commandTag } from '../admin/members.ts'
+import { onInterruption } from './shell/interruption.ts'
+
+const leavingMsMax = 5_000
+const folder = process.argv[2]
+const stopped = new Promise((resolve) => {
+  process.stdin.on('close', resolve).resume()
+  onInterruption(resolve)
+})
+for (const stream of [process.stdin, process.stdout, process.stderr]) stream.on('error', () => undefined)
+void stopped.then(() => setTimeout(() => process.exit(), leavingMsMax))
+
+try {
+  await using system = await join({ tags: { [commandTag]: 'mount' } })
+  await system.directory.sequence()
+  {
+    const options = {
+      descriptor: 3,
+      localFolder: writableOrTemporary(system.stateFolder),
+      status: systemFiles(system),
+      onFailure,
+    }
+    await using files = new FileSystem(system, options)
+    process.stdout.write('ready\n')
+    await Promise.race([stopped, files.unmounted, system.ended])
+  }
+  if (folder !== undefined && isAbandoned(folder)) await unmount(folder)
+  if (system.internals.member.endError !== undefined) throw system.internals.member.endError
+} catch (error) {
+  onFailure(error)
+  process.exitCode = 1
+}
+process.exit()
+
+function onFailure(error: unknown): void {
+  process.stderr.write(`${visible(redacted(messageOf(error)))}\n`)
+}
+
+/** The temporary folder comes second, since it may be in memory. */
+function writableOrTemporary(stateFolder: string): string {
+  try {
+    accessSync(stateFolder, constants.W_OK)
+    return stateFolder
+  } catch {
+    return tmpdir()
+  }
+}

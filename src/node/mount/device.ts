@@ -1,0 +1,134 @@
+/**
+ * Takes the kernel's requests from /dev/fuse, and makes sure that each one gets an answer.
+ *
+ * The event loop polls the device, so no thread ever blocks on it: a request costs no switch of threads, and the death of
+ * this process closes the device at once, which fails every waiting program.
+ */
+import { readFileSync, writevSync } from 'node:fs'
+import { Socket, type SocketConstructorOpts } from 'node:net'
+import { constants } from 'node:os'
+import process from 'node:process'
+import { attempt } from '../../base/thrown.ts'
+import { type Errno, errnoOf } from './errno.ts'
+
+export const writeBytesMax = 1_048_576
+const headerBytes = 40
+/** A little longer than the directory waits, so that its error can be reported. */
+const answerMsMax = 35_000
+const checkMs = 250
+const dropInodeNotice = 2
+
+export interface Request {
+  readonly opcode: number
+  readonly id: number
+  /** Valid only until the handler first waits. */
+  readonly body: Buffer
+}
+
+/** Undefined for a request that takes no answer. */
+export type Answer = readonly Uint8Array[] | Errno | undefined
+
+export interface Handlers {
+  onRequest(request: Request): Answer | Promise<Answer>
+  /** The kernel has not got this answer. */
+  onUndelivered(opcode: number, id: number, answer: readonly Uint8Array[]): void
+  /** The reason for an EIO, which the program cannot be told. */
+  onFailure(error: unknown): void
+  progressAtMs(): number
+}
+
+export class Device {
+  /** Resolves when the folder has been unmounted. */
+  readonly ended: Promise<unknown>
+  readonly #descriptor: number
+  readonly #handlers: Handlers
+  readonly #socket: Socket
+  readonly #waiting = new Map<bigint, { readonly pid: number; readonly sinceMs: number }>()
+
+  constructor(descriptor: number, handlers: Handlers) {
+    this.#descriptor = descriptor
+    this.#handlers = handlers
+    const buffer = Buffer.allocUnsafeSlow(writeBytesMax + 4_096)
+    const callback = (sizeBytes: number): boolean => {
+      void this.#onMessage(buffer.subarray(0, sizeBytes))
+      return true
+    }
+    this.#socket = new Socket({
+      handle: pollable(descriptor),
+      writable: false,
+      onread: { buffer, callback },
+    } as SocketConstructorOpts)
+    const checking = setInterval(() => this.#endHopelessWaits(), checkMs)
+    this.#socket.on('error', () => undefined).on('close', () => clearInterval(checking))
+    this.ended = new Promise((resolve) => this.#socket.on('close', resolve))
+  }
+
+  close(): void {
+    this.#socket.destroy()
+  }
+
+  /** False if the kernel does not have the inode. */
+  dropAttributes(id: number): boolean {
+    // A negative offset leaves the pages alone, whose locks could make this call wait.
+    return this.#send(0n, dropInodeNotice, [new Uint8Array(BigInt64Array.of(BigInt(id), -1n, 0n).buffer)])
+  }
+
+  async #onMessage(message: Buffer): Promise<void> {
+    const [opcode, unique, id] = [message.readUInt32LE(4), message.readBigUInt64LE(8), message.readUIntLE(16, 6)]
+    let answer: Answer
+    try {
+      const result = this.#handlers.onRequest({ opcode, id, body: message.subarray(headerBytes) })
+      if (result instanceof Promise)
+        this.#waiting.set(unique, { pid: message.readUInt32LE(32), sinceMs: performance.now() })
+      answer = result instanceof Promise ? await result : result
+    } catch (error) {
+      answer = errnoOf(error)
+      if (answer === 'EIO') this.#handlers.onFailure(error)
+    }
+    if (typeof answer === 'string') this.#refuse(unique, answer)
+    else if (answer !== undefined && !this.#send(unique, 0, answer)) this.#handlers.onUndelivered(opcode, id, answer)
+  }
+
+  /** Even SIGKILL waits for the answer. Other signals do not end a wait, since programs expect no EINTR from a file. */
+  #endHopelessWaits(): void {
+    const nowMs = performance.now()
+    for (const [unique, { pid, sinceMs }] of this.#waiting) {
+      if (nowMs - sinceMs < checkMs) return
+      if (isKilled(pid)) this.#refuse(unique, 'EINTR')
+      else if (nowMs - Math.max(sinceMs, this.#handlers.progressAtMs()) > answerMsMax) {
+        this.#handlers.onFailure(new Error(`The system has not answered for ${answerMsMax / 1_000} seconds.`))
+        this.#refuse(unique, 'EIO')
+      }
+    }
+  }
+
+  #refuse(unique: bigint, errno: Errno): void {
+    this.#send(unique, -constants.errno[errno], [])
+  }
+
+  #send(unique: bigint, code: number, parts: readonly Uint8Array[]): boolean {
+    this.#waiting.delete(unique)
+    if (this.#socket.destroyed) return false
+    const header = Buffer.allocUnsafe(16)
+    header.writeUInt32LE(parts.reduce((sum, { length }) => sum + length, header.length))
+    header.writeInt32LE(code, 4)
+    header.writeBigUInt64LE(unique, 8)
+    return attempt(() => writevSync(this.#descriptor, [header, ...parts])) !== undefined
+  }
+}
+
+/** `new Socket({ fd })` refuses a device, but the class of handle behind it does not. Standard input must be a pipe. */
+function pollable(descriptor: number): object {
+  type Pipe = new (type: number) => { open(descriptor: number): number }
+  const handle = new ((Reflect.get(process.stdin, '_handle') as object).constructor as Pipe)(0)
+  const code = handle.open(descriptor)
+  if (code !== 0) throw new Error(`/dev/fuse cannot be polled: error ${code}.`)
+  return handle
+}
+
+/** The kernel turns every fatal signal into a pending SIGKILL. */
+function isKilled(pid: number): boolean {
+  const pending =
+    /^SigPnd:\s*(\w+)/m.exec(attempt(() => readFileSync(`/proc/${pid}/status`, 'latin1')) ?? '')?.[1] ?? '0'
+  return ((BigInt(`0x${pending}`) >> BigInt(constants.signals.SIGKILL - 1)) & 1n) === 1n
+}

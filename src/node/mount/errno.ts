@@ -1,0 +1,41 @@
+/** The errors that programs get from a mount. */
+import type { constants } from 'node:os'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import type { ErrorCode } from '../../base/error-codes.ts'
+
+export type Errno = keyof typeof constants.errno
+
+/** An ordinary answer, such as that a folder is not empty. */
+export class Refusal extends Error {
+  readonly code: Errno
+
+  constructor(code: Errno) {
+    super(code)
+    this.code = code
+  }
+}
+
+const errnos: Partial<Record<ErrorCode, Errno>> = {
+  'access-refused': 'EACCES',
+  'capability-expired': 'EACCES',
+  'capability-revoked': 'EACCES',
+  'directory-full': 'ENOSPC',
+  'directory-not-empty': 'ENOTEMPTY',
+  'disk-full': 'ENOSPC',
+  'name-clash': 'EEXIST',
+  'name-exists': 'EEXIST',
+  'name-invalid': 'EINVAL',
+  'name-unknown': 'ENOENT',
+  'not-a-directory': 'ENOTDIR',
+  // Not ENOENT, which the C library takes for the end of a listing.
+  'object-unknown': 'ESTALE',
+  'right-missing': 'EACCES',
+  'wrong-kind': 'EISDIR',
+}
+
+export function errnoOf(error: unknown): Errno {
+  if (error instanceof Refusal) return error.code
+  if (isCardumenError(error)) return errnos[error.code] ?? 'EIO'
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'ENOSPC' || code === 'EDQUOT' || code === 'EFBIG' ? code : 'EIO'
+}

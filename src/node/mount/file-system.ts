@@ -1,0 +1,348 @@
+/**
+ * Answers version 7.31 of the FUSE protocol. The offsets are those of the structures in linux/fuse.h, which are named beside
+ * them. A request that is missing here gets ENOSYS; the kernel then handles it alone, as it does locks, or refuses it.
+ */
+import { isUtf8 } from 'node:buffer'
+import { constants, statfsSync } from 'node:fs'
+import process from 'node:process'
+import type { System } from '../../services/system.ts'
+import { type Answer, Device, type Request, writeBytesMax } from './device.ts'
+import { Refusal } from './errno.ts'
+import { changing, Folders, isWritable, type Listed, modeOf, type StatusFolders } from './folders.ts'
+import { type FileInode, type FolderInode, type Inode, Inodes } from './inodes.ts'
+import { inTurn, OpenFiles } from './open-files.ts'
+
+const { O_APPEND, O_RDWR, O_TRUNC, O_WRONLY, S_IFMT, S_IFREG, S_IXUSR } = constants
+
+const op = {
+  lookup: 1,
+  forget: 2,
+  getattr: 3,
+  setattr: 4,
+  readlink: 5,
+  symlink: 6,
+  mknod: 8,
+  mkdir: 9,
+  unlink: 10,
+  rmdir: 11,
+  rename: 12,
+  link: 13,
+  open: 14,
+  read: 15,
+  write: 16,
+  statfs: 17,
+  release: 18,
+  fsync: 20,
+  flush: 25,
+  init: 26,
+  opendir: 27,
+  readdir: 28,
+  releasedir: 29,
+  create: 35,
+  batchForget: 42,
+  rename2: 45,
+} as const
+const features = {
+  asyncRead: 1,
+  atomicTruncate: 1 << 3,
+  bigWrites: 1 << 5,
+  parallelLookups: 1 << 18,
+  maxPages: 1 << 22,
+}
+const opened = { directIo: 1, keepCache: 2, noFlush: 32 }
+const given = { mode: 1, size: 8, modified: 32, handle: 64, modifiedNow: 256 }
+const renameNoReplace = 1
+/** The handles of files only tell writers from readers. Listings and texts get the numbers above these. */
+const handles = { reader: 0, writer: 1 }
+const nameBytesMax = 255
+const linkBytesMax = 4_095
+const owner = [process.getuid?.() ?? 0, process.getgid?.() ?? 0]
+
+export interface FileSystemOptions {
+  /** The open /dev/fuse of a folder that is mounted already. */
+  readonly descriptor: number
+  /** Where large files wait while they are changed. */
+  readonly localFolder: string
+  readonly status: StatusFolders
+  readonly onFailure: (error: unknown) => void
+}
+
+/** The member must do nothing else, since it is not told of its own changes and must never touch the mount. */
+export class FileSystem implements AsyncDisposable {
+  readonly #options: FileSystemOptions
+  readonly #device: Device
+  readonly #inodes: Inodes
+  readonly #files: OpenFiles
+  readonly #folders: Folders
+  readonly #listings = new Map<number, readonly Listed[]>()
+  readonly #texts = new Map<number, Buffer>()
+  #lastHandle = handles.writer
+
+  constructor(system: System, options: FileSystemOptions) {
+    this.#options = options
+    this.#inodes = new Inodes(system, (id) => this.#device.dropAttributes(id))
+    this.#files = new OpenFiles(system.files, this.#inodes, options.localFolder)
+    this.#folders = new Folders(this.#inodes, this.#files, options.status)
+    this.#device = new Device(options.descriptor, {
+      onRequest: (request) => this.#onRequest(request),
+      onUndelivered: (opcode, id, answer) => void this.#undoOpen(opcode, id, answer).catch(() => undefined),
+      onFailure: options.onFailure,
+      progressAtMs: () => this.#files.progressAtMs,
+    })
+  }
+
+  get unmounted(): Promise<unknown> {
+    return this.#device.ended
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#device.close()
+    await this.#inodes.close()
+  }
+
+  #onRequest({ opcode, id, body }: Request): Answer | Promise<Answer> {
+    const inodes = this.#inodes
+    const folders = this.#folders
+    switch (opcode) {
+      case op.init:
+        return initAnswer(body)
+      case op.statfs: {
+        const { blocks, bfree, bavail, files, ffree, bsize } = statfsSync(this.#options.localFolder)
+        return [packed([blocks, bfree, bavail, files, ffree], [bsize, nameBytesMax, bsize], 80)]
+      }
+      case op.lookup:
+        return this.#entry(folders.lookUp(inodes.get(id), nameAt(body, 0)))
+      case op.forget:
+        inodes.forget(id, longAt(body, 0))
+        return undefined
+      case op.batchForget:
+        for (let at = 8; at < body.length; at += 16) inodes.forget(longAt(body, at), longAt(body, at + 8))
+        return undefined
+      case op.getattr:
+        return this.#attributes(inodes.getCurrent(id))
+      case op.setattr:
+        return this.#setAttributes(inodes.getCurrent(id), body)
+      case op.readlink:
+        return this.#files.read(asFile(inodes.getCurrent(id)), 0, linkBytesMax)
+      case op.symlink: {
+        const target = Buffer.from(body.subarray(body.indexOf(0) + 1, -1))
+        return this.#entry(folders.enter(this.#changing(id), nameAt(body, 0), target, { isSymbolicLink: true }))
+      }
+      case op.mknod: {
+        const mode = body.readUInt32LE(0)
+        if ((mode & S_IFMT) !== S_IFREG) return 'EPERM'
+        return this.#entry(
+          folders.enter(this.#changing(id), nameAt(body, 16), '', { isExecutable: has(mode, S_IXUSR) }),
+        )
+      }
+      case op.link:
+        return 'EPERM'
+      case op.mkdir:
+        return this.#entry(folders.makeFolder(this.#changing(id), nameAt(body, 8)))
+      case op.unlink:
+      case op.rmdir:
+        return done(folders.remove(this.#changing(id), nameAt(body, 0)))
+      case op.rename:
+      case op.rename2: {
+        const [flags, at] = opcode === op.rename ? [0, 8] : [body.readUInt32LE(8), 16]
+        if (flags > renameNoReplace) return 'EINVAL'
+        const [name, newName] = [nameAt(body, at), nameAt(body, body.indexOf(0, at) + 1)]
+        return done(folders.rename(this.#changing(id), name, this.#changing(longAt(body, 0)), newName, flags === 0))
+      }
+      case op.create:
+        return this.#create(this.#changing(id), nameAt(body, 16), body.readUInt32LE(0), body.readUInt32LE(4))
+      case op.open:
+        return this.#open(inodes.getCurrent(id), body.readUInt32LE(0))
+      case op.read: {
+        const [text, offset, sizeBytes] = [this.#texts.get(longAt(body, 0)), longAt(body, 8), body.readUInt32LE(16)]
+        return text
+          ? [text.subarray(offset, offset + sizeBytes)]
+          : this.#files.read(asFile(inodes.get(id)), offset, sizeBytes)
+      }
+      case op.write: {
+        // fuse_write_in
+        const [offset, isAppend, bytes] = [offsetAt(body, 8), has(body.readUInt32LE(32), O_APPEND), body.subarray(40)]
+        return this.#files
+          .write(asFile(inodes.get(id)), offset, bytes, isAppend)
+          .then(() => [packed([], [bytes.length, 0])])
+      }
+      case op.flush:
+      case op.fsync: {
+        const inode = inodes.get(id)
+        if (inode.kind !== 'file' || (opcode === op.flush && longAt(body, 0) !== handles.writer)) return []
+        return done(inTurn(inode, () => this.#files.store(inode)))
+      }
+      case op.opendir:
+        return [packed([++this.#lastHandle], [0, 0])]
+      case op.readdir:
+        return this.#list(inodes.get(id), longAt(body, 0), longAt(body, 8), body.readUInt32LE(16))
+      case op.release:
+      case op.releasedir:
+        return done(this.#release(id, longAt(body, 0)))
+      default:
+        return 'ENOSYS'
+    }
+  }
+
+  #changing(id: number): FolderInode {
+    return changing(this.#inodes.get(id))
+  }
+
+  /** fuse_entry_out. The kernel never keeps the absence of a name, since there would be no inode to recall. */
+  async #entry(finding: Promise<Inode | undefined>): Promise<Answer> {
+    const inode = await finding
+    return inode === undefined ? 'ENOENT' : this.#entryOf(inode)
+  }
+
+  #entryOf(inode: Inode): Uint8Array[] {
+    const [name, attributes] = [timeOf(this.#inodes.handOut(inode)), timeOf(this.#inodes.attributesKeptMs(inode))]
+    return [
+      packed([inode.id, 0, name.seconds, attributes.seconds], [name.nanos, attributes.nanos]),
+      attributesOf(inode),
+    ]
+  }
+
+  /** fuse_attr_out */
+  #attributes(inode: Inode): Answer {
+    const { seconds, nanos } = timeOf(this.#inodes.attributesKeptMs(inode))
+    return [packed([seconds], [nanos, 0]), attributesOf(inode)]
+  }
+
+  /** fuse_setattr_in. Owners and other permissions are ignored, so that `cp -a` and `tar` succeed. */
+  async #setAttributes(inode: Inode, body: Buffer): Promise<Answer> {
+    if (!isWritable(inode)) return inode.kind === 'status' ? 'EROFS' : 'EACCES'
+    const valid = body.readUInt32LE(0)
+    const timeMs = has(valid, given.modifiedNow)
+      ? Date.now()
+      : longAt(body, 40) * 1_000 + Math.floor(body.readUInt32LE(60) / 1e6)
+    const changes = {
+      sizeBytes: has(valid, given.size) ? offsetAt(body, 16) : undefined,
+      modifiedMs: has(valid, given.modified) ? timeMs : undefined,
+      isExecutable: has(valid, given.mode) ? has(body.readUInt32LE(68), S_IXUSR) : undefined,
+    }
+    if (inode.kind === 'file') await this.#files.change(inode, changes, has(valid, given.handle))
+    else inode.modifiedMs = changes.modifiedMs ?? inode.modifiedMs
+    return this.#attributes(inode)
+  }
+
+  async #create(folder: FolderInode, name: string, flags: number, mode: number): Promise<Answer> {
+    const inode = await this.#folders.create(folder, name, flags, has(mode, S_IXUSR))
+    inode.opens++
+    return [...this.#entryOf(inode), packed([handles.writer], [opened.keepCache, 0])]
+  }
+
+  /** fuse_open_out */
+  async #open(inode: Inode, flags: number): Promise<Answer> {
+    const writes = has(flags, O_WRONLY | O_RDWR | O_TRUNC)
+    if (inode.kind === 'status') {
+      if (writes) return 'EROFS'
+      const text = await this.#folders.statusText(inode.path)
+      if (text === undefined) return 'ENOENT'
+      this.#texts.set(++this.#lastHandle, Buffer.from(text))
+      return [packed([this.#lastHandle], [opened.directIo, 0])]
+    }
+    if (writes && !isWritable(inode)) return 'EACCES'
+    inode.opens++
+    if (has(flags, O_TRUNC)) await this.#files.change(asFile(inode), { sizeBytes: 0 }, true)
+    return [packed([writes ? handles.writer : handles.reader], [opened.keepCache | (writes ? 0 : opened.noFlush), 0])]
+  }
+
+  async #release(id: number, handle: number): Promise<void> {
+    this.#texts.delete(handle)
+    this.#listings.delete(handle)
+    if (handle <= handles.writer) await this.#files.release(asFile(this.#inodes.get(id)))
+  }
+
+  async #undoOpen(opcode: number, id: number, answer: readonly Uint8Array[]): Promise<void> {
+    if (opcode === op.open) await this.#release(id, longAt(Buffer.concat(answer), 0))
+    if (opcode === op.create) await this.#release(longAt(Buffer.concat(answer), 0), handles.writer)
+  }
+
+  /** fuse_dirent. A listing is read whole at its start, so that changes meanwhile neither skip nor repeat a name. */
+  async #list(folder: Inode, handle: number, start: number, roomBytes: number): Promise<Answer> {
+    const listing = (start > 0 ? this.#listings.get(handle) : undefined) ?? (await this.#folders.list(folder))
+    this.#listings.set(handle, listing)
+    const entries: Buffer[] = []
+    for (let at = start, leftBytes = roomBytes; at < listing.length; at++) {
+      const { name, number, type } = listing[at] as Listed
+      const nameBytes = Buffer.byteLength(name)
+      const entry = packed([number, at + 1], [nameBytes, type >> 12], 24 + Math.ceil(nameBytes / 8) * 8)
+      entry.write(name, 24)
+      leftBytes -= entry.length
+      if (leftBytes < 0) break
+      entries.push(entry)
+    }
+    return [Buffer.concat(entries)]
+  }
+}
+
+/** fuse_init_out */
+function initAnswer(body: Buffer): Answer {
+  const [readAheadBytes, offered] = [body.readUInt32LE(8), body.readUInt32LE(12)]
+  const wanted = Object.values(features).reduce((all, flag) => all | flag)
+  const [backgroundMax, congestion, timeStepNanos] = [64, 48, 1e6]
+  const limits = [backgroundMax | (congestion << 16), writeBytesMax, timeStepNanos, writeBytesMax / 4_096]
+  return [packed([], [7, 31, readAheadBytes, offered & wanted, ...limits], 64)]
+}
+
+/** fuse_attr. One link tells `find` that the subfolders of a folder are not counted. */
+function attributesOf(inode: Inode): Buffer {
+  const sizeBytes = inode.kind === 'file' ? ((inode.copy ?? inode.stored)?.sizeBytes ?? 0) : 0
+  const links = inode.kind === 'file' && inode.parent === undefined ? 0 : 1
+  const { seconds, nanos } = timeOf(inode.modifiedMs)
+  return packed(
+    [inode.number, sizeBytes, Math.ceil(sizeBytes / 512), seconds, seconds, seconds],
+    [nanos, nanos, nanos, modeOf(inode), links, ...owner, 0, 131_072, 0],
+  )
+}
+
+/** Every answer has its fields of 64 bits first, and then those of 32. */
+function packed(
+  longs: readonly number[],
+  words: readonly number[],
+  sizeBytes = 8 * longs.length + 4 * words.length,
+): Buffer {
+  const bytes = Buffer.allocUnsafe(sizeBytes).fill(0)
+  let at = 0
+  for (const long of longs) at = bytes.writeInt32LE(Math.floor(long / 2 ** 32) | 0, bytes.writeUInt32LE(long >>> 0, at))
+  for (const word of words) at = bytes.writeUInt32LE(word >>> 0, at)
+  return bytes
+}
+
+function longAt(body: Buffer, at: number): number {
+  return body.readUInt32LE(at) + body.readInt32LE(at + 4) * 2 ** 32
+}
+
+function offsetAt(body: Buffer, at: number): number {
+  const offset = longAt(body, at)
+  if (!Number.isSafeInteger(offset + writeBytesMax)) throw new Refusal('EFBIG')
+  return offset
+}
+
+function nameAt(body: Buffer, at: number): string {
+  const bytes = body.subarray(at, body.indexOf(0, at))
+  if (!isUtf8(bytes)) throw new Refusal('EILSEQ')
+  const name = bytes.toString()
+  // Counted as the system does, so that a long name from another operating system can be opened.
+  if (name.length > nameBytesMax) throw new Refusal('ENAMETOOLONG')
+  return name
+}
+
+function timeOf(ms: number): { readonly seconds: number; readonly nanos: number } {
+  const seconds = Math.floor(ms / 1_000)
+  return { seconds, nanos: Math.floor(ms - seconds * 1_000) * 1e6 }
+}
+
+function has(flags: number, any: number): boolean {
+  return (flags & any) !== 0
+}
+
+function asFile(inode: Inode): FileInode {
+  if (inode.kind !== 'file') throw new Refusal('EINVAL')
+  return inode
+}
+
+async function done(work: Promise<void>): Promise<Answer> {
+  await work
+  return []
+}

@@ -1,0 +1,189 @@
+/** The operations on a mount's names, with the rules of POSIX. The kernel has already checked the kinds of their inodes. */
+import { constants } from 'node:fs'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
+import type { FileAttributes, FileSource, Stat } from '../../services/files/interface.ts'
+import { Refusal } from './errno.ts'
+import { detach, type FolderInode, identityOf, type Inode, type Inodes, move } from './inodes.ts'
+import { inTurn, type OpenFiles } from './open-files.ts'
+
+const { S_IFDIR, S_IFLNK, S_IFREG, S_IFSOCK, O_APPEND, O_EXCL } = constants
+const statusName = 'system'
+const statusInodesMax = 16_384
+
+/** The folders of /system. `read` resolves to undefined if there is no such file. */
+export type StatusFolders = Readonly<
+  Record<string, { list(): Promise<string[]>; read(name: string): Promise<string | undefined> }>
+>
+
+export interface Listed {
+  readonly name: string
+  readonly number: number
+  /** The type bits of a mode, or 0 if the type is unknown. */
+  readonly type: number
+}
+
+export class Folders {
+  readonly #inodes: Inodes
+  readonly #open: OpenFiles
+  readonly #status: ReadonlyMap<string, StatusFolders[string]>
+  /** By path. Programs such as cp check that a file is still the one that they have examined. */
+  readonly #statusInodes = new BoundedMap<string, Inode>(statusInodesMax)
+
+  constructor(inodes: Inodes, open: OpenFiles, status: StatusFolders) {
+    this.#inodes = inodes
+    this.#open = open
+    this.#status = new Map(Object.entries(status))
+  }
+
+  async lookUp(folder: Inode, name: string): Promise<Inode | undefined> {
+    if (folder.kind === 'status') return await this.#statusAt([...folder.path, name])
+    if (folder.kind !== 'folder') throw new Refusal('ENOTDIR')
+    const child = folder.children.get(name)
+    const file = child?.kind === 'file' ? child : undefined
+    if (file?.isDirty === true) return file
+    const before = file?.stored
+    const stat = await this.#inodes.stat(folder, name)
+    // The answer may be older or newer than a change that this mount is making.
+    if (file !== undefined && (isDirty(file) || file.turn !== undefined || file.stored !== before)) {
+      if (!isDirty(file)) await file.turn?.catch(() => undefined)
+      return await this.lookUp(folder, name)
+    }
+    if (stat !== undefined) return this.#inodes.inodeOf(folder, stat)
+    if (child !== undefined) detach(child)
+    return folder === this.#inodes.root && name === statusName ? await this.#statusAt([]) : undefined
+  }
+
+  async list(folder: Inode): Promise<Listed[]> {
+    const types = new Map<string, number>()
+    if (folder.kind === 'status') {
+      const names = await this.#status.get(folder.path[0] ?? '')?.list()
+      for (const name of names ?? this.#status.keys()) types.set(name, names === undefined ? S_IFDIR : S_IFREG)
+    } else if (folder.kind === 'folder') {
+      if (folder === this.#inodes.root) types.set(statusName, S_IFDIR)
+      for (const [name, child] of folder.children) if (isDirty(child)) types.set(name, S_IFREG)
+      for await (const stat of this.#inodes.list(folder)) types.set(stat.name, typeOf(stat))
+    }
+    const parent = folder.kind === 'folder' ? folder : undefined
+    const numberOf = (name: string): number =>
+      parent?.children.get(name)?.number ?? this.#inodes.numberFor(parent, name)
+    return [
+      { name: '.', number: folder.number, type: S_IFDIR },
+      { name: '..', number: (folder.parent ?? folder).number, type: S_IFDIR },
+      ...Array.from(types, ([name, type]) => ({ name, type, number: numberOf(name) })),
+    ]
+  }
+
+  async statusText([folder = '', name = '']: readonly string[]): Promise<string | undefined> {
+    return await this.#status.get(folder)?.read(name)
+  }
+
+  /** Only O_EXCL needs the system's consent now. Any other new file is first stored when it is closed. */
+  async create(folder: FolderInode, name: string, flags: number, isExecutable: boolean): Promise<Inode> {
+    if ((flags & O_EXCL) !== 0) return await this.enter(folder, name, '', { isExecutable })
+    const state = {
+      stored: undefined,
+      isExecutable,
+      isDirty: true,
+      appendedFrom: (flags & O_APPEND) === 0 ? undefined : 0,
+    }
+    return this.#inodes.add(folder, name, Date.now(), { kind: 'file', ...state })
+  }
+
+  async enter(folder: FolderInode, name: string, source: FileSource, attributes: FileAttributes): Promise<Inode> {
+    const put = () => folder.files.put(name, source, { ...attributes, modifiedMs: Date.now(), expected: 'absent' })
+    return this.#inodes.inodeOf(folder, await this.#inodes.change(folder, name, put))
+  }
+
+  async makeFolder(folder: FolderInode, name: string): Promise<Inode | undefined> {
+    await this.#inodes.change(folder, name, () => folder.files.mkdir(name))
+    return await this.lookUp(folder, name)
+  }
+
+  async remove(folder: FolderInode, name: string): Promise<void> {
+    const child = folder.children.get(name)
+    if (child === undefined && name === statusName) throw new Refusal('EROFS')
+    if (child?.kind === 'folder' && child.children.values().some(isDirty)) throw new Refusal('ENOTEMPTY')
+    await inTurn(child, async () => {
+      if (!isDirty(child) || (await this.#inodes.stat(folder, name)) !== undefined)
+        await this.#inodes.change(folder, name, () => folder.files.remove(name))
+      if (child !== undefined) move(child, undefined)
+    })
+  }
+
+  async rename(from: FolderInode, name: string, to: FolderInode, newName: string, overwrite: boolean): Promise<void> {
+    const [moved, replaced] = [from.children.get(name), to.children.get(newName)]
+    if (moved === undefined && name === statusName) throw new Refusal('EROFS')
+    if (moved !== undefined && moved === replaced) return
+    const { files } = from === to ? from : this.#inodes.root
+    const [source, target] = from === to ? ['', ''] : [await this.#pathOf(from), await this.#pathOf(to)]
+    if (replaced?.kind === 'folder') await this.remove(to, newName)
+    const moveName = () =>
+      files.move(`${source}/${name}`, `${target}/${newName}`, { overwrite }).catch((error: unknown) => {
+        // The folders belong to different servers, so the program must copy.
+        throw isCardumenError(error, 'not-a-directory') ? new Refusal('EXDEV') : error
+      })
+    await inTurn(moved, () =>
+      inTurn(replaced, async () => {
+        if (moved?.kind === 'file') await this.#open.store(moved)
+        await this.#inodes.change(from, name, () => this.#inodes.change(to, newName, moveName))
+        if (replaced !== undefined) move(replaced, undefined)
+        if (moved !== undefined) move(moved, to, newName)
+      }),
+    )
+  }
+
+  /** Checks each name, since another host may have moved a folder in which a program works. */
+  async #pathOf(folder: FolderInode): Promise<string> {
+    if (folder === this.#inodes.root) return ''
+    const { parent, name } = folder
+    const stat = parent && (await this.#inodes.stat(parent, name))
+    if (parent === undefined || stat === undefined || identityOf(stat.capability) !== folder.identity)
+      throw new Refusal('EXDEV')
+    return `${await this.#pathOf(parent)}/${name}`
+  }
+
+  async #statusAt(path: readonly string[]): Promise<Inode | undefined> {
+    const [folder, name] = path
+    if (folder !== undefined && !this.#status.has(folder)) return undefined
+    if (name !== undefined && (await this.statusText(path)) === undefined) return undefined
+    const key = path.join('/')
+    const known = this.#statusInodes.get(key)
+    if (known !== undefined && known.lookups > 0) return known
+    const inode = this.#inodes.add(undefined, key, Date.now(), { kind: 'status', path })
+    this.#statusInodes.set(key, inode)
+    return inode
+  }
+}
+
+/** Returns the folder in which a name is about to change. */
+export function changing(inode: Inode): FolderInode {
+  if (inode.kind !== 'folder') throw new Refusal('EROFS')
+  if (!isWritable(inode)) throw new Refusal('EACCES')
+  inode.modifiedMs = Date.now()
+  return inode
+}
+
+/** A new version of a file changes its name's row, so the folder decides. */
+export function isWritable(inode: Inode): boolean {
+  const folder = inode.kind === 'folder' ? inode : inode.parent
+  return folder === undefined ? inode.kind === 'file' : hasRights(folder.capability.rights, rights.modify)
+}
+
+export function modeOf(inode: Inode): number {
+  const access = isWritable(inode) ? 0o644 : 0o444
+  if (inode.kind === 'other') return S_IFSOCK | access
+  if (inode.kind === 'status' && inode.path.length > 1) return S_IFREG | access
+  if (inode.kind !== 'file') return S_IFDIR | access | 0o111
+  return inode.stored?.isSymbolicLink === true ? S_IFLNK | 0o777 : S_IFREG | access | (inode.isExecutable ? 0o111 : 0)
+}
+
+function typeOf(stat: Stat): number {
+  if (stat.kind === 'file') return stat.isSymbolicLink === true ? S_IFLNK : S_IFREG
+  return stat.kind === 'folder' ? S_IFDIR : 0
+}
+
+function isDirty(inode: Inode | undefined): boolean {
+  return inode?.kind === 'file' && inode.isDirty === true
+}

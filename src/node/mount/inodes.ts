@@ -1,0 +1,321 @@
+/**
+ * What the kernel knows of the mount, and what the mount remembers of the system's names.
+ *
+ * The inode of a file shows one version, and the changes that this mount makes to it. A version from elsewhere gets another
+ * inode, as if it had been renamed into place. So the kernel's cached pages are never wrong, and only names can be.
+ *
+ * Names are cached under the directory's lease. The kernel's own way to drop a name takes the lock of its folder, so two
+ * mounts that write there would wait for each other. A recall therefore drops only the attributes, which takes no lock, and
+ * answers the next use with ESTALE, upon which the kernel looks the path up again. A folder or an open file must not get
+ * that answer; there the recall waits until the kernel's entry has expired.
+ */
+import { hash } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { recoverWith } from '../../base/cardumen-error.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import { fileNameOf, type Files, type FileStat, type Stat } from '../../services/files/interface.ts'
+import { NameLease, type Recall } from '../../services/naming/directory/client.ts'
+import type { System } from '../../services/system.ts'
+import { Refusal } from './errno.ts'
+import type { WorkingCopy } from './working-copy.ts'
+
+const kernelCacheMs = 1_000
+/** The kernel begins to count when the asking process runs again. */
+const marginMs = 100
+/** For what changes without its name changing: `setModified`, or a revocation. */
+const knownMsMax = 30_000
+const namesKnownMax = 16_384
+
+interface Common {
+  /** Names the inode to the kernel, and is never used again. */
+  readonly id: number
+  /** What `stat` shows. It follows from the first name, so it is the same in the next mount. */
+  readonly number: number
+  /** Undefined for the root, and once this mount has removed the name. */
+  parent: FolderInode | undefined
+  name: string
+  modifiedMs: number
+  lookups: number
+  opens: number
+  /** Until then the kernel may reach it by its name without asking. */
+  namedUntilMs: number
+  isRecalled: boolean
+}
+
+interface FolderState {
+  readonly kind: 'folder'
+  readonly identity: string
+  readonly children: Map<string, Inode>
+  capability: Capability
+  files: Files
+  /** Counts changes, so that an answer which one has overtaken is not cached. */
+  epoch: number
+  recalledAtMs: number
+}
+
+interface FileState {
+  readonly kind: 'file'
+  /** Undefined until a new file is first stored. */
+  stored: FileStat | undefined
+  isExecutable: boolean
+  copy?: WorkingCopy | undefined
+  isDirty?: boolean
+  /** Where the changes that are not stored yet begin, if all of them were appends. */
+  appendedFrom?: number | undefined
+  /** Whether a program was told that the present changes could not be stored. */
+  hasFailed?: boolean
+  /** The last of the operations that wait for their turn. */
+  turn?: Promise<unknown> | undefined
+}
+
+/** A folder or file of /system, or an object that is neither a file nor a folder. */
+type State =
+  | FolderState
+  | FileState
+  | { readonly kind: 'status'; readonly path: readonly string[] }
+  | { readonly kind: 'other' }
+
+export type FolderInode = Common & FolderState
+export type FileInode = Common & FileState
+export type Inode = Common & State
+
+export class Inodes {
+  readonly root: FolderInode
+  readonly #system: System
+  readonly #dropAttributes: (id: number) => boolean
+  readonly #lease: NameLease
+  readonly #byId = new Map<number, Inode>()
+  readonly #numbers = new Set<number>()
+  readonly #folders = new Map<string, FolderInode>()
+  readonly #known = new BoundedMap<string, { stat: Stat | undefined; untilMs: number }>(namesKnownMax)
+  #lastId = 0
+
+  /** @param dropAttributes - returns false if the kernel does not have the inode yet. */
+  constructor(system: System, dropAttributes: (id: number) => boolean) {
+    const root = system.directory.capability
+    this.#system = system
+    this.#dropAttributes = dropAttributes
+    this.root = this.#folderOf(undefined, '', root, Date.now())
+    this.root.lookups = Infinity
+    this.#lease = new NameLease({ member: () => system.internals.member, root, drop: (recalls) => this.#drop(recalls) })
+  }
+
+  close(): Promise<void> {
+    return this.#lease.close()
+  }
+
+  get(id: number): Inode {
+    const inode = this.#byId.get(id)
+    if (inode === undefined) throw new Refusal('ESTALE')
+    return inode
+  }
+
+  /** For a request that may have come by a cached name. */
+  getCurrent(id: number): Inode {
+    const inode = this.get(id)
+    if (inode.isRecalled && canBeStale(inode) && performance.now() < inode.namedUntilMs) throw new Refusal('ESTALE')
+    return inode
+  }
+
+  /** Counts an answer that names the inode. Returns for how long the kernel may keep the name. */
+  handOut(inode: Inode): number {
+    const { parent, name } = inode
+    const nowMs = performance.now()
+    // The kernel repeats a look-up only once, so a folder that others are changing must not cause a second ESTALE.
+    const mayKeep =
+      parent !== undefined && nowMs > parent.recalledAtMs + kernelCacheMs && this.#known.has(keyOf(parent, name))
+    inode.lookups++
+    inode.isRecalled = false
+    const keptMs = mayKeep ? Math.max(0, Math.min(kernelCacheMs, this.#lease.leftMs - marginMs)) : 0
+    inode.namedUntilMs = keptMs === 0 ? 0 : nowMs + keptMs + marginMs
+    return keptMs
+  }
+
+  attributesKeptMs({ isRecalled }: Inode): number {
+    return isRecalled ? 0 : kernelCacheMs
+  }
+
+  forget(id: number, lookups: number): void {
+    const inode = this.#byId.get(id)
+    if (inode === undefined) return
+    inode.lookups -= lookups
+    if (inode.lookups > 0) return
+    this.#byId.delete(id)
+    this.#numbers.delete(inode.number)
+    if (inode.kind === 'folder') this.#folders.delete(inode.identity)
+    detach(inode)
+  }
+
+  add<Given extends State>(
+    parent: FolderInode | undefined,
+    name: string,
+    modifiedMs: number,
+    state: Given,
+  ): Common & Given {
+    const number = this.numberFor(parent, name)
+    const unused = { lookups: 0, opens: 0, namedUntilMs: 0, isRecalled: false }
+    const inode = { id: ++this.#lastId, number, parent, name, modifiedMs, ...unused, ...state }
+    this.#numbers.add(number)
+    this.#byId.set(inode.id, inode)
+    parent?.children.set(name, inode)
+    return inode
+  }
+
+  numberFor(parent: FolderInode | undefined, name: string): number {
+    let number = Number.parseInt(hash('sha256', `${parent?.identity}/${name}`).slice(0, 12), 16)
+    while (this.#numbers.has(number)) number++
+    return number
+  }
+
+  /** Finds or makes the inode for what a name leads to. */
+  inodeOf(parent: FolderInode, stat: Stat): Inode {
+    const { name, modifiedMs } = stat
+    const child = parent.children.get(name)
+    if (stat.kind === 'folder') return this.#folderOf(parent, name, stat.capability, modifiedMs)
+    if (stat.kind !== 'file')
+      return child?.kind === 'other' ? child : this.add(parent, name, modifiedMs, { kind: 'other' })
+    if (child?.kind === 'file' && isSameFile(child.stored, stat))
+      return Object.assign(child, { stored: stat, modifiedMs })
+    return this.add(parent, name, modifiedMs, { kind: 'file', stored: stat, isExecutable: stat.isExecutable === true })
+  }
+
+  /** What the name leads to in the system. */
+  async stat(folder: FolderInode, name: string): Promise<Stat | undefined> {
+    const known = this.#known.get(keyOf(folder, name))
+    if (known !== undefined && performance.now() < known.untilMs && this.#lease.leftMs > 0) return known.stat
+    const keep = await this.#keeper(folder)
+    const found = await folder.files.stat(name).catch(recoverWith(undefined, 'name-unknown', 'object-unknown'))
+    // On Linux, the same text with its accents in another form is another name.
+    const stat = found?.name === name ? found : undefined
+    keep(name, stat)
+    return stat
+  }
+
+  async *list(folder: FolderInode): AsyncGenerator<Stat> {
+    const keep = await this.#keeper(folder)
+    for await (const stat of folder.files.list('/', { stat: true })) {
+      if (stat.kind !== 'other') keep(stat.name, stat)
+      yield stat
+    }
+  }
+
+  /** Every change of a name goes through here. The result of `work` is remembered if it is a file. */
+  async change<Result extends FileStat | void>(
+    folder: FolderInode,
+    name: string,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
+    const keep = await this.#keeper(folder)
+    let stat: Result | undefined
+    try {
+      stat = await work()
+      return stat
+    } finally {
+      this.#known.delete(keyOf(folder, name))
+      if (stat !== undefined) keep(name, stat)
+      folder.epoch++
+    }
+  }
+
+  /** Resolves when no program can reach the inode without a look-up. */
+  async recall(inode: Inode | undefined): Promise<void> {
+    if (inode === undefined) return
+    const leftMs = inode.namedUntilMs - performance.now()
+    if (leftMs <= 0) return
+    inode.isRecalled = true
+    if (!this.#dropAttributes(inode.id) || !canBeStale(inode)) await delay(leftMs)
+  }
+
+  async #keeper(folder: FolderInode): Promise<(name: string, stat: Stat | undefined) => void> {
+    const { epoch } = folder
+    const isCovered = await this.#lease.cover(folder.capability)
+    return (name, stat) => {
+      // Another server's file can change under its name.
+      if (isCovered && epoch === folder.epoch && (stat?.kind !== 'file' || stat.digest !== undefined))
+        this.#known.set(keyOf(folder, name), { stat, untilMs: performance.now() + knownMsMax })
+      else this.#known.delete(keyOf(folder, name))
+    }
+  }
+
+  async #drop(recalls: readonly Recall[] | 'all'): Promise<void> {
+    const onChange = (folder: FolderInode): void => {
+      folder.epoch++
+      folder.recalledAtMs = performance.now()
+      folder.modifiedMs = Date.now()
+      this.#dropAttributes(folder.id)
+    }
+    if (recalls === 'all') {
+      this.#known.clear()
+      this.#folders.forEach(onChange)
+      await Promise.all([...this.#byId.values()].map((inode) => this.recall(inode)))
+      return
+    }
+    const port = Capability.portOf(this.root.capability)
+    const dropping = recalls.map(async ({ directory, name }) => {
+      const folder = this.#folders.get(`${port}/${directory}`)
+      if (folder === undefined) return
+      onChange(folder)
+      this.#known.delete(keyOf(folder, fileNameOf(name)))
+      await this.recall(folder.children.get(fileNameOf(name)))
+    })
+    await Promise.all(dropping)
+  }
+
+  /** A folder has one inode, which moves to the name by which it was last found. */
+  #folderOf(parent: FolderInode | undefined, name: string, capability: Capability, modifiedMs: number): FolderInode {
+    const identity = identityOf(capability)
+    const present = this.#folders.get(identity)
+    if (present === undefined) {
+      const state = {
+        identity,
+        capability,
+        files: this.#system.files.at(capability),
+        epoch: 0,
+        recalledAtMs: -Infinity,
+      }
+      const folder = this.add(parent, name, modifiedMs, { kind: 'folder', children: new Map(), ...state })
+      this.#folders.set(identity, folder)
+      return folder
+    }
+    for (let above = parent; above !== undefined; above = above.parent)
+      if (above === present) throw new Refusal('ELOOP')
+    if (present.capability !== capability)
+      Object.assign(present, { capability, files: this.#system.files.at(capability) })
+    move(present, parent, name)
+    return present
+  }
+}
+
+/** Without a parent, the inode has no name any more. */
+export function move(inode: Inode, parent: FolderInode | undefined, name = inode.name): void {
+  detach(inode)
+  inode.parent = parent
+  inode.name = name
+  parent?.children.set(name, inode)
+}
+
+/** The next look-up of its name makes a new inode. */
+export function detach(inode: Inode): void {
+  if (inode.parent?.children.get(inode.name) === inode) inode.parent.children.delete(inode.name)
+}
+
+export function identityOf(capability: Capability): string {
+  const { port, object } = Capability.partsOf(capability)
+  return `${port}/${object}`
+}
+
+export function isSameFile(one: FileStat | undefined, other: Stat | undefined): boolean {
+  if (one === other) return true
+  if (one === undefined || other?.kind !== 'file' || identityOf(one.capability) !== identityOf(other.capability))
+    return false
+  return one.digest !== undefined || (one.sizeBytes === other.sizeBytes && one.modifiedMs === other.modifiedMs)
+}
+
+function canBeStale({ kind, opens }: Inode): boolean {
+  return kind === 'file' && opens === 0
+}
+
+function keyOf(folder: FolderInode, name: string): string {
+  return `${folder.id}/${name}`
+}

@@ -1,0 +1,43 @@
+/** Finds Cardumen's mounts in the kernel's table. The source of such a mount is the state folder of its system. */
+import { readFileSync, realpathSync } from 'node:fs'
+import { posix, resolve } from 'node:path'
+import { attempt } from '../../base/thrown.ts'
+
+export const mountType = 'fuse.cardumen'
+
+export interface SystemFolder {
+  /** The path in the system. */
+  readonly path: string
+  /** Tells which system it is: compare it with `system.stateFolder`. */
+  readonly stateFolder: string
+  /** The local folder that is mounted, and the path in the system that it shows. */
+  readonly mountPoint: string
+  readonly mountedPath: string
+}
+
+/** Undefined unless the local path lies in a mount. */
+export function systemFolderOf(localPath: string): SystemFolder | undefined {
+  const table = attempt(() => readFileSync('/proc/self/mountinfo', 'utf8'))
+  if (table?.includes(mountType) !== true) return undefined
+  const real = attempt(() => realpathSync.native(localPath)) ?? resolve(localPath)
+  const mounts = table
+    .trim()
+    .split('\n')
+    .map((line) => {
+      const fields = line.split(' ').map(unescaped)
+      const [mountedPath = '', mountPoint = ''] = fields.slice(3)
+      const [type, stateFolder = ''] = fields.slice(fields.indexOf('-') + 1)
+      return { type, stateFolder, mountPoint, mountedPath }
+    })
+  const innermost = mounts
+    .filter(({ mountPoint }) => `${real}/`.startsWith(`${mountPoint}/`))
+    .sort((one, other) => one.mountPoint.length - other.mountPoint.length)
+    .at(-1)
+  if (innermost?.type !== mountType) return undefined
+  const { stateFolder, mountPoint, mountedPath } = innermost
+  return { path: posix.join(mountedPath, real.slice(mountPoint.length)), stateFolder, mountPoint, mountedPath }
+}
+
+function unescaped(field: string): string {
+  return field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
+}

@@ -1,0 +1,271 @@
+/**
+ * Starts and ends mounts.
+ *
+ * A process of its own serves each mount, so the caller can use the files without waiting for itself. Node can neither call
+ * mount(2) nor receive a descriptor, so a launcher mounts the folder, and then becomes the server with /dev/fuse as its
+ * descriptor 3. The server ends when its standard input does.
+ */
+import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process'
+import { closeSync, lstatSync, mkdirSync, openSync, readdirSync, realpathSync, statfsSync } from 'node:fs'
+import { endianness } from 'node:os'
+import { basename, dirname, join, resolve } from 'node:path'
+import process from 'node:process'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { attempt, messageOf } from '../../base/thrown.ts'
+import { siblingModule } from '../../os/sibling-module.ts'
+import { engineAddressOf, stateFolderOf, type SystemLocation, variablesFor } from '../state-folder.ts'
+import { mountType, systemFolderOf } from './mount-table.ts'
+
+const toolMsMax = 10_000
+const startMsMax = 60_000
+const davHint = 'Without FUSE, "cardumen dav" serves the same files over WebDAV.'
+const userNamespace = ['--user', '--map-current-user', '--keep-caps']
+const mountNamespace = ['--mount', '--propagation', 'slave']
+
+/** Both launchers take the source, the folder and the server's command line. */
+const mountScript = `exec 3<>/dev/fuse &&
+mount -icn -t ${mountType} -o "fd=3,rootmode=40000,user_id=$(id -u),group_id=$(id -g),default_permissions,nosuid,nodev,noatime" "$1" "$2" &&
+shift 2 && exec "$@"`
+const fusermountScript = String.raw`import os, socket, subprocess, sys
+ours, theirs = socket.socketpair()
+source = sys.argv[1].replace('\\', '\\\\').replace(',', '\\,')
+command = ['fusermount3', '-o', 'default_permissions,noatime,subtype=cardumen,fsname=' + source, '--', sys.argv[2]]
+if subprocess.call(command, pass_fds=[theirs.fileno()], env=dict(os.environ, _FUSE_COMMFD=str(theirs.fileno()))): sys.exit(1)
+os.dup2(int.from_bytes(ours.recvmsg(1, socket.CMSG_LEN(4))[1][0][2], sys.byteorder), 3)
+os.execv(sys.argv[3], sys.argv[3:])`
+/** Takes a folder of the mount, the local path that should show it, the working folder below that, and a command line. */
+const enterScript = `at=$1
+is_free() { findmnt -t ${mountType} -M "$1" || { mkdir -p "$1" && [ -z "$(ls -A "$1")" ]; }; }
+if [ "$1" != "$2" ] && { is_free "$2" && mount -n --bind "$1" "$2"; } >/dev/null 2>&1; then at=$2; fi
+cd "$at/$3" || exit 126
+shift 3 && exec "$@"`
+
+export interface MountOptions extends SystemLocation {
+  /** Told why a program got an I/O error. */
+  readonly onFailure?: (text: string) => void
+}
+
+/** Where a command runs. A result of `systemFolderOf` gives it the paths that the caller has, also on another host. */
+export interface MountView {
+  /** The working folder, as a path of the system. Default: `mountedPath`. */
+  readonly path?: string
+  /** Default: the root. */
+  readonly mountedPath?: string
+  /** Where `mountedPath` appears. If that cannot be created or is not empty, the mount's own folder is used. */
+  readonly mountPoint?: string
+}
+
+export class Mount implements AsyncDisposable {
+  readonly folder: string
+  /** Resolves when the server has ended: to true if it was asked to, or the folder was unmounted. */
+  readonly ended: Promise<boolean>
+  readonly #server: ChildProcessWithoutNullStreams
+  readonly #ready: Promise<void>
+  readonly #namespaces: readonly string[]
+
+  /** Mounts for all programs of this user. @throws CardumenError `operation-unsupported`, `option-invalid`. */
+  static async at(given: string, options: MountOptions): Promise<Mount> {
+    checkDevice()
+    const launcher = await publicLauncher()
+    return await new Mount(await emptyFolder(given), [], launcher, options).#started()
+  }
+
+  /**
+   * Mounts in a namespace, for any number of commands; see `commandLine`. It needs no root, and leaves nothing behind.
+   * @throws CardumenError `operation-unsupported` with what is missing.
+   */
+  static async private(options: MountOptions): Promise<Mount> {
+    checkDevice()
+    const namespaces = (await mayMount()) ? mountNamespace : [...userNamespace, ...mountNamespace]
+    const failure = await failureOf('unshare', ...namespaces, 'true')
+    if (failure !== undefined)
+      throw unsupported(
+        `A private mount needs user namespaces, and "unshare" of util-linux 2.35 or later: ${failure}`,
+        'Check the sysctls user.max_user_namespaces and kernel.apparmor_restrict_unprivileged_userns, or use "cardumen mount".',
+      )
+    const launcher = ['unshare', ...namespaces, 'sh', '-c', mountScript, 'sh']
+    return await new Mount(privateFolder(), namespaces, launcher, options).#started()
+  }
+
+  private constructor(
+    folder: string,
+    namespaces: readonly string[],
+    [file = '', ...args]: readonly string[],
+    options: MountOptions,
+  ) {
+    this.folder = folder
+    this.#namespaces = namespaces
+    const entry = fileURLToPath(siblingModule(import.meta.url, '../../cli/mount-server'))
+    const command = [
+      process.execPath,
+      '--expose-gc',
+      '--max-semi-space-size=4',
+      entry,
+      ...(namespaces.length === 0 ? [folder] : []),
+    ]
+    // In a session of its own, Ctrl-C and Ctrl-Z do not reach it.
+    const server = spawn(file, [...args, stateFolderOf(options), folder, ...command], {
+      cwd: '/',
+      detached: true,
+      env: { ...process.env, ...variablesFor(stateFolderOf(options), engineAddressOf(options)) },
+    })
+    this.#server = server
+    const lines: string[] = []
+    let onLine = (line: string): unknown => lines.push(line)
+    createInterface(server.stderr).on('line', (line) => onLine(line))
+    server.on('error', (error) => onLine(error.message))
+    server.stdin.on('error', () => undefined)
+    this.ended = new Promise((resolve) => server.on('close', (code) => resolve(code === 0)))
+    this.#ready = new Promise((resolve, reject) => {
+      server.stdout.once('data', () => {
+        onLine = (line) => options.onFailure?.(line)
+        resolve()
+      })
+      void this.ended.then(() =>
+        reject(
+          unsupported(
+            `${folder} could not be mounted: ${lines.join(' ') || 'its server has ended.'}`,
+            '"cardumen doctor" checks the system.',
+          ),
+        ),
+      )
+    })
+  }
+
+  /** What to spawn to run a command in a private mount. The process becomes the command, so signals and exit codes are its own. */
+  commandLine(
+    file: string,
+    args: readonly string[],
+    view: MountView = {},
+  ): { readonly file: string; readonly args: string[] } {
+    const { mountedPath = '/', path = mountedPath } = view
+    const shown = resolve(this.folder, `./${mountedPath}`)
+    const isUser = this.#namespaces.includes('--user')
+    const enter = [
+      '--target',
+      String(this.#server.pid),
+      '--mount',
+      ...(isUser ? ['--user', '--preserve-credentials'] : []),
+    ]
+    const script = [
+      'sh',
+      '-c',
+      enterScript,
+      'cardumen',
+      shown,
+      view.mountPoint ?? shown,
+      path.slice(mountedPath.length),
+    ]
+    const dropRights = isUser ? ['setpriv', '--inh-caps=-all', '--ambient-caps=-all', '--'] : []
+    return {
+      file: 'nsenter',
+      args: [...enter, 'unshare', ...this.#namespaces, ...script, ...dropRights, file, ...args],
+    }
+  }
+
+  /** Programs that still use the mount get ENOTCONN. */
+  async close(): Promise<void> {
+    this.#server.stdin.end()
+    await this.#killUnless(this.ended, toolMsMax)
+    if (this.#namespaces.length === 0 && isAbandoned(this.folder)) await unmount(this.folder)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #started(): Promise<this> {
+    try {
+      await this.#killUnless(this.#ready, startMsMax)
+      return this
+    } catch (error) {
+      await this.close()
+      throw error
+    }
+  }
+
+  async #killUnless(event: Promise<unknown>, withinMs: number): Promise<void> {
+    const timer = setTimeout(() => this.#server.kill('SIGKILL'), withinMs)
+    await event.finally(() => clearTimeout(timer))
+  }
+}
+
+/** Detaches the folder, even if programs still use it. */
+export async function unmount(folder: string): Promise<void> {
+  if ((await failureOf('umount', '-icl', folder)) !== undefined) await failureOf('fusermount3', '-uz', folder)
+}
+
+/** Whether it is a mount whose server has died. The kernel never answers `statfs` from a cache. */
+export function isAbandoned(folder: string): boolean {
+  return systemFolderOf(folder)?.mountPoint === folder && attempt(() => statfsSync(folder)) === undefined
+}
+
+function checkDevice(): void {
+  if (process.platform !== 'linux' || endianness() !== 'LE')
+    throw unsupported(
+      'A mount needs FUSE on little-endian Linux. Here, use WebDAV.',
+      `Run "cardumen dav --port 8080", and then ${process.platform === 'win32' ? '"net use Z: http://127.0.0.1:8080/"' : 'connect to http://127.0.0.1:8080/ in your file manager (Finder: Go, Connect to Server)'} with the password that it prints.`,
+    )
+  try {
+    closeSync(openSync('/dev/fuse', 'r+'))
+  } catch (error) {
+    throw unsupported(
+      `A mount needs the device /dev/fuse: ${messageOf(error)}.`,
+      `Install the package fuse3, or start the container with "--device /dev/fuse --cap-add SYS_ADMIN". ${davHint}`,
+    )
+  }
+}
+
+async function mayMount(): Promise<boolean> {
+  return (await failureOf('unshare', ...mountNamespace, 'true')) === undefined
+}
+
+async function publicLauncher(): Promise<string[]> {
+  if (await mayMount()) return ['sh', '-c', mountScript, 'sh']
+  for (const tool of ['fusermount3', 'python3'])
+    if ((await failureOf(tool, '-V')) !== undefined)
+      throw unsupported(
+        `Without root, a mount for all programs needs ${tool}.`,
+        'Install the packages fuse3 and python3, or use "cardumen shell", which needs neither.',
+      )
+  return ['python3', '-I', '-c', fusermountScript]
+}
+
+/** An empty folder holds nothing that the server needs, so the server never waits for its own mount. */
+async function emptyFolder(given: string): Promise<string> {
+  const parent = dirname(resolve(given))
+  mkdirSync(parent, { recursive: true })
+  const folder = attempt(() => realpathSync.native(given)) ?? join(realpathSync(parent), basename(resolve(given)))
+  if (isAbandoned(folder)) await unmount(folder)
+  if (systemFolderOf(folder) !== undefined) throw new CardumenError('option-invalid', `${given} is mounted already.`)
+  mkdirSync(folder, { recursive: true })
+  if (readdirSync(folder).length === 0) return folder
+  throw new CardumenError('option-invalid', `${given} is not empty, and a mount would hide its files.`, {
+    hint: 'Name an empty folder, or a new one.',
+  })
+}
+
+/** The same path on every host, so that absolute paths hold there too. */
+function privateFolder(): string {
+  const uid = process.getuid?.()
+  const folder = `/tmp/cardumen-files-${uid}`
+  attempt(() => mkdirSync(folder, { mode: 0o700 }))
+  const found = attempt(() => lstatSync(folder))
+  if (systemFolderOf(folder) !== undefined || (found?.isDirectory() === true && found.uid === uid)) return folder
+  throw unsupported(`A private mount needs ${folder} to be a folder of this user.`, 'Remove it, or make /tmp writable.')
+}
+
+/** Resolves to undefined if the tool succeeds. */
+function failureOf(file: string, ...args: string[]): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    execFile(file, args, { cwd: '/', timeout: toolMsMax }, (error, _, stderr) =>
+      resolve(error === null ? undefined : stderr.trim() || error.message),
+    )
+  })
+}
+
+function unsupported(message: string, hint: string): CardumenError {
+  return new CardumenError('operation-unsupported', message, { hint })
+}

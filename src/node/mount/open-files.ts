@@ -1,0 +1,222 @@
+/**
+ * Reads and changes the contents of a mount's files.
+ *
+ * Changes go to a working copy, which becomes the next version at `close` or `fsync`. The operations that change one file
+ * take turns, so a version is never stored under a name that the file has just lost.
+ */
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { type Files, type FileStat, pieceBytesMax, type PutOptions } from '../../services/files/interface.ts'
+import { earlyCollection } from '../early-collection.ts'
+import { Refusal } from './errno.ts'
+import { detach, type FileInode, type FolderInode, identityOf, type Inode, type Inodes, isSameFile } from './inodes.ts'
+import { WorkingCopy } from './working-copy.ts'
+
+const blocksKeptMax = 12
+const blocksAhead = 3
+const appendAttemptsMax = 256
+
+export interface FileChanges {
+  readonly sizeBytes?: number | undefined
+  readonly modifiedMs?: number | undefined
+  readonly isExecutable?: boolean | undefined
+}
+
+export class OpenFiles {
+  /** When a transfer last advanced. A large file may take any time. */
+  progressAtMs = 0
+  readonly #files: Files
+  readonly #inodes: Inodes
+  readonly #localFolder: string
+  readonly #blocks = new BoundedMap<string, Promise<Uint8Array>>(blocksKeptMax)
+
+  constructor(files: Files, inodes: Inodes, localFolder: string) {
+    this.#files = files
+    this.#inodes = inodes
+    this.#localFolder = localFolder
+  }
+
+  async read({ copy, stored }: FileInode, offset: number, sizeBytes: number): Promise<Uint8Array[]> {
+    earlyCollection.onRead(sizeBytes)
+    if (copy !== undefined) return [copy.read(offset, sizeBytes)]
+    if (stored === undefined) return []
+    const end = Math.min(stored.sizeBytes, offset + sizeBytes)
+    const pieces: Uint8Array[] = []
+    for (let start = offset - (offset % pieceBytesMax); start < end; start += pieceBytesMax) {
+      const isSequential = start >= offset && this.#blocks.has(blockKeyOf(stored, start - pieceBytesMax))
+      const block = this.#block(stored, start)
+      for (let ahead = 1; isSequential && ahead <= blocksAhead; ahead++)
+        void this.#block(stored, start + ahead * pieceBytesMax)
+      pieces.push((await block).subarray(Math.max(0, offset - start), end - start))
+    }
+    return pieces
+  }
+
+  /** @param bytes - valid only during the call. */
+  async write(file: FileInode, offset: number, bytes: Uint8Array, isAppend: boolean): Promise<void> {
+    const apply = (copy: WorkingCopy, given: Uint8Array): void => {
+      copy.write(offset, given)
+      markChanged(file, isAppend ? offset : undefined)
+    }
+    if (file.copy !== undefined && file.turn === undefined) return apply(file.copy, bytes)
+    const kept = Buffer.from(bytes)
+    await inTurn(file, async () => apply(await this.#copyOf(file), kept))
+  }
+
+  /** @param isOpen - true if a `close` will follow, which stores the change. */
+  change(file: FileInode, changes: FileChanges, isOpen: boolean): Promise<void> {
+    return inTurn(file, async () => {
+      const isStoredLater = isOpen || file.isDirty === true
+      if (changes.sizeBytes !== undefined) {
+        const copy = await this.#copyOf(file, changes.sizeBytes)
+        copy.truncate(changes.sizeBytes)
+        markChanged(file, undefined)
+      }
+      const { modifiedMs = file.modifiedMs, isExecutable = file.isExecutable } = changes
+      const isChanged = modifiedMs !== file.modifiedMs || isExecutable !== file.isExecutable
+      if (isChanged && file.isDirty !== true) await this.#storeAttributes(file, { modifiedMs, isExecutable })
+      Object.assign(file, { modifiedMs, isExecutable })
+      if (!isStoredLater) await this.store(file).finally(() => this.#dropUnlessOpen(file))
+    })
+  }
+
+  /** A change through a memory map can come after the last `close`, and is stored here. */
+  async release(file: FileInode): Promise<void> {
+    file.opens--
+    if (file.copy === undefined && file.isDirty !== true && file.turn === undefined) return
+    await inTurn(file, async () => {
+      try {
+        if (file.opens === 0 && file.hasFailed !== true) await this.store(file)
+      } finally {
+        await this.#dropUnlessOpen(file)
+      }
+    })
+  }
+
+  /** Call it in the file's turn. */
+  async store(file: FileInode): Promise<void> {
+    const { parent, name, modifiedMs, isExecutable, appendedFrom } = file
+    if (file.isDirty !== true || parent === undefined) return
+    const copy = await this.#copyOf(file)
+    const options = { modifiedMs, isExecutable, copies: file.stored?.copies, onProgress: () => this.#onProgress() }
+    file.hasFailed = true
+    if (appendedFrom !== undefined) await this.#append(file, parent, copy, appendedFrom, options)
+    else file.stored = await this.#inodes.change(parent, name, () => parent.files.put(name, copy.asSource(), options))
+    file.hasFailed = false
+    file.isDirty = false
+    // The name may lead to a version that came from elsewhere while this one was open.
+    if (parent.children.get(name) !== file) await this.#inodes.recall(parent.children.get(name))
+  }
+
+  /** Adds to the latest version, so that no host's appends are lost. */
+  async #append(
+    file: FileInode,
+    parent: FolderInode,
+    copy: WorkingCopy,
+    from: number,
+    options: PutOptions,
+  ): Promise<void> {
+    const { name } = file
+    for (let attempt = 0; attempt < appendAttemptsMax; attempt++) {
+      const latest = await this.#inodes.stat(parent, name)
+      const isOwn = isSameFile(file.stored, latest)
+      const source = isOwn
+        ? copy.asSource()
+        : chain(latest ? this.#files.stream(latest.capability) : [], copy.piecesFrom(from))
+      try {
+        const put = () => parent.files.put(name, source, { ...options, expected: latest ?? 'absent' })
+        const stored = await this.#inodes.change(parent, name, put)
+        if (isOwn) file.stored = stored
+        else await this.#inodes.recall(file)
+        return
+      } catch (error) {
+        if (!isCardumenError(error, 'name-clash')) throw error
+      }
+    }
+    throw new Refusal('EBUSY')
+  }
+
+  /** Makes a version that shares the contents, since other mounts notice only changes of names. */
+  async #storeAttributes(file: FileInode, changes: Omit<FileChanges, 'sizeBytes'>): Promise<void> {
+    const { parent, name, stored } = file
+    if (parent === undefined || stored === undefined) return
+    const expected = await this.#inodes.stat(parent, name)
+    if (!isSameFile(stored, expected)) return
+    try {
+      file.stored = await this.#inodes.change(parent, name, () =>
+        parent.files.copy(stored.capability, name, { ...changes, expected }),
+      )
+    } catch (error) {
+      // The version has been replaced, and its attributes with it.
+      if (!isCardumenError(error, 'name-clash')) throw error
+    }
+  }
+
+  async #dropUnlessOpen(file: FileInode): Promise<void> {
+    if (file.opens > 0) return
+    file.copy?.close()
+    file.copy = undefined
+    if (file.isDirty !== true) return
+    // The kernel has pages that were never stored.
+    file.isDirty = false
+    detach(file)
+    await this.#inodes.recall(file)
+  }
+
+  async #copyOf(file: FileInode, sizeBytes = file.stored?.sizeBytes ?? 0): Promise<WorkingCopy> {
+    if (file.copy !== undefined) return file.copy
+    const copy = new WorkingCopy(this.#localFolder)
+    try {
+      if (file.stored !== undefined && sizeBytes > 0)
+        for await (const piece of this.#files.stream(file.stored.capability, { sizeBytes })) {
+          copy.write(copy.sizeBytes, piece)
+          this.#onProgress()
+        }
+    } catch (error) {
+      copy.close()
+      throw error
+    }
+    return (file.copy = copy)
+  }
+
+  #block(stored: FileStat, offset: number): Promise<Uint8Array> {
+    const key = blockKeyOf(stored, offset)
+    const kept = this.#blocks.get(key)
+    if (kept !== undefined) return kept
+    const block = Array.fromAsync(this.#files.stream(stored.capability, { offset, sizeBytes: pieceBytesMax })).then(
+      (pieces) => (pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces)),
+    )
+    block.catch(() => this.#blocks.delete(key))
+    this.#blocks.set(key, block)
+    return block
+  }
+
+  #onProgress(): void {
+    this.progressAtMs = performance.now()
+  }
+}
+
+/** Runs `work` after the earlier operations on a file. For anything else, it runs at once. */
+export function inTurn<Result>(inode: Inode | undefined, work: () => Promise<Result>): Promise<Result> {
+  if (inode?.kind !== 'file') return work()
+  const turn: Promise<Result> = (inode.turn?.then(work, work) ?? work()).finally(() => {
+    if (inode.turn === turn) inode.turn = undefined
+  })
+  inode.turn = turn
+  return turn
+}
+
+function markChanged(file: FileInode, appendedAt: number | undefined): void {
+  if (appendedAt === undefined || file.isDirty !== true) file.appendedFrom = appendedAt
+  file.isDirty = true
+  file.hasFailed = false
+  file.modifiedMs = Date.now()
+}
+
+function blockKeyOf({ digest, capability, modifiedMs, sizeBytes }: FileStat, offset: number): string {
+  return `${digest ?? `${identityOf(capability)} ${modifiedMs} ${sizeBytes}`} ${offset}`
+}
+
+async function* chain(...sources: (Iterable<Uint8Array> | AsyncIterable<Uint8Array>)[]): AsyncGenerator<Uint8Array> {
+  for (const source of sources) yield* source
+}

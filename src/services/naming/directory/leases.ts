@@ -1,0 +1,189 @@
+/**
+ * Lets a member cache names without ever showing one that another member has finished changing.
+ *
+ * The holder of a lease says which directories it caches, and keeps one call of `recalls` open. A change is answered only
+ * when each other holder has dropped the name and called again, or its lease has expired. Leases live in the memory of the
+ * server, so a holder drops everything when its call fails.
+ */
+import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { signalSource } from '../../../base/signal.ts'
+import { Capability } from '../../../kernel/capabilities/capability.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { settlesWithin, sleep } from '../../../kernel/sleep.ts'
+import type { Clock } from '../../../platform/clock.ts'
+import { mayKnowOf } from './access.ts'
+import type { PlannedChange } from './edits.ts'
+import { LeasingDirectoryService, rowsPerPageMax } from './interface.ts'
+
+/** The longest that a holder which has died delays a change. */
+export const leaseMs = 4_000
+const renewalMs = 1_000
+const directoriesPerLeaseMax = 65_536
+
+export interface Recall {
+  readonly directory: number
+  readonly name: string
+}
+
+interface Granted {
+  readonly id: number
+  /** The holder's rights in each directory that it caches. */
+  readonly directories: Map<number, number>
+  readonly recalls: (Recall & { readonly onDropped: () => void })[]
+  /** How many of the recalls the last answer contained. */
+  sentCount: number
+  wake?: () => void
+  cancelExpiry?: () => void
+}
+
+/** The server's side. */
+export class Leases {
+  readonly #member: Pick<Member, 'clock' | 'random'>
+  readonly #granted = new Map<string, Granted>()
+
+  constructor(member: Pick<Member, 'clock' | 'random'>) {
+    this.#member = member
+  }
+
+  /** Without `id`, it ends the holder's lease and begins an empty one. @throws CardumenError `lease-lost`. */
+  async renew(holder: string, id: number | undefined): Promise<{ lease: number; recalls: Recall[] }> {
+    const { clock } = this.#member
+    const lease = id === undefined ? this.#grant(holder) : this.#leaseOf(holder, id)
+    lease.cancelExpiry?.()
+    lease.cancelExpiry = clock.after(leaseMs, () => this.#end(holder), { background: true })
+    for (const { onDropped } of lease.recalls.splice(0, lease.sentCount)) onDropped()
+    if (id !== undefined && lease.recalls.length === 0)
+      await settlesWithin(clock, renewalMs, new Promise<void>((resolve) => (lease.wake = resolve)))
+    const recalls = lease.recalls.slice(0, rowsPerPageMax).map(({ directory, name }) => ({ directory, name }))
+    lease.sentCount = recalls.length
+    return { lease: lease.id, recalls }
+  }
+
+  /** @throws CardumenError `lease-lost`. */
+  extend(holder: string, id: number, directory: number, rights: number): void {
+    const { directories } = this.#leaseOf(holder, id)
+    if (directories.size >= directoriesPerLeaseMax)
+      throw new CardumenError('lease-lost', `A lease covers at most ${directoriesPerLeaseMax} directories.`)
+    directories.set(directory, rights | (directories.get(directory) ?? 0))
+  }
+
+  /** Call it after the commit, so that it also finds a holder that began to cache just before. */
+  recall(writer: string, changes: () => readonly PlannedChange[]): Promise<unknown> | undefined {
+    if (this.#granted.size === 0) return undefined
+    const dropped: Promise<void>[] = []
+    for (const { directory, name, before, after } of changes())
+      for (const [holder, lease] of this.#granted) {
+        const held = lease.directories.get(directory)
+        if (holder === writer || held === undefined || !(mayKnowOf(before, held) || mayKnowOf(after, held))) continue
+        dropped.push(new Promise((onDropped) => lease.recalls.push({ directory, name, onDropped })))
+        lease.wake?.()
+      }
+    return Promise.all(dropped)
+  }
+
+  close(): void {
+    for (const holder of this.#granted.keys()) this.#end(holder)
+  }
+
+  #grant(holder: string): Granted {
+    this.#end(holder)
+    const id = Math.floor(this.#member.random.next() * 2 ** 48)
+    const lease: Granted = { id, directories: new Map(), recalls: [], sentCount: 0 }
+    this.#granted.set(holder, lease)
+    return lease
+  }
+
+  #leaseOf(holder: string, id: number): Granted {
+    const lease = this.#granted.get(holder)
+    if (lease?.id === id) return lease
+    throw new CardumenError('lease-lost', 'The lease on cached names has ended; drop them, and ask for a new one.')
+  }
+
+  #end(holder: string): void {
+    const lease = this.#granted.get(holder)
+    if (lease === undefined) return
+    this.#granted.delete(holder)
+    lease.cancelExpiry?.()
+    lease.wake?.()
+    for (const { onDropped } of lease.recalls) onDropped()
+  }
+}
+
+export interface NameLeaseOptions {
+  /** The present member, which changes when the process joins again. It can hold only one lease. */
+  readonly member: () => Member
+  readonly root: Capability
+  /** Drops these names, or all. The member's own changes are not recalled. */
+  readonly drop: (recalls: readonly Recall[] | 'all') => Promise<void>
+}
+
+/** The holder's side. With a server of a release that has no leases, it covers nothing. */
+export class NameLease {
+  readonly #options: NameLeaseOptions
+  readonly #clock: Clock
+  readonly #closed = signalSource()
+  readonly #renewing: Promise<void>
+  #held: { readonly id: number; readonly directories: Set<number>; untilMs: number } | undefined
+
+  constructor(options: NameLeaseOptions) {
+    this.#options = options
+    this.#clock = options.member().clock
+    this.#renewing = this.#renew()
+  }
+
+  /** Cached names may be used for this long. */
+  get leftMs(): number {
+    return this.#held === undefined ? 0 : Math.max(0, this.#held.untilMs - this.#clock.now())
+  }
+
+  /** True if what is read from the directory from now on may be cached until it is dropped. */
+  async cover(directory: Capability): Promise<boolean> {
+    const held = this.#held
+    const { port, object } = Capability.partsOf(directory)
+    if (held === undefined || port !== Capability.portOf(this.#options.root)) return false
+    if (held.directories.has(object)) return true
+    const client = this.#options.member().open(LeasingDirectoryService, directory)
+    await client
+      .lease({ lease: held.id }, { timeoutMs: renewalMs })
+      .then(() => held.directories.add(object), ignoreCardumenError)
+    return held === this.#held && held.directories.has(object)
+  }
+
+  /** Returns the lease, so that no writer waits for it to expire. */
+  async close(): Promise<void> {
+    this.#closed.abort()
+    await this.#renewing
+    const { member, root } = this.#options
+    if (member().endError === undefined)
+      await member()
+        .open(LeasingDirectoryService, root)
+        .recalls({}, { timeoutMs: renewalMs })
+        .catch(ignoreCardumenError)
+  }
+
+  async #renew(): Promise<void> {
+    const { signal } = this.#closed
+    while (!signal.aborted) {
+      await this.#hold().catch(ignoreCardumenError)
+      const wasHeld = this.#held !== undefined
+      this.#held = undefined
+      if (!wasHeld) await sleep(this.#clock, renewalMs, signal).catch(ignoreCardumenError)
+      else if (!signal.aborted) await this.#options.drop('all')
+    }
+  }
+
+  /** Returns when the lease is full. */
+  async #hold(): Promise<void> {
+    const { member, root, drop } = this.#options
+    const client = member().open(LeasingDirectoryService, root)
+    const options = { timeoutMs: leaseMs, signal: this.#closed.signal }
+    const directories = new Set<number>()
+    while (directories.size < directoriesPerLeaseMax) {
+      const untilMs = this.#clock.now() + leaseMs
+      const { lease: id, recalls } = await client.recalls({ lease: this.#held?.id }, options)
+      this.#held ??= { id, directories, untilMs }
+      this.#held.untilMs = untilMs
+      await drop(recalls)
+    }
+  }
+}
