@@ -27,6 +27,7 @@ export interface SimulateOptions extends Omit<MemberScenarioOptions, 'name'>, Se
 const optionNames = [
   ...(['name', 'about', 'members', 'membersMin', 'hosts', 'sites', 'duration', 'durationMs', 'network'] as const),
   'rejoin',
+  'tags',
   ...(['faultKinds', 'program', 'modules', 'programs', 'reaches'] as const),
   ...(['seed', 'seeds', 'faults', 'shrink', 'traceFile'] as const),
 ] as const

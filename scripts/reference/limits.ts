@@ -122,6 +122,11 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
     'src/services/memory/interface.ts',
     'accessBytesMax',
   ],
+  [
+    'Pages of one segment or mapped file in memory, by default',
+    'src/services/memory/interface.ts',
+    'residentBytesDefault',
+  ],
   ['Writes to a region under one lock', 'src/services/memory/interface.ts', 'changesMax'],
   ['Writers of shared memory in one process at once', 'src/services/memory/pager.ts', 'writersAtOnceMax'],
   ['Groups of a queue in memory', 'src/services/durable/queues/job-window.ts', 'groupsMax'],

@@ -61,6 +61,7 @@ import { DirectoryHost } from './naming/directory/host.ts'
 import type { CapabilitySet } from './naming/environment.ts'
 import { mayBeFile } from './naming/file-objects.ts'
 import { checkTarget, Resources, type ResourceTarget } from './naming/resources/client.ts'
+import type { Removers } from './naming/resources/interface.ts'
 import { Queues } from './durable/queues/client.ts'
 import { QueueServer } from './durable/queues/server.ts'
 import type { Threads } from './compute/interface.ts'
@@ -256,7 +257,7 @@ export class Wiring {
       ownThreads,
       isConfined: machine.isConfined === true,
     })
-    this.resources = new Resources(member, () => this.directory, {
+    const removers: Removers = {
       object: (id, removeResource) => this.objects.destroy(id, removeResource),
       queue: (id) => this.schedules.checkUnused(id).then(() => this.queues.remove(id)),
       space: async (id, removeResource) => (await this.#tupleSpaces.get()).remove(id, removeResource),
@@ -265,6 +266,9 @@ export class Wiring {
       schedule: (id) => this.schedules.onDestroyed(id),
       segment: async (id) => (await this.memory.get()).remove(id),
       service: async (id) => (await this.kept.client()).onDestroyed(id),
+    }
+    this.resources = new Resources(member, () => this.directory, removers, {
+      segment: async (id) => (await this.memory.get()).describe(id),
     })
     this.kept = new KeptServices(
       { member, resources: this.resources, bundles: () => this.bundles },
@@ -521,12 +525,16 @@ export class Wiring {
     if (errors.length > 0) throw errors[0]
   }
 
-  /** Resolves when the member leads nothing any more, and is in no group. */
+  /** Resolves when the member leads nothing any more, is in no group, and has flushed its segments. */
   #withdraw(options: CloseOptions): Promise<unknown> | undefined {
     this.#isLeaving = true
     this.#topics?.limitClosing(options)
     const resigned = this.#leaders?.close(options)
     const left = this.#groups.started?.then((groups) => groups.close(options))
-    return left ? Promise.all([resigned, left]) : resigned
+    const flushed = this.memory.started?.then(
+      (memory) => memory.handOver(),
+      () => undefined,
+    )
+    return left || flushed ? Promise.all([resigned, left, flushed]) : resigned
   }
 }

@@ -25,6 +25,7 @@ import { standstillMutants } from './standstill-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
 import { topicMutants } from './topic-mutants.ts'
+import { memoryMutants } from './memory-mutants.ts'
 
 export const mutants: readonly Mutant[] = [
   ...protocolMutants,
@@ -46,6 +47,7 @@ export const mutants: readonly Mutant[] = [
   ...objectMutants,
   ...fileMutants,
   ...topicMutants,
+  ...memoryMutants,
   ...groupMutants,
   ...hostMutants,
   ...keeperMutants,

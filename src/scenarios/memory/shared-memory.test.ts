@@ -14,6 +14,8 @@ describe('shared memory', () => {
       'lock',
       'flush',
       'restored',
+      'evicted',
+      'departed',
     ])
   })
 

@@ -4,8 +4,12 @@
  * Within a generation of the segment, the cells are linearizable, and those under the lock are release consistent. A new
  * generation may begin with older values, but with none that a flush had replaced. Every value is written once, so it
  * tells which write a reader saw.
+ *
+ * One member only reads and one is lent: neither may ever keep unflushed writes. Budgets are drawn, down to one page. When
+ * all is calm, these two are killed and a writer leaves without time to drain, which must lose nothing.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { ownersOfUnflushed } from '../../services/memory/inspect.ts'
 import type { Region, RegionAccess, Segment } from '../../services/memory/interface.ts'
 import type { System } from '../../services/system.ts'
 import { pairEvents } from '../../simulator/checkers/history.ts'
@@ -21,6 +25,8 @@ const pageBytes = 4_096
 const cells = [0, 1, 1_024] as const
 const lockedCells = [2, 2_048] as const
 const limits = { timeoutMs: 4_000 }
+const [leaver, lent, reader] = ['m1', 'm2', 'm3']
+const budgets = [pageBytes, 2 * pageBytes, 3 * pageBytes]
 
 /** `kept-view`: readers look at an earlier view, instead of asking for a new one. */
 type Variant = 'right' | 'kept-view'
@@ -28,6 +34,7 @@ type Variant = 'right' | 'kept-view'
 interface Mapped {
   readonly segment: Segment
   readonly region: Region
+  readonly residentBytesMax: number
   kept?: Readonly<Int32Array>
 }
 
@@ -55,11 +62,13 @@ export const sharedMemoryScenario = scenarioFactory(() => SharedMemoryRun, {
     'regions of a segment are linearizable, or release consistent under a lock, and no death loses a flushed write',
   members: 4,
   hosts: 3,
+  tags: { [lent]: { lent: 1 } },
   durationMs: 10_000,
 })
 
 class SharedMemoryRun extends SystemRun<Variant> {
   readonly #mapped = new WeakMap<System, Mapped>()
+  readonly #budgets = new WeakMap<System, number>()
   /** By their value. */
   readonly #writes = new Map<number, Write>()
   readonly #sections: Section[] = []
@@ -78,9 +87,54 @@ class SharedMemoryRun extends SystemRun<Variant> {
         await this.expectSuccess(`${kind} on ${member}`, () => this.#act({ name: `${member}, last`, member }, kind))
     world.check(checkLinearizable(pairEvents(this.history.events, kv), kv))
     await this.#checkSections()
+    await this.#checkBudgets()
+    await this.#checkDepartures()
   }
 
-  async #act(client: Client, kind: 'get' | 'put' | 'cas' | 'lock' | 'flush'): Promise<void> {
+  async #checkBudgets(): Promise<void> {
+    for (const name of this.world.names)
+      await this.world.on(name, async (system) => {
+        const { region, residentBytesMax } = await this.#map(system)
+        await region.read(0, region.sizeBytes)
+        const { residentBytes } = await region.stats()
+        this.world.expect(residentBytes <= residentBytesMax, 'budget', `${name} keeps ${residentBytes} bytes.`)
+        if (residentBytes < region.sizeBytes) this.count('evicted')
+      })
+  }
+
+  /** Each departing member is the first to use a new segment, and nothing is flushed. */
+  async #checkDepartures(): Promise<void> {
+    const { world } = this
+    for (const name of [reader, lent, leaver]) {
+      const others = world.names.filter((each) => each !== name && world.isUp(each))
+      if (!world.names.includes(name) || others.length === 0) continue
+      const shape = { sizeBytes: 3 * pageBytes, pageBytes, ownerBytesMax: this.pick(budgets) }
+      const on = <Result>(member: string, use: (segment: Segment) => Promise<Result>): Promise<Result> =>
+        world.on(member, async (system) => await use(await system.segments.create(`/memory/of-${name}`, shape)))
+      await on(name, (segment) => segment.read(0, 1))
+      const writers = [name === reader ? this.pick(others) : name, this.pick(others)].slice(0, this.pick([1, 2]))
+      for (const [page, writer] of writers.entries())
+        await on(writer, (segment) => segment.write(page * pageBytes, Uint8Array.of(1)))
+      if (name === leaver) await world.system(name).close({ timeoutMs: 0 })
+      else world.crash(name, this.pick(['process', 'machine']))
+      const bytes = await this.expectSuccess(`a read without ${name}`, () =>
+        on(this.pick(others), (segment) => segment.read(0, shape.sizeBytes)),
+      )
+      const isWhole = writers.every((_, page) => bytes?.[page * pageBytes] === 1)
+      world.expect(isWhole, 'durability', `Writes were lost with ${name}.`)
+      this.count('departed')
+    }
+  }
+
+  async #checkOwner(system: System): Promise<void> {
+    const owners = await ownersOfUnflushed(system.internals.member.engine)
+    for (const { id, address } of system.members())
+      if (owners.includes(address))
+        this.world.expect(id !== lent && id !== reader, 'durability', `${id} keeps unflushed writes.`)
+  }
+
+  async #act(client: Client, wanted: 'get' | 'put' | 'cas' | 'lock' | 'flush'): Promise<void> {
+    const kind = client.member === reader ? 'get' : wanted
     const { world } = this
     const system = world.system(client.member)
     const mapped = await world.on(client.member, () => this.#map(system))
@@ -114,6 +168,7 @@ class SharedMemoryRun extends SystemRun<Variant> {
           () => on(write),
         )
         this.#onWritten([value])
+        await on(() => this.#checkOwner(system))
       }
       this.count(kind)
     } catch (error) {
@@ -125,11 +180,19 @@ class SharedMemoryRun extends SystemRun<Variant> {
   async #map(system: System): Promise<Mapped> {
     const known = this.#mapped.get(system)
     if (known !== undefined) return known
-    await system.segments.create(path, { sizeBytes: 3 * pageBytes, pageBytes, ...limits })
+    await system.segments.create(path, {
+      sizeBytes: 3 * pageBytes,
+      pageBytes,
+      ownerBytesMax: this.pick(budgets),
+      ...limits,
+    })
     const segment = await system.segments.restore(path, limits)
     if (!this.#generations.includes(segment.generation) && this.#generations.push(segment.generation) > 1)
       this.count('restored')
-    const mapped = { segment, region: await system.map(segment, { protection: 'read-write', ...limits }) }
+    const residentBytesMax = this.#budgets.get(system) ?? this.pick(budgets)
+    this.#budgets.set(system, residentBytesMax)
+    const region = await system.map(segment, { protection: 'read-write', residentBytesMax, ...limits })
+    const mapped = { segment, region, residentBytesMax }
     this.#mapped.set(system, mapped)
     return mapped
   }

@@ -8,14 +8,19 @@ import { rights } from '../../kernel/capabilities/rights.ts'
 import type { Member } from '../../kernel/member.ts'
 import { request } from '../../store/request.ts'
 import type { Contents } from '../contents/client.ts'
+import type { FileStat } from '../files/interface.ts'
+import { blockBytes } from '../members/content-operations.ts'
 import { checkTarget, resourceIs, type Resources, type ResourceUse } from '../naming/resources/client.ts'
 import { mayBeFile } from '../naming/file-objects.ts'
 import type { System } from '../system.ts'
+import { type Reads, readsOf, WritableFile, type Writes, writesOf } from './backings.ts'
+import { describeSegment } from './inspect.ts'
 import {
   type CreateSegmentOptions,
   type RegionOptions,
   type MemoryOptions,
   type Region,
+  residentBytesDefault,
   type Segment,
   segmentBytesMax,
   type Segments,
@@ -46,6 +51,7 @@ export interface MemoryParts {
 interface Opened {
   readonly source: Source
   readonly capability: Capability
+  readonly file?: FileStat
 }
 
 /** By system, since a segment outlives the member that has opened it. */
@@ -61,10 +67,11 @@ export class SharedMemory implements Segments {
   }
 
   async create(path: string, options: CreateSegmentOptions): Promise<Segment> {
-    checkOptions(options, 'segments.create', ['sizeBytes', 'pageBytes'])
-    const { sizeBytes, pageBytes = pageBytesDefault, ...limits } = options
+    checkOptions(options, 'segments.create', ['sizeBytes', 'pageBytes', 'ownerBytesMax'])
+    const { sizeBytes, pageBytes = pageBytesDefault, ownerBytesMax, ...limits } = options
     checkCount('sizeBytes', sizeBytes, 1, segmentBytesMax)
     checkOneOf('pageBytes', pageBytes, pageSizes)
+    if (ownerBytesMax !== undefined) checkCount('ownerBytesMax', ownerBytesMax, pageBytes)
     const { member, resources } = this.#parts
     const resource = await resources.open(path, 'segment', writing, withDefault(limits))
     const { id, object, capability } = resource
@@ -72,7 +79,7 @@ export class SharedMemory implements Segments {
     await request(member, { subject: resource.path, ...limits }, (guard) =>
       guard.transact({
         conditions: [resourceIs(object, resource), { kind: 'absent', key: headPrefix + id }],
-        then: [putHead(id, head)],
+        then: [putHead(id, ownerBytesMax === undefined ? head : { ...head, ownerBytesMax })],
       }),
     )
     const segment = await this.open(capability, limits)
@@ -90,37 +97,43 @@ export class SharedMemory implements Segments {
   }
 
   async map(target: Segment | string | Capability, options: RegionOptions = {}): Promise<Region> {
-    checkOptions(options, 'map', ['offset', 'sizeBytes', 'protection', 'paging'])
-    const { offset = 0, sizeBytes: wantedBytes, protection = 'read', paging = 'demand', ...limits } = options
+    checkOptions(options, 'map', ['offset', 'sizeBytes', 'protection', 'paging', 'residentBytesMax'])
+    const { offset = 0, sizeBytes: wantedBytes, protection = 'read', paging = 'demand', ...others } = options
+    const { residentBytesMax = residentBytesDefault, ...limits } = others
+    checkCount('residentBytesMax', residentBytesMax, 1)
     checkOneOf('protection', protection, ['read', 'read-write'])
     checkOneOf('paging', paging, ['demand', 'whole'])
     if (offset % alignmentBytes !== 0) throw invalidOption('offset', offset, `a multiple of ${alignmentBytes}`)
-    const { source, capability } = await this.#resolve(target, limits)
+    const opened = await this.#resolve(target, limits)
+    const { source, capability } = opened
     const sizeBytes = wantedBytes ?? Math.max(0, source.sizeBytes - offset)
     const range = rangeIn(source.sizeBytes, offset, sizeBytes)
     const mayRead = (given: MemoryOptions): Promise<unknown> | undefined =>
       source.kind === 'file' ? undefined : this.#check(capability, reading, given)
-    const mayWrite = async (given: MemoryOptions): Promise<SegmentSource> => {
-      if (source.kind === 'file') throw new CardumenError('right-missing', 'A file never changes; map it to read it.')
-      if (protection === 'read')
-        throw new CardumenError('right-missing', "The region is read-only; map it with protection: 'read-write'.")
-      await this.#check(capability, writing, given)
-      return source
-    }
     await mayRead(limits)
-    if (protection === 'read-write') await mayWrite(limits)
-    const { pager } = this
+    // The range may begin and end inside a page.
+    const wholeBytes = sizeBytes + 2 * (source.kind === 'file' ? blockBytes : source.pageBytes)
+    const budgetBytes = Math.max(residentBytesMax, paging === 'whole' ? wholeBytes : 0)
+    const { reads, writes } =
+      protection === 'read'
+        ? { reads: await readsOf(this.pager, source, budgetBytes), writes: undefined }
+        : await this.#writable(target, opened, budgetBytes, limits)
+    const mayWrite = async (given: MemoryOptions): Promise<Writes> => {
+      if (writes === undefined)
+        throw new CardumenError('right-missing', "The region is read-only; map it with protection: 'read-write'.")
+      if (source.kind === 'segment') await this.#check(capability, writing, given)
+      return writes
+    }
     const { system, resources } = this.#parts
-    const { handle, memory } = await pager.map(source, limits)
     const region = new MappedRegion({
-      ...{ pager, handle, memory, offset, sizeBytes, mayRead, mayWrite },
+      ...{ reads, offset, sizeBytes, mayRead, mayWrite },
       takeLock: async (lock, given) => ({
         id: (await resources.open(lock, 'lock', 'modify', withDefault(given))).id,
         hold: await system.lock(lock).holdAsync(withDefault(given)),
       }),
     })
     try {
-      if (paging === 'whole') await pager.fault({ handle, ...range }, limits)
+      if (paging === 'whole') await reads.view(range, limits)
       return region
     } catch (error) {
       await region.close()
@@ -128,9 +141,38 @@ export class SharedMemory implements Segments {
     }
   }
 
+  describe(id: string): Promise<string> {
+    return describeSegment(this.#parts.member, id)
+  }
+
   /** Deletes what a segment has stored, when it is destroyed. */
   remove(id: string): Promise<void> {
     return removeSegment(this.#parts.member.engine, id)
+  }
+
+  /** Flushes and gives up the segments whose writes this member keeps. */
+  async handOver(): Promise<void> {
+    if (this.pager instanceof MemberPager) await this.pager.handOver()
+  }
+
+  async #writable(
+    target: unknown,
+    { source, capability, file }: Opened,
+    budgetBytes: number,
+    options: MemoryOptions,
+  ): Promise<{ readonly reads: Reads; readonly writes: Writes }> {
+    const { member, system } = this.#parts
+    if (source.kind === 'segment') {
+      await this.#check(capability, writing, options)
+      return { reads: await readsOf(this.pager, source, budgetBytes), writes: writesOf(this.pager, source) }
+    }
+    if (typeof target !== 'string' || file === undefined)
+      throw new CardumenError('right-missing', 'A capability names one version of a file; map its path to write to it.')
+    // Checks the right to edit.
+    await system.files.edit(target)
+    const open = (stat: FileStat): Promise<Reads> => readsOf(this.pager, sourceOf(stat), budgetBytes)
+    const writable = new WritableFile({ member, files: system.files, path: target, open }, file, await open(file))
+    return { reads: writable, writes: writable }
   }
 
   async #open(target: string | Capability, options: MemoryOptions, restores: boolean): Promise<Segment> {
@@ -204,14 +246,11 @@ export class SharedMemory implements Segments {
     const { files } = this.#parts.system
     const stat = typeof target === 'string' || mayBeFile(target) ? await files.stat(target) : undefined
     if (stat?.kind !== 'file') return await this.#resolve(await this.open(stat?.capability ?? target, options), options)
-    const { capability, digest, sizeBytes } = stat
-    if (digest === undefined)
-      throw new CardumenError('wrong-kind', 'A file of another server can change, so it cannot be mapped.', {
-        hint: 'Copy it into the system with files.copy.',
-      })
+    const { capability } = stat
+    const source = sourceOf(stat)
     // Checks the right to read.
     await files.read(capability, { sizeBytes: 0 })
-    return { source: { kind: 'file', digest, sizeBytes }, capability }
+    return { source, capability, file: stat }
   }
 
   /** Undefined if the answer is in memory. */
@@ -224,6 +263,14 @@ export class SharedMemory implements Segments {
   #draw(): string {
     return toHex(this.#parts.member.crypto.randomBytes(8))
   }
+}
+
+function sourceOf({ digest, sizeBytes }: FileStat): Source {
+  if (digest === undefined)
+    throw new CardumenError('wrong-kind', 'A file of another server can change, so it cannot be mapped.', {
+      hint: 'Copy it into the system with files.copy.',
+    })
+  return { kind: 'file', digest, sizeBytes }
 }
 
 function withDefault({ signal, timeoutMs = defaultTimeoutMs }: MemoryOptions): MemoryOptions {

@@ -5,6 +5,8 @@ import type { RequestOptions } from '../../store/request.ts'
 export const segmentBytesMax = 1_073_741_824
 /** What one `read`, `write` or `update` moves, and all the writes under one lock together. */
 export const accessBytesMax = 67_108_864
+/** What a process keeps of one segment or file that it maps, and of one segment that it owns. */
+export const residentBytesDefault = 268_435_456
 /** The writes under one lock. */
 export const changesMax = 65_536
 
@@ -22,6 +24,8 @@ export interface CreateSegmentOptions extends MemoryOptions {
   readonly sizeBytes: number
   /** The unit that is fetched, and that has one writer at a time. A power of two from 4 KiB to 1 MiB; default 64 KiB. */
   readonly pageBytes?: number | undefined
+  /** How much of it the owner keeps in memory. Default 256 MiB. A segment that exists keeps its value. */
+  readonly ownerBytesMax?: number | undefined
 }
 
 /** The segments of a system. */
@@ -63,17 +67,23 @@ export interface RegionOptions extends MemoryOptions {
   readonly offset?: number | undefined
   /** Default: up to the end. */
   readonly sizeBytes?: number | undefined
-  /** Default `read`, which is all that a file allows. */
+  /** Default `read`. To write to a file, map it by its path. */
   readonly protection?: 'read' | 'read-write' | undefined
-  /** `whole` fetches every page before `map` resolves. Default `demand`. */
+  /** `whole` fetches every page before `map` resolves, and raises `residentBytesMax` to hold them. Default `demand`. */
   readonly paging?: 'demand' | 'whole' | undefined
+  /**
+   * Beyond this, the least recently used pages are evicted. Default 256 MiB. Regions of the same segment or file in one
+   * process share their pages, and the largest of their budgets.
+   */
+  readonly residentBytesMax?: number | undefined
 }
 
 /** A region as typed arrays. `from` and `to` count elements, as in `subarray`. */
 export interface RegionAccess extends MemoryBytes {
   /**
-   * Fetches the pages that are missing or outdated, and returns the elements without copying them. They are in a
-   * `SharedArrayBuffer` that other threads use too: never write to it, and ask again to see later writes.
+   * Fetches the pages that are missing or outdated, and returns the elements. If the segment or file fits
+   * `residentBytesMax`, they are in a `SharedArrayBuffer` that other threads use too; otherwise they may be a copy. Never
+   * write to them, and ask again to see later writes.
    */
   view<Elements extends ArrayBufferView>(
     type: ArrayClass<Elements>,
@@ -113,7 +123,12 @@ export interface Region extends RegionAccess, AsyncDisposable {
     work: (locked: RegionAccess) => Result | Promise<Result>,
     options?: MemoryOptions,
   ): Promise<Result>
+  /**
+   * Stores all writes so far. For a file, it makes them the next version at its path.
+   * @throws CardumenError `right-missing`; `name-clash` if the path has got another version meanwhile.
+   */
+  flush(options?: MemoryOptions): Promise<void>
   stats(): Promise<RegionStats>
-  /** Views stay readable, but are no longer kept up to date. */
+  /** Views stay readable, but are no longer kept up to date. Writes to a file since the last flush are discarded. */
   close(): Promise<void>
 }

@@ -24,7 +24,8 @@ interface Stage {
 function play(director: (stage: Stage) => Promise<void>, sizeBytes = 4 * pageBytes): Promise<void> {
   return playOnHosts(async (world) => {
     const segment = await world.system('m1').segments.create(path, { sizeBytes, pageBytes })
-    await segment.read(0, 1)
+    await segment.write(0, Uint8Array.of(0))
+    await segment.flush()
     const map = (name: string): Promise<Region> => world.system(name).map(path, { protection: 'read-write' })
     await director({ world, segment, one: await map('m2'), other: await map('m3') })
   })
@@ -144,6 +145,9 @@ describe('regions of a segment', () => {
         ['option-invalid', () => system.map(undefined as never)],
         ['option-invalid', () => system.segments.create('/a', { sizeBytes: 0 })],
         ['option-invalid', () => system.segments.create('/a', { sizeBytes: 8, pageBytes: 5_000 })],
+        ['option-invalid', () => system.segments.create('/a', { sizeBytes: 8, ownerBytesMax: 1 })],
+        ['option-invalid', () => system.map(path, { residentBytesMax: 0 })],
+        ['right-missing', async () => (await system.map(path)).flush()],
         ['name-exists', () => system.segments.create(path, { sizeBytes: 8 })],
         ['name-unknown', () => system.segments.open('/absent')],
         ['wrong-kind', () => system.map('/memory')],
@@ -215,16 +219,82 @@ describe('the end of an owner', () => {
   )
 })
 
-it('a mapped file is fetched in blocks, also on a host without a copy, and cannot be written', notQuick, () =>
+it('a writer takes a segment over from a reader, which learns when it is lost', notQuick, () =>
   playOnHosts(async (world) => {
-    const numbers = Int32Array.from({ length: mebibyte / 2 + 3 }, (_, index) => index)
-    const { capability } = await world.system('m1').files.put('/numbers', new Uint8Array(numbers.buffer), { copies: 1 })
-    const system = world.system('m3')
-    const region = await system.map('/numbers')
-    assert.equal(await cell(region, 300_000), 300_000)
-    assert.equal((await region.stats()).fetchedBytes, mebibyte)
-    assert.deepEqual((await region.view(Int32Array)).slice(), numbers)
-    await assert.rejects(system.map(capability, { protection: 'read-write' }), { code: 'right-missing' })
-    await assert.rejects(system.map(capability.restrict({ rights: ['destroy'] })), { code: 'right-missing' })
+    const segment = await world.system('m1').segments.create(path, { sizeBytes: 2 * pageBytes, pageBytes })
+    const info = (): Promise<string> => world.system('m4').standard(segment.capability).info()
+    assert.equal(await info(), 'segment of 8192 bytes, no owner, flushed')
+    const viewer = await world.system('m3').map(path)
+    await cell(viewer)
+    assert.equal(await info(), 'segment of 8192 bytes, owned by m3, flushed')
+    await segment.write(pageBytes, Int32Array.of(1))
+    assert.equal(await info(), 'segment of 8192 bytes, owned by m1, has unflushed writes')
+    await kill(world, 'm1')
+    await assert.rejects(cell(viewer), { code: 'segment-lost' })
+    assert.equal(await info(), 'segment of 8192 bytes, no owner, has lost writes')
   }),
+)
+
+describe('budgets', () => {
+  it('evict the least recently used page, and leave earlier views whole', notQuick, () =>
+    play(async ({ world, segment }) => {
+      await segment.write(pageBytes, Int32Array.of(7))
+      const region = await world.system('m4').map(path, { residentBytesMax: 2 * pageBytes })
+      const early = await region.view(Int32Array, 1_024, 1_025)
+      for (const page of [0, 2, 0, 3, 0]) await cell(region, page * 1_024)
+      assert.deepEqual(await region.stats(), { residentBytes: 2 * pageBytes, fetchedBytes: 4 * pageBytes })
+      assert.deepEqual([early[0], (await region.view(Int32Array))[1_024]], [7, 7])
+      assert.equal((await region.stats()).residentBytes, 2 * pageBytes)
+    }),
+  )
+
+  it('make an owner store changed pages early, without moving the last flush', slow, () =>
+    playOnHosts(async (world) => {
+      const system = world.system('m3')
+      const shape = { sizeBytes: 3 * pageBytes, pageBytes, ownerBytesMax: pageBytes }
+      const segment = await world.system('m1').segments.create(path, shape)
+      for (const page of [0, 1, 2]) await segment.write(page * pageBytes, Int32Array.of(7))
+      assert.equal((await system.internals.member.engine.list('memory-block/')).entries.length, 1)
+      assert.equal(await cell(await system.map(path)), 7)
+      await kill(world, 'm1')
+      assert.equal(await cell(await system.map(await system.segments.restore(path))), 0)
+    }),
+  )
+})
+
+it('a flush makes the next version of a mapped file, unless another came first', notQuick, () =>
+  playOnHosts(async (world) => {
+    const system = world.system('m1')
+    await system.files.put('/cells', new Uint8Array(9))
+    const stored = async (): Promise<string> => (await world.system('m2').files.read('/cells')).join('')
+    const region = await system.map('/cells', { protection: 'read-write' })
+    const late = await system.map('/cells', { protection: 'read-write' })
+    await Promise.all([add(region), add(region), region.write(8, Uint8Array.of(5))])
+    assert.deepEqual([await cell(region), await cell(late), await stored()], [2, 0, '000000000'])
+    await Promise.all([region.flush(), region.withLock('/lock', (locked) => add(locked, 1))])
+    await region.flush()
+    assert.deepEqual([await cell(region), await cell(late), await stored()], [2, 0, '200010005'])
+    await add(late)
+    await assert.rejects(late.flush(), { code: 'name-clash' })
+    assert.deepEqual([await cell(late), await stored()], [1, '200010005'])
+  }),
+)
+
+it(
+  'a mapped file is fetched in blocks, also on a host without a copy, and its capability cannot be written',
+  notQuick,
+  () =>
+    playOnHosts(async (world) => {
+      const numbers = Int32Array.from({ length: mebibyte / 2 + 3 }, (_, index) => index)
+      const { capability } = await world
+        .system('m1')
+        .files.put('/numbers', new Uint8Array(numbers.buffer), { copies: 1 })
+      const system = world.system('m3')
+      const region = await system.map('/numbers')
+      assert.equal(await cell(region, 300_000), 300_000)
+      assert.equal((await region.stats()).fetchedBytes, mebibyte)
+      assert.deepEqual((await region.view(Int32Array)).slice(), numbers)
+      await assert.rejects(system.map(capability, { protection: 'read-write' }), { code: 'right-missing' })
+      await assert.rejects(system.map(capability.restrict({ rights: ['destroy'] })), { code: 'right-missing' })
+    }),
 )

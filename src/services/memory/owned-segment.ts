@@ -2,20 +2,20 @@
  * A segment on the member that owns it: its bytes, who has copies of which pages, and who may write.
  *
  * A page changes only while no member has a copy of it. A writer sends its changes at the end of its hold, so the owner
- * always has the current bytes, and no other member's death loses any.
+ * always has the current bytes, and no other member's death loses any. If the owner writes through, neither does its own.
  */
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
-import { type Signal, whenAborted } from '../../base/signal.ts'
+import { type Signal, signalSource, whenAborted } from '../../base/signal.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Owned } from '../../kernel/ownership.ts'
 import type { Client } from '../../kernel/service.ts'
-import { pause } from '../../store/retry.ts'
-import type { Values } from '../contents/client.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
+import { pause, retryInBackground } from '../../store/retry.ts'
 import {
   type Change,
   type Claim,
+  everything,
   type Fetch,
   notOwner,
   PagerService,
@@ -24,14 +24,14 @@ import {
   unitsOf,
 } from './protocol.ts'
 import { entriesBelow } from '../../kernel/engine-rows.ts'
-import { blockPrefixOf, copyKeyOf, type Head, pagerRowOf, putHead } from './rows.ts'
+import { copyKeyOf, type Head, pagerRowOf } from './rows.ts'
+import { type OwnerParts, SegmentBytes } from './segment-bytes.ts'
 import { RangeLocks } from './waits.ts'
 
-/** The unit in which a flush stores what has changed. */
-const blockBytes = 4_194_304
+/** A closing member stops waiting for a flush that has stored no block for this long. */
+const stalledFlushMs = 10_000
 /** After this long without an answer, the owner checks whether the member still has a copy. */
 const invalidationTimeoutMs = 2_000
-const everything: Range = { from: 0, to: Infinity }
 
 interface Reader {
   /** 1 for each page that it may have. */
@@ -45,61 +45,56 @@ interface Hold {
 }
 
 export class OwnedSegment {
+  readonly writesThrough: boolean
   readonly #member: Member
-  readonly #contents: Values
   readonly #id: string
   readonly #owned: Owned
-  readonly #bytes: Uint8Array
+  readonly #bytes: SegmentBytes
   readonly #readers = new Map<Address, Reader>()
   readonly #holds = new Map<number, Hold>()
-  readonly #changedBlocks = new Set<number>()
   /** Held by the one writer of a page, and by a flush. */
   readonly #writing: RangeLocks
   /** Held while the copies of a page are invalidated, so that no new one is made. */
   readonly #changing: RangeLocks
-  #head: Head
-  /** Whether the head in the engine is certainly dirty. */
-  #isMarked = false
-  #lastHold = 0
-  #isLeaving = false
+  /** Held while the bytes change or are stored. Its holder waits for no reader or writer. */
+  readonly #storing: RangeLocks
+  readonly #head: Pick<Head, 'sizeBytes' | 'pageBytes' | 'generation'>
+  #left: Promise<void> | undefined
 
-  constructor(member: Member, contents: Values, id: string, head: Head, owned: Owned) {
+  constructor(parts: OwnerParts, writesThrough: boolean) {
+    const { member, id, head, owned } = parts
+    this.writesThrough = writesThrough
     this.#member = member
-    this.#contents = contents
     this.#id = id
     this.#head = head
     this.#owned = owned
-    this.#bytes = new Uint8Array(head.sizeBytes)
+    this.#bytes = new SegmentBytes(parts)
+    this.#storing = new RangeLocks(member.clock)
     this.#writing = new RangeLocks(member.clock)
     this.#changing = new RangeLocks(member.clock)
   }
 
-  /** Reads the last flush. A member that has mapped the segment may have any page from an earlier owner. */
+  /** A member that has mapped the segment may have any page from an earlier owner. */
   async load(): Promise<void> {
     for (const entry of await entriesBelow(this.#member.engine, this.#copyKeyOf('')))
       this.#readerAt(pagerRowOf(entry).address).pages.fill(1)
-    for (const [index, block] of this.#head.blocks.entries())
-      if (block !== null) this.#bytes.set(await this.#contents.load(block.value), index * blockBytes)
   }
 
   async fetch(request: Fetch, caller: Address, signal: Signal): Promise<Uint8Array> {
     const pages = this.#pagesOf(request)
     using _unchanging = await this.#changing.take(pages, signal)
     this.#checkIsOurs()
-    if (!request.keeps) return this.#bytes.slice(request.from, request.to)
-    this.#readerAt(caller).pages.fill(1, pages.from, pages.to)
-    // This needs no copy: a page changes only after the caller has voided its fetch.
-    return this.#bytes.subarray(request.from, request.to)
+    const bytes = await this.#bytes.read(request)
+    if (request.keeps) this.#readerAt(caller).pages.fill(1, pages.from, pages.to)
+    return bytes
   }
 
-  async *hold(claim: Claim, signal: Signal): AsyncGenerator<number> {
+  async *hold(claim: Claim, number: number, signal: Signal): AsyncGenerator<number> {
     const { lock } = claim
     const pages = lock === undefined ? await this.#writing.take(this.#pagesOf(claim), signal) : undefined
-    const number = ++this.#lastHold
     this.#holds.set(number, { lock, pages })
     try {
-      this.#checkIsOurs()
-      if (this.#isLeaving) throw notOwner()
+      this.#checkTakesWrites()
       if (lock !== undefined) this.#fenceHolders(lock, number)
       yield number
       await new Promise<void>((resolve) => whenAborted(signal, resolve))
@@ -109,7 +104,7 @@ export class OwnedSegment {
   }
 
   async commit(changes: readonly Change[], number: number | undefined, signal: Signal): Promise<boolean> {
-    const pages = this.#touched(changes, this.#head.pageBytes)
+    const pages = this.#touched(changes)
     const span = { from: pages[0] ?? 0, to: (pages.at(-1) ?? -1) + 1 }
     const isHeld = (): boolean => number === undefined || this.#holds.has(number)
     if (!isHeld()) return false
@@ -117,35 +112,53 @@ export class OwnedSegment {
     const held = this.#holds.get(number ?? 0)?.pages
     if (held !== undefined) this.#holds.delete(number ?? 0)
     using _writing = held ?? (await this.#writing.take(span, signal))
-    this.#checkIsOurs()
-    if (!this.#isMarked && pages.length > 0) await this.#save({ ...this.#head, isDirty: true })
+    this.#checkTakesWrites()
     using _changing = await this.#changing.take(span, signal)
     await Promise.all(Array.from(this.#readers, ([address, each]) => this.#invalidate(address, each, pages, signal)))
-    this.#checkIsOurs()
+    using _storing = await this.#storing.take(everything, signal)
+    this.#checkTakesWrites()
+    // A later holder of the lock cannot read these pages before the commit has ended.
     if (held === undefined && !isHeld()) return false
+    if (pages.length === 0) return true
     for (const reader of this.#readers.values()) for (const page of pages) reader.pages[page] = 0
-    for (const { offset, bytes } of changes) this.#bytes.set(bytes, offset)
-    for (const block of this.#touched(changes, blockBytes)) this.#changedBlocks.add(block)
+    if (this.writesThrough) await this.#bytes.writeThrough(changes)
+    else await this.#bytes.write(changes, () => this.#checkTakesWrites())
     return true
   }
 
   async flush(signal: Signal): Promise<void> {
     using _writing = await this.#writing.take(everything, signal)
+    using _storing = await this.#storing.take(everything, signal)
     this.#checkIsOurs()
-    await this.#store()
+    await this.#bytes.flush()
   }
 
-  /** Flushes, and gives the segment up. If that fails, it has lost writes. */
-  async leave(): Promise<void> {
-    this.#isLeaving = true
-    for (const number of this.#holds.keys()) this.#endHold(number)
-    using _writing = await this.#writing.take(everything)
-    await this.#store().catch(ignoreCardumenError)
-    await this.#owned.release()
+  /** Refuses further writes, flushes, and gives the segment up. If the flush fails for good, it has lost writes. */
+  leave(): Promise<void> {
+    return (this.#left ??= this.#leave())
+  }
+
+  /** Like `leave`, but resolves as soon as the member's end would lose nothing, or the flush has stalled. */
+  async handOver(): Promise<void> {
+    const left = this.leave()
+    let storedBlocks = -1
+    while (this.#bytes.mayBeDirty && storedBlocks < this.#bytes.storedBlocks) {
+      storedBlocks = this.#bytes.storedBlocks
+      await settlesWithin(this.#member.clock, stalledFlushMs, left)
+    }
   }
 
   onMemberLeft(address: Address): void {
     this.#readers.delete(address)
+  }
+
+  async #leave(): Promise<void> {
+    for (const number of this.#holds.keys()) this.#endHold(number)
+    using _storing = await this.#storing.take(everything)
+    const ended = signalSource()
+    if (this.#bytes.mayBeDirty) void this.#member.ended.then(() => ended.abort())
+    await retryInBackground(this.#member.clock, ended.signal, () => this.#bytes.flush()).catch(ignoreCardumenError)
+    await this.#owned.release()
   }
 
   /** Ends the holds of a lock's former holders, whose writes are then refused. */
@@ -178,46 +191,16 @@ export class OwnedSegment {
         ignoreCardumenError(error)
         reader.client = undefined
       }
-      this.#checkIsOurs()
+      this.#checkTakesWrites()
       await pause(this.#member.clock, failures, signal)
     }
   }
 
-  /** The caller holds all pages. New blocks get new rows, so the last flush stays whole until the head is written. */
-  async #store(): Promise<void> {
-    if (!this.#head.isDirty && this.#changedBlocks.size === 0) return
-    const prefix = blockPrefixOf(this.#id)
-    const count = Math.ceil(this.#bytes.length / blockBytes)
-    const blocks = Array.from({ length: count }, (_, index) => this.#head.blocks[index] ?? null)
-    for (const index of this.#changedBlocks) {
-      const holder = prefix + toHex(this.#member.crypto.randomBytes(8))
-      await this.#owned.commit({ then: [{ kind: 'put', key: holder, value: new Uint8Array(0) }] })
-      const bytes = this.#bytes.slice(index * blockBytes, (index + 1) * blockBytes)
-      blocks[index] = { holder, value: await this.#contents.store(bytes, holder) }
-    }
-    this.#isMarked = false
-    await this.#save({ ...this.#head, isDirty: false, blocks })
-    this.#changedBlocks.clear()
-    // The next flush deletes what this one leaves.
-    await this.#deleteBlocksExcept(new Set(blocks.map((block) => block?.holder))).catch(ignoreCardumenError)
-  }
-
-  async #deleteBlocksExcept(holders: ReadonlySet<string | undefined>): Promise<void> {
-    for (const { key } of await entriesBelow(this.#member.engine, blockPrefixOf(this.#id)))
-      if (!holders.has(key)) await this.#owned.commit({ then: [{ kind: 'delete', key }] })
-  }
-
-  async #save(head: Head): Promise<void> {
-    await this.#owned.commit({ then: [putHead(this.#id, head)] })
-    this.#head = head
-    this.#isMarked = head.isDirty
-  }
-
-  /** The numbers of the pages or blocks that the changes touch, in order. */
-  #touched(changes: readonly Change[], unitBytes: number): number[] {
+  /** The numbers of the pages that the changes touch, in order. */
+  #touched(changes: readonly Change[]): number[] {
     const numbers = new Set<number>()
     for (const change of changes) {
-      const { from, to } = unitsOf(this.#checked(rangeOf(change)), unitBytes)
+      const { from, to } = this.#pagesOf(rangeOf(change))
       for (let number = from; number < to; number++) numbers.add(number)
     }
     return [...numbers].sort((left, right) => left - right)
@@ -228,7 +211,7 @@ export class OwnedSegment {
   }
 
   #checked(range: Range): Range {
-    if (range.from >= 0 && range.to <= this.#bytes.length) return range
+    if (range.from >= 0 && range.from <= range.to && range.to <= this.#head.sizeBytes) return range
     throw new CardumenError('out-of-bounds', `Bytes ${range.from} to ${range.to} are not in the segment.`)
   }
 
@@ -241,6 +224,11 @@ export class OwnedSegment {
 
   #copyKeyOf(address: string): string {
     return copyKeyOf(`${this.#id}/${this.#head.generation}`, address)
+  }
+
+  #checkTakesWrites(): void {
+    this.#checkIsOurs()
+    if (this.#left !== undefined) throw notOwner()
   }
 
   #checkIsOurs(): void {

@@ -1,5 +1,10 @@
-/** Finds and calls the owners of segments, and owns those that have none when this member needs them. */
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+/**
+ * Finds and calls the owners of segments, and owns those that have none when this member needs them.
+ *
+ * Only a member that writes to a segment, and is neither lent nor leaving, keeps writes in its memory. Any other owner
+ * writes through, and resigns when such a member asks.
+ */
+import { CardumenError, ignoreCardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { decode } from '../../base/codec/codec.ts'
 import type { Address } from '../../base/identifiers.ts'
@@ -13,37 +18,43 @@ import type { Owned } from '../../kernel/ownership.ts'
 import type { CallOptions, Client } from '../../kernel/service.ts'
 import { retryCall, retryInBackground } from '../../store/retry.ts'
 import { encodeRow } from '../../store/rows.ts'
-import type { Values } from '../contents/client.ts'
+import type { Contents } from '../contents/client.ts'
 import { OwnedSegment } from './owned-segment.ts'
 import { type Fetch, keyOf, notOwner, PagerService, type SegmentSource } from './protocol.ts'
-import { type Head, isLost, ownerKeyOf, type PagerRow, readState, segmentUnknown } from './rows.ts'
+import { type Head, isLost, ownerKeyOf, type PagerRow, readState, type SegmentState, segmentUnknown } from './rows.ts'
 import { unlessAborted } from './waits.ts'
 
 const ownersKnownMax = 4_096
 /** Holds last long and other calls wait for them, so they must not use up the handlers. Each caller bounds its own. */
 const handlersMax = 1_048_576
 
+/** A `hold` precedes a write. Only a `write` must not run twice. */
+export type Purpose = 'read' | 'hold' | 'write'
+
 export interface Owner {
+  readonly writesThrough: boolean
   readonly address: Address
   readonly client: Client<typeof PagerService.operations>
 }
 
 export interface CopyEvents {
-  onInvalidated(key: string, pages: readonly number[]): void
+  onInvalidated(key: string, pages: readonly number[], owner: Address): void
   /** This member answers no more invalidations. */
   onClosing(): void
 }
 
 export class SegmentOwners {
   readonly #member: Member
-  readonly #contents: Values
+  readonly #contents: Contents
   readonly #events: CopyEvents
-  readonly #known = new BoundedMap<string, Lazy<Owner>>(ownersKnownMax)
+  readonly #known = new BoundedMap<string, Promise<Owner>>(ownersKnownMax)
   readonly #owned = new Map<string, { readonly segment: OwnedSegment; readonly loaded: Promise<void> }>()
   readonly #row = new Lazy(() => this.#serve())
   readonly #closing = signalSource()
+  /** Counts across segments, since this member may own the same one again. */
+  #lastHold = 0
 
-  constructor(member: Member, contents: Values, events: CopyEvents) {
+  constructor(member: Member, contents: Contents, events: CopyEvents) {
     this.#member = member
     this.#contents = contents
     this.#events = events
@@ -81,45 +92,102 @@ export class SegmentOwners {
   /** @throws CardumenError `segment-lost`, `object-unknown`, `content-missing`, `cancelled`, and what the owner throws. */
   ask<Answer>(
     source: SegmentSource,
-    mayRunTwice: boolean,
+    purpose: Purpose,
     signal: Signal,
     call: (owner: Owner, options: CallOptions) => Promise<Answer>,
   ): Promise<Answer> {
     const key = keyOf(source)
-    return this.retry(mayRunTwice, signal, async (options) => {
-      const known = this.#known.get(key) ?? new Lazy(() => this.#find(source))
-      this.#known.set(key, known)
-      const owner = await unlessAborted(this.#member.clock, known.get(), signal)
+    const { clock } = this.#member
+    const wantsIt = (): boolean => purpose !== 'read' && this.#mayKeepWrites()
+    const forget = (known: Promise<Owner>): void => {
+      if (this.#known.get(key) === known) this.#known.delete(key)
+    }
+    const find = (): Promise<Owner> => {
+      const found = this.#find(source, wantsIt())
+      this.#known.set(key, found)
+      found.catch(() => forget(found))
+      return found
+    }
+    return this.retry(purpose !== 'write', signal, async (options) => {
+      let known = this.#known.get(key) ?? find()
+      let owner = await unlessAborted(clock, known, signal)
+      if (owner.writesThrough && wantsIt()) {
+        forget(known)
+        known = this.#known.get(key) ?? find()
+        owner = await unlessAborted(clock, known, signal)
+      }
       try {
         return await call(owner, options)
       } catch (error) {
-        if (this.#known.get(key) === known) this.#known.delete(key)
+        forget(known)
         throw error
       }
     })
   }
 
-  async #find(source: SegmentSource): Promise<Owner> {
-    const { engine, ownership } = this.#member
-    const state = await readState(engine, source.id)
-    if (state === undefined) throw segmentUnknown()
-    if (isLost(state) || state.head.generation !== source.generation) throw lost(state.head, isLost(state))
-    const row = state.owner ?? (await this.ownRow())
-    if (state.owner === undefined) {
-      const claim = { key: ownerKeyOf(keyOf(source)), value: encodeRow(row) }
-      const owned = await ownership.tryClaimWith(claim, { conditions: [state.unchanged], then: [] })
-      if (owned === undefined) throw new CardumenError('try-again', 'Another member has claimed the segment.')
-      await this.#own(source, state.head, owned)
-    }
-    return { address: row.address, client: this.#member.open(PagerService, row.capability) }
+  /** Call this when the member begins to close, so that its running work does not use up the time to flush. */
+  async handOver(): Promise<void> {
+    const keeping = [...this.#owned.values()].filter(({ segment }) => !segment.writesThrough)
+    await Promise.all(keeping.map(({ segment }) => segment.handOver()))
   }
 
-  async #own(source: SegmentSource, head: Head, owned: Owned): Promise<void> {
+  /** The programs that a lent daemon has started end with it, so its whole host counts as lent. */
+  #mayKeepWrites(): boolean {
+    if (this.#member.isClosing) return false
+    const members = this.#member.members()
+    const own = members.find(({ address }) => address === this.#member.address)
+    return !members.some(({ host, tags }) => host === own?.host && tags['lent'] !== undefined)
+  }
+
+  /** A writer that loses the race for the segment uses the winner, so readers cannot starve it. */
+  async #find(source: SegmentSource, wantsIt: boolean): Promise<Owner> {
+    try {
+      let state = await this.#stateOf(source)
+      if (wantsIt && state.owner?.writesThrough === true) {
+        await this.ownRow()
+        await this.#ownerAt(state.owner).client.resign(keyOf(source), {
+          timeoutMs: Infinity,
+          signal: this.#closing.signal,
+        })
+        state = await this.#stateOf(source)
+      }
+      const row = state.owner ?? (await this.#claim(source, state, !wantsIt)) ?? (await this.#stateOf(source)).owner
+      if (row === undefined) throw new CardumenError('try-again', 'The segment is changing its owner.')
+      return this.#ownerAt(row)
+    } catch (error) {
+      // The caller's own request has not been sent.
+      throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
+    }
+  }
+
+  async #stateOf(source: SegmentSource): Promise<SegmentState> {
+    const state = await readState(this.#member.engine, source.id)
+    if (state === undefined) throw segmentUnknown()
+    if (isLost(state) || state.head.generation !== source.generation) throw lost(state.head, isLost(state))
+    return state
+  }
+
+  #ownerAt({ address, capability, writesThrough = false }: PagerRow): Owner {
+    return { address, writesThrough, client: this.#member.open(PagerService, capability) }
+  }
+
+  async #claim(source: SegmentSource, state: SegmentState, writesThrough: boolean): Promise<PagerRow | undefined> {
+    const row = { ...(await this.ownRow()), writesThrough }
+    const claim = { key: ownerKeyOf(keyOf(source)), value: encodeRow(row) }
+    const owned = await this.#member.ownership.tryClaimWith(claim, { conditions: [state.unchanged], then: [] })
+    if (owned === undefined) return undefined
+    // The member may have begun to close meanwhile.
+    await this.#own(source, state.head, owned, writesThrough || !this.#mayKeepWrites())
+    return row
+  }
+
+  async #own(source: SegmentSource, head: Head, owned: Owned, writesThrough: boolean): Promise<void> {
     const { engine, clock } = this.#member
     const key = keyOf(source)
+    const parts = { member: this.#member, contents: this.#contents, id: source.id, head, owned }
+    const segment = new OwnedSegment(parts, writesThrough)
     try {
       this.checkIsOpen()
-      const segment = new OwnedSegment(this.#member, this.#contents, source.id, head, owned)
       const loaded = segment.load()
       this.#owned.set(key, { segment, loaded })
       await loaded
@@ -129,13 +197,12 @@ export class SegmentOwners {
       throw error
     }
     const { signal } = this.#closing
-    const onDestroyed = (isDeleted: boolean): void => {
-      if (isDeleted && this.#owned.delete(key)) owned.forget()
+    const onEnded = (isDeleted: boolean): void => {
+      if (!isDeleted) return
+      owned.forget()
+      if (this.#owned.get(key)?.segment === segment) this.#owned.delete(key)
     }
-    retryInBackground(clock, signal, () => untilDeleted(engine, owned.key, signal)).then(
-      onDestroyed,
-      ignoreCardumenError,
-    )
+    retryInBackground(clock, signal, () => untilDeleted(engine, owned.key, signal)).then(onEnded, ignoreCardumenError)
   }
 
   async #segmentAt(key: string): Promise<OwnedSegment> {
@@ -147,6 +214,7 @@ export class SegmentOwners {
 
   async #serve(): Promise<PagerRow> {
     const at = (key: string): Promise<OwnedSegment> => this.#segmentAt(key)
+    const nextHold = (): number => ++this.#lastHold
     const { capability } = await this.#member.serve(
       PagerService,
       {
@@ -155,11 +223,15 @@ export class SegmentOwners {
           return await (await at(request.key)).fetch(request, caller, signal)
         },
         async *hold(claim, { signal }) {
-          yield* (await at(claim.key)).hold(claim, signal)
+          yield* (await at(claim.key)).hold(claim, nextHold(), signal)
         },
         commit: async ({ key, changes, hold }, { signal }) => await (await at(key)).commit(changes, hold, signal),
         flush: async (key, { signal }) => await (await at(key)).flush(signal),
-        invalidate: ({ key, pages }) => this.#events.onInvalidated(key, pages),
+        async resign(key) {
+          const segment = await at(key)
+          if (segment.writesThrough) await segment.leave()
+        },
+        invalidate: ({ key, pages }, { caller }) => this.#events.onInvalidated(key, pages, caller),
       },
       { speaksForItself: true, closesLast: true, concurrency: handlersMax, onClosing: () => this.#leave() },
     )

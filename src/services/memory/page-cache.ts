@@ -4,9 +4,9 @@
  * At most one fetch of a page is in flight, so its bytes only move forward. An invalidation may overtake the reply
  * that it is about, so it also voids the page's fetch, whose bytes are then dropped.
  */
-import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import type { Clock } from '../../platform/clock.ts'
+import { Frames } from './frames.ts'
 import type { RegionStats } from './interface.ts'
 import { type Range, unitsOf } from './protocol.ts'
 import { unlessAborted } from './waits.ts'
@@ -16,16 +16,14 @@ const fetchesInFlightMax = 8
 /** A reader that goes on where it stopped gets four times as much ahead as it has read, up to this. */
 const readAheadBytesMax = 4_194_304
 
-/** A browser, where the simulator also runs, has shared memory only on isolated pages. */
-const Memory = typeof SharedArrayBuffer === 'undefined' ? (ArrayBuffer as never) : SharedArrayBuffer
-
 const [missing, fetching, voided, resident] = [0, 1, 2, 3]
 
 /** Gets whole pages, and keeps trying until the signal aborts. */
 export type Fetcher = (range: Range, signal: Signal) => Promise<Uint8Array>
 
 export class PageCache {
-  readonly memory: SharedArrayBuffer
+  readonly frames: Frames
+  readonly #sizeBytes: number
   readonly #clock: Clock
   readonly #pageBytes: number
   readonly #fetcher: Fetcher
@@ -33,17 +31,14 @@ export class PageCache {
   readonly #fetches = new Map<number, Promise<void>>()
   readonly #closing = signalSource()
   #fetchedBytes = 0
-  #scratch: Uint8Array | undefined
   /** The pages that were last asked for without a gap, and the end of those fetched ahead of them. */
   #run = { from: 0, to: -1, aheadTo: 0 }
 
-  /** @throws CardumenError `too-large`. */
   constructor(clock: Clock, sizeBytes: number, pageBytes: number, fetcher: Fetcher) {
-    try {
-      this.memory = new Memory(sizeBytes)
-    } catch (cause) {
-      throw new CardumenError('too-large', `This process has no room to map ${sizeBytes} bytes.`, { cause })
-    }
+    this.frames = new Frames(sizeBytes, pageBytes, (page) => {
+      if (this.#states[page] === resident) this.#states[page] = missing
+    })
+    this.#sizeBytes = sizeBytes
     this.#clock = clock
     this.#pageBytes = pageBytes
     this.#fetcher = fetcher
@@ -76,7 +71,8 @@ export class PageCache {
     if (from > run.to || to < run.to || from < run.to - 1) return void (this.#run = { from, to, aheadTo: 0 })
     run.to = to
     const batch = fetchBytesMax / this.#pageBytes
-    const ahead = Math.min(4 * (from - run.from), readAheadBytesMax / this.#pageBytes)
+    const aheadBytesMax = Math.min(readAheadBytesMax, this.frames.budgetBytes / 4)
+    const ahead = Math.min(4 * (from - run.from), aheadBytesMax / this.#pageBytes)
     const end = Math.min(this.#states.length, Math.floor((to + ahead) / batch) * batch)
     for (let page = Math.max(to, run.aheadTo); page < end; page++) void this.#fetchFrom(page, end)
     run.aheadTo = Math.max(run.aheadTo, end)
@@ -90,7 +86,7 @@ export class PageCache {
   stats(): RegionStats {
     const pages = this.#states.reduce((count, state) => count + Number(state === resident), 0)
     return {
-      residentBytes: Math.min(pages * this.#pageBytes, this.memory.byteLength),
+      residentBytes: Math.min(pages * this.#pageBytes, this.#sizeBytes),
       fetchedBytes: this.#fetchedBytes,
     }
   }
@@ -106,7 +102,7 @@ export class PageCache {
     const endMax = Math.min(limit, first + fetchBytesMax / this.#pageBytes)
     let end = first + 1
     while (end < endMax && this.#states[end] === missing) end++
-    const range = { from: first * this.#pageBytes, to: Math.min(end * this.#pageBytes, this.memory.byteLength) }
+    const range = { from: first * this.#pageBytes, to: Math.min(end * this.#pageBytes, this.#sizeBytes) }
     this.#fetchedBytes += range.to - range.from
     const fetch = this.#fetcher(range, this.#closing.signal).then(
       (bytes) => this.#install(first, end, bytes),
@@ -122,23 +118,14 @@ export class PageCache {
     return fetch
   }
 
-  /** V8 copies into shared memory byte by byte unless both sides are aligned, which takes longer than a second copy. */
-  #aligned(page: Uint8Array): Uint8Array {
-    if (page.byteOffset % 8 === 0) return page
-    this.#scratch ??= new Uint8Array(this.#pageBytes)
-    this.#scratch.set(page)
-    return this.#scratch.subarray(0, page.length)
-  }
-
   #install(first: number, end: number, bytes: Uint8Array | undefined): void {
     const size = this.#pageBytes
-    const memory = new Uint8Array(this.memory)
     for (let page = first; page < end; page++) {
       const isValid = bytes !== undefined && this.#states[page] === fetching
-      if (isValid)
-        memory.set(this.#aligned(bytes.subarray((page - first) * size, (page - first + 1) * size)), page * size)
+      if (isValid) this.frames.put(page, bytes.subarray((page - first) * size, (page - first + 1) * size))
       this.#states[page] = isValid ? resident : missing
       this.#fetches.delete(page)
     }
+    this.frames.evict()
   }
 }

@@ -16,8 +16,9 @@ import { encodeRow } from '../../store/rows.ts'
 import type { Contents } from '../contents/client.ts'
 import type { ContentReference } from '../contents/interface.ts'
 import { blockBytes } from '../members/content-operations.ts'
+import type { Frames } from './frames.ts'
 import type { MemoryOptions, RegionStats } from './interface.ts'
-import { type Owner, SegmentOwners } from './owners.ts'
+import { type Owner, type Purpose, SegmentOwners } from './owners.ts'
 import { type Fetcher, PageCache } from './page-cache.ts'
 import { type Claim, keyOf, notOwner, type Pager, type Range, type SegmentSource, type Source } from './protocol.ts'
 import { copyKeyOf } from './rows.ts'
@@ -35,7 +36,7 @@ interface Copy {
   readonly source: Source
   readonly cache: PageCache
   regions: number
-  /** The member that it last fetched from. */
+  /** The member that it last fetched from, or that last invalidated a page. */
   owner?: Address
   cancelDrop?: Cancel
 }
@@ -63,7 +64,12 @@ export class MemberPager implements Pager {
     this.#contents = contents
     this.#writers = new RangeLocks(member.clock, writersAtOnceMax)
     this.#owners = new SegmentOwners(member, contents, {
-      onInvalidated: (key, pages) => this.#copies.get(key)?.cache.invalidate(pages),
+      onInvalidated: (key, pages, owner) => {
+        const copy = this.#copies.get(key)
+        if (copy === undefined) return
+        copy.owner = owner
+        copy.cache.invalidate(pages)
+      },
       onClosing: () => {
         for (const copy of this.#copies.values()) this.#drop(copy)
       },
@@ -74,22 +80,29 @@ export class MemberPager implements Pager {
     })
   }
 
-  async map(source: Source): ReturnType<Pager['map']> {
+  handOver(): Promise<void> {
+    return this.#owners.handOver()
+  }
+
+  async map({ source, budgetBytes }: RequestOf<'map'>): ReturnType<Pager['map']> {
     this.#owners.checkIsOpen()
     const copy = this.#copies.get(keyOf(source)) ?? this.#newCopy(source)
+    const { frames } = copy.cache
+    frames.setBudget(Math.max(budgetBytes, copy.regions > 0 ? frames.budgetBytes : 0))
     this.#copies.set(keyOf(source), copy)
     copy.regions++
     copy.cancelDrop?.()
     this.#mappings.set(++this.#lastHandle, copy)
-    return { handle: this.#lastHandle, memory: copy.cache.memory }
+    return { handle: this.#lastHandle }
   }
 
-  fault(request: RequestOf<'fault'>, options: MemoryOptions): Promise<void> {
-    return this.#whenCurrent(request, options, () => undefined)
+  async fault(request: RequestOf<'fault'>, options: MemoryOptions): ReturnType<Pager['fault']> {
+    this.#copyAt(request.handle).cache.frames.reserve(request)
+    return await this.#whenCurrent(request, options, (frames) => frames.view(request))
   }
 
   copy(request: RequestOf<'copy'>, options: MemoryOptions): Promise<Uint8Array> {
-    return this.#whenCurrent(request, options, (memory) => new Uint8Array(memory).slice(request.from, request.to))
+    return this.#whenCurrent(request, options, (frames) => frames.copy(request))
   }
 
   async stats(handle: number): Promise<RegionStats> {
@@ -101,13 +114,13 @@ export class MemberPager implements Pager {
     return withinLimits(this.#member, options, async (signal) => {
       // A reply may be part of a link's buffer.
       return new Uint8Array(
-        await this.#owners.ask(source, true, signal, ({ client }, call) => client.fetch(request, call)),
+        await this.#owners.ask(source, 'read', signal, ({ client }, call) => client.fetch(request, call)),
       )
     })
   }
 
   async hold({ source, ...claim }: RequestOf<'hold'>, options: MemoryOptions): ReturnType<Pager['hold']> {
-    const hold = await withinLimits(this.#member, options, (signal) => this.#hold(source, claim, signal))
+    const hold = await withinLimits(this.#member, options, (signal) => this.#hold(source, 'hold', claim, signal))
     this.#holds.set(++this.#lastHandle, hold)
     return { handle: this.#lastHandle }
   }
@@ -117,7 +130,7 @@ export class MemberPager implements Pager {
     return withinLimits(this.#member, options, async (signal) => {
       if (handle === undefined) {
         using _turn = await this.#writers.take(noPages, signal)
-        return await this.#owners.ask(source, false, signal, ({ client }, call) => client.commit(request, call))
+        return await this.#owners.ask(source, 'write', signal, ({ client }, call) => client.commit(request, call))
       }
       const hold = this.#holds.get(handle)
       if (hold === undefined) return false
@@ -132,7 +145,7 @@ export class MemberPager implements Pager {
 
   flush(source: SegmentSource, options: MemoryOptions): Promise<void> {
     return withinLimits(this.#member, options, (signal) =>
-      this.#owners.ask(source, true, signal, ({ client }, call) => client.flush(keyOf(source), call)),
+      this.#owners.ask(source, 'read', signal, ({ client }, call) => client.flush(keyOf(source), call)),
     )
   }
 
@@ -149,24 +162,29 @@ export class MemberPager implements Pager {
   async #whenCurrent<Result>(
     request: RequestOf<'fault'>,
     options: MemoryOptions,
-    use: (memory: SharedArrayBuffer) => Result,
+    use: (frames: Frames) => Result,
   ): Promise<Result> {
     const { ownership } = this.#member
     const { source, cache } = this.#copyAt(request.handle)
     const isCurrent = (): boolean => cache.has(request) && (source.kind === 'file' || ownership.isHeld())
     cache.onAccess(request)
-    if (isCurrent()) return use(cache.memory)
+    if (isCurrent()) return use(cache.frames)
+    using _pinned = cache.frames.pin(request)
     return await withinLimits(this.#member, options, async (signal) => {
       let hold: Hold | undefined
       try {
         for (let races = 0; !isCurrent(); races++) {
           if (source.kind === 'segment') {
-            if (races === racesMax) hold = await this.#hold(source, { from: request.from, to: request.to }, signal)
+            // A hold ends with its owner, so it is renewed if the races go on.
+            if (races > 0 && races % racesMax === 0) {
+              hold?.end()
+              hold = await this.#hold(source, 'read', { from: request.from, to: request.to }, signal)
+            }
             await ownership.whenHeld(signal)
           }
           await cache.fetch(request, signal)
         }
-        return use(cache.memory)
+        return use(cache.frames)
       } catch (error) {
         this.#owners.checkIsOpen()
         throw error
@@ -177,13 +195,13 @@ export class MemberPager implements Pager {
   }
 
   /** The signal only ends the wait. */
-  async #hold(source: SegmentSource, claim: Claim, signal: Signal): Promise<Hold> {
+  async #hold(source: SegmentSource, purpose: Purpose, claim: Claim, signal: Signal): Promise<Hold> {
     const turn = await this.#writers.take(noPages, signal)
     const ending = signalSource()
     const end = (): void => ending.abort()
     whenAborted(ending.signal, () => turn[Symbol.dispose]())
     try {
-      return await this.#owners.ask(source, true, signal, async (owner) => {
+      return await this.#owners.ask(source, purpose, signal, async (owner) => {
         const stream = owner.client.hold(
           { ...claim, key: keyOf(source) },
           { signal: ending.signal, timeoutMs: Infinity },
@@ -225,7 +243,7 @@ export class MemberPager implements Pager {
     })
     return async (range, signal) => {
       await this.#owners.retry(true, signal, () => announced.get())
-      return await this.#owners.ask(source, true, signal, (owner, call) => {
+      return await this.#owners.ask(source, 'read', signal, (owner, call) => {
         onOwner(owner.address)
         return owner.client.fetch(encode({ key, ...range, keeps: true }), call)
       })

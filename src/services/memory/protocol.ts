@@ -11,6 +11,13 @@ export interface Range {
   readonly to: number
 }
 
+export const everything: Range = { from: 0, to: Infinity }
+
+export interface View extends ArrayBufferView {
+  /** Whether the thread that gets it must call `weigh`. */
+  readonly needsWeight: boolean
+}
+
 export interface Change {
   readonly offset: number
   readonly bytes: Uint8Array
@@ -61,6 +68,8 @@ export const PagerService = defineService('memory', {
     output: truth(),
   },
   flush: { input: key },
+  /** From a writer that wants to own the segment. Only an owner that writes through gives it up. */
+  resign: { input: key },
   /** From an owner to a member that may have these pages. */
   invalidate: { input: objectOf({ key, pages: listOf(wholeNumber(), 2 * changesMax) }) },
 })
@@ -70,9 +79,12 @@ export const PagerService = defineService('memory', {
  * that runs it. The caller has checked rights and bounds.
  */
 export interface Pager {
-  map(source: Source, options: MemoryOptions): Promise<{ readonly handle: number; readonly memory: SharedArrayBuffer }>
+  map(
+    request: { readonly source: Source; readonly budgetBytes: number },
+    options: MemoryOptions,
+  ): Promise<{ readonly handle: number }>
   /** Resolves at a moment when all pages of the range are current. */
-  fault(request: Range & { readonly handle: number }, options: MemoryOptions): Promise<void>
+  fault(request: Range & { readonly handle: number }, options: MemoryOptions): Promise<View>
   /** Like `fault`, and copies the range at that moment. */
   copy(request: Range & { readonly handle: number }, options: MemoryOptions): Promise<Uint8Array>
   stats(handle: number, options: MemoryOptions): Promise<RegionStats>
@@ -99,6 +111,24 @@ export function keyOf(source: Source): string {
 /** The numbers of the pages, or blocks, that a range touches. */
 export function unitsOf({ from, to }: Range, unitBytes: number): Range {
   return from < to ? { from: Math.floor(from / unitBytes), to: Math.ceil(to / unitBytes) } : { from: 0, to: 0 }
+}
+
+/** The bytes of a range that lie in one page or block, counted from the start of that unit. */
+interface Part extends Range {
+  readonly unit: number
+  /** Where the part begins in the range. */
+  readonly at: number
+}
+
+export function partsOf(range: Range, unitBytes: number): Part[] {
+  const units = unitsOf(range, unitBytes)
+  const parts: Part[] = []
+  for (let unit = units.from; unit < units.to; unit++) {
+    const start = unit * unitBytes
+    const from = Math.max(0, range.from - start)
+    parts.push({ unit, from, to: Math.min(unitBytes, range.to - start), at: start + from - range.from })
+  }
+  return parts
 }
 
 export function rangeOf({ offset, bytes: { length } }: Change): Range {

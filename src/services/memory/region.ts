@@ -3,6 +3,7 @@ import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkCount, checkOptionNames, checkWait } from '../../base/options.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Hold } from '../coordination/locks/interface.ts'
+import type { Reads, Writes } from './backings.ts'
 import {
   accessBytesMax,
   type ArrayClass,
@@ -12,20 +13,18 @@ import {
   type RegionAccess,
   type RegionStats,
 } from './interface.ts'
-import { type Change, type Claim, type Pager, type Range, rangeOf, type SegmentSource } from './protocol.ts'
+import { type Change, type Claim, type Range, rangeOf } from './protocol.ts'
 
 /** How often a writer runs before it gives up on owners that keep leaving. */
 const attemptsMax = 8
 
 export interface Mapping {
-  readonly pager: Pager
-  readonly handle: number
-  readonly memory: SharedArrayBuffer
+  readonly reads: Reads
   readonly offset: number
   readonly sizeBytes: number
   /** These throw unless the capability, and the region's protection, still allow it. */
   mayRead(options: MemoryOptions): Promise<unknown> | undefined
-  mayWrite(options: MemoryOptions): Promise<SegmentSource>
+  mayWrite(options: MemoryOptions): Promise<Writes>
   takeLock(lock: string | Capability, options: MemoryOptions): Promise<{ readonly id: string; readonly hold: Hold }>
 }
 
@@ -56,12 +55,10 @@ abstract class Access implements RegionAccess {
     to?: number,
     options: MemoryOptions = {},
   ): Promise<Elements> {
-    const { pager, handle, memory } = this.#mapping
     const range = this.#elements(type, from, to, options)
     if (this.unsent(range).length > 0) return arrayOver(type, await this.#copy(range, options))
     await this.#mapping.mayRead(options)
-    await pager.fault({ handle, ...range }, options)
-    return arrayOver(type, { buffer: memory, byteOffset: range.from, byteLength: range.to - range.from })
+    return arrayOver(type, await this.#mapping.reads.view(range, options))
   }
 
   async read(offset: number, sizeBytes: number, options: MemoryOptions = {}): Promise<Uint8Array> {
@@ -96,9 +93,8 @@ abstract class Access implements RegionAccess {
   }
 
   async #copy(range: Range, options: MemoryOptions): Promise<Uint8Array> {
-    const { pager, handle } = this.#mapping
     await this.#mapping.mayRead(options)
-    const copy = await pager.copy({ handle, ...range }, options)
+    const copy = await this.#mapping.reads.copy(range, options)
     for (const { offset, bytes } of this.unsent(range))
       copy.set(bytes.subarray(Math.max(0, range.from - offset), range.to - offset), Math.max(0, offset - range.from))
     return copy
@@ -150,13 +146,19 @@ export class MappedRegion extends Access implements Region {
     })
   }
 
+  async flush(options: MemoryOptions = {}): Promise<void> {
+    this.checkIsOpen()
+    checkOptions(options)
+    await (await this.#mapping.mayWrite(options)).flush(options)
+  }
+
   stats(): Promise<RegionStats> {
-    return this.#mapping.pager.stats(this.#mapping.handle, {})
+    return this.#mapping.reads.stats()
   }
 
   close(): Promise<void> {
     this.#isClosed = true
-    return this.#mapping.pager.release(this.#mapping.handle, {})
+    return this.#mapping.reads.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -172,7 +174,7 @@ export class MappedRegion extends Access implements Region {
   }
 
   protected async put(change: Change, options: MemoryOptions): Promise<void> {
-    await this.#mapping.pager.commit({ source: await this.#mapping.mayWrite(options), changes: [change] }, options)
+    await (await this.#mapping.mayWrite(options)).write(change, options)
   }
 
   protected async exclusively<Result>(
@@ -180,17 +182,11 @@ export class MappedRegion extends Access implements Region {
     options: MemoryOptions,
     work: (changes: Change[]) => Promise<Result>,
   ): Promise<Result> {
-    const { pager } = this.#mapping
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      const source = await this.#mapping.mayWrite(options)
-      const { handle } = await pager.hold({ source, ...claim }, options)
-      try {
-        const changes: Change[] = []
-        const result = await work(changes)
-        if (await pager.commit({ source, changes, handle }, options)) return result
-      } finally {
-        await pager.release(handle, {})
-      }
+      await using hold = await (await this.#mapping.mayWrite(options)).hold(claim, options)
+      const changes: Change[] = []
+      const result = await work(changes)
+      if (await hold.commit(changes)) return result
     }
     throw new CardumenError('try-again', `The segment's owner was lost ${attemptsMax} times; nothing was written.`)
   }

@@ -27,6 +27,7 @@ export interface Head {
   readonly path: string
   readonly sizeBytes: number
   readonly pageBytes: number
+  readonly ownerBytesMax?: number
   readonly generation: string
   /** Set before the first write after a flush. */
   readonly isDirty: boolean
@@ -37,6 +38,8 @@ export interface Head {
 export interface PagerRow {
   readonly address: Address
   readonly capability: Capability
+  /** Set by an owner that stores each write before it answers, and resigns when a writer asks. */
+  readonly writesThrough?: boolean
 }
 
 export interface SegmentState {

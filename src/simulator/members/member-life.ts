@@ -34,7 +34,8 @@ import type { VirtualNetwork } from './virtual-network.ts'
 import { type ProcessTimeline, VirtualClock, VirtualProcess } from './virtual-process.ts'
 import type { Life, MemberScenarioOptions } from './world.ts'
 
-export interface MemberWorldOptions extends Pick<MemberScenarioOptions, 'program' | 'modules' | 'programs' | 'rejoin'> {
+export interface MemberWorldOptions
+  extends Pick<MemberScenarioOptions, 'program' | 'modules' | 'programs' | 'rejoin' | 'tags'> {
   readonly seed: number
   readonly names: readonly string[]
   readonly layout: Layout
@@ -222,7 +223,8 @@ export class MemberLife {
       isStopped: () => process.isPaused,
       monotonicNow: () => process.localMs,
     })
-    return Member.join({ ...this.#platform, engine }, { name: this.name }).catch(async (error: unknown) => {
+    const options = { name: this.name, tags: this.#world.options.tags?.[this.name] ?? {} }
+    return Member.join({ ...this.#platform, engine }, options).catch(async (error: unknown) => {
       await engine.close()
       throw error
     })

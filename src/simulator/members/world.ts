@@ -5,6 +5,7 @@
  * and checks claims. It runs in virtual time but on no member, so no crash can stop it. A member's own program receives
  * a `System` and a `Life`, and does not know that it is simulated.
  */
+import type { Tags } from '../../kernel/membership.ts'
 import type { Disk } from '../../platform/disk.ts'
 import type { Random } from '../../base/random.ts'
 import type { System } from '../../services/system.ts'
@@ -138,6 +139,8 @@ export interface MemberScenarioOptions extends LayoutOptions {
    * ends, and a new one starts, as under a supervisor.
    */
   readonly rejoin?: boolean
+  /** The tags with which members join, by their names. */
+  readonly tags?: Readonly<Record<string, Tags>>
   /** The modules that `system.import` finds, by the end of their path. */
   readonly modules?: Modules
   /** The programs that `system.run` finds. */

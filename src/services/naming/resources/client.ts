@@ -31,7 +31,14 @@ import { retryCall } from '../../../store/retry.ts'
 import { decodeHead, type Directory, type Found, headsPrefix, lookUpTogether, namesToRow } from '../directory/client.ts'
 import { directoryIdentity, pathsPerLookupMax } from '../directory/interface.ts'
 import { Creations } from './creation.ts'
-import { checkTarget, type Resource, type ResourceKind, resourcesIdentity, type Removers } from './interface.ts'
+import {
+  checkTarget,
+  type Describers,
+  type Resource,
+  type ResourceKind,
+  resourcesIdentity,
+  type Removers,
+} from './interface.ts'
 import { mayBeResource, readResource, resourcePrefix } from './rows.ts'
 import { serveResources } from './server.ts'
 
@@ -77,6 +84,7 @@ const revocationPrefixes = [resourcesIdentity, directoryIdentity].map((identity)
 export class Resources {
   readonly #member: Member
   readonly #root: () => Directory
+  readonly #describers: Describers
   readonly #removers: Removers
   readonly #changes: NameChanges
   readonly #known = new BoundedMap<ResourceTarget, Known>(resourcesKnownMax)
@@ -89,9 +97,10 @@ export class Resources {
   #creations: Creations | undefined
   #serving: Promise<void> | undefined
 
-  constructor(member: Member, root: () => Directory, removers: Removers = {}) {
+  constructor(member: Member, root: () => Directory, removers: Removers = {}, describers: Describers = {}) {
     this.#member = member
     this.#root = root
+    this.#describers = describers
     this.#removers = removers
     this.#changes = new NameChanges(member, (object) => {
       for (const [target, { resource }] of this.#known) if (resource.object === object) this.#known.delete(target)
@@ -168,7 +177,7 @@ export class Resources {
   /** Makes sure that a member answers calls with this capability. False if it is not that of a resource. */
   async ensureServed(capability: Capability): Promise<boolean> {
     if (!(await this.isResource(capability))) return false
-    this.#serving ??= serveResources(this.#member, capability, this.#removers).finally(() => {
+    this.#serving ??= serveResources(this.#member, capability, this.#removers, this.#describers).finally(() => {
       this.#serving = undefined
     })
     await this.#serving

@@ -57,3 +57,6 @@ export function checkTarget(target: string | Capability, kind: ResourceKind): vo
     `Each ${kind} is named by a capability or a path, such as "/${kind}s/reports".`,
   )
 }
+
+/** The line of `info` for the kinds that have more to tell than their name. */
+export type Describers = { readonly [Kind in ResourceKind]?: (id: string) => Promise<string> }

@@ -8,17 +8,26 @@ import { portKeyOf } from '../../../kernel/ports/server-rows.ts'
 import type { ObjectHooks } from '../../../kernel/standard/standard-objects.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { askSubstitute, closeForSubstitute } from '../../members/status/client.ts'
-import { ResourceService, resourcesIdentity, type Removers } from './interface.ts'
+import { type Describers, ResourceService, resourcesIdentity, type Removers } from './interface.ts'
 import { resourceKeyOf, readResource } from './rows.ts'
 
 /** Serves until the member leaves, unless a member serves already. */
-export async function serveResources(member: Member, wanted: Capability, removers: Removers): Promise<void> {
+export async function serveResources(
+  member: Member,
+  wanted: Capability,
+  removers: Removers,
+  describers: Describers,
+): Promise<void> {
   const { engine } = member
   if ((await engine.get(portKeyOf(Capability.portOf(wanted)))) !== undefined) return
   if (await askSubstitute(member, wanted)) return
   const objects: ObjectHooks = {
     has: async (object) => (await readResource(engine, object)) !== undefined,
-    info: async (object) => (await readResource(engine, object))?.kind ?? 'destroyed',
+    info: async (object) => {
+      const resource = await readResource(engine, object)
+      if (resource === undefined) return 'destroyed'
+      return (await describers[resource.kind]?.(resource.id)) ?? resource.kind
+    },
     destroy: async (object) => {
       const removeResource = (): Promise<unknown> => engine.delete(resourceKeyOf(object))
       const resource = await readResource(engine, object)
