@@ -16,7 +16,17 @@ import type { Clock } from '../platform/clock.ts'
 import { fingerprintOf } from '../node/hosts/certificates.ts'
 import { refuseCapabilities } from './boundary.ts'
 import { type Invitation, parseAddress } from './invitation.ts'
-import { checkSize, greetingMsMax, helloPath, itemsOf, keepUp, malformed, sessionOptions, tlsOptions } from './wire.ts'
+import {
+  checkSize,
+  greetingMsMax,
+  helloPath,
+  itemsOf,
+  keepUp,
+  malformed,
+  readingAhead,
+  sessionOptions,
+  tlsOptions,
+} from './wire.ts'
 
 /** How long a call waits for a gateway that is restarting, and the pause between two attempts. */
 const retryWindowMs = 2_000
@@ -134,12 +144,12 @@ export class GatewayLink implements Forwarder {
             hint: 'Check the address: this is not the gateway that made the invitation.',
           },
         )
-      const session = connect('https://gateway', { ...sessionOptions, createConnection: () => socket })
+      const session = connect('https://gateway', { ...sessionOptions, createConnection: () => readingAhead(socket) })
       session.on('error', () => undefined)
       const hello = requestOn(session, helloPath, { grant: id, authorization: secret })
       if (hello === undefined) throw new Error('the connection was closed')
       if ((await itemsOf(hello.end()).next()).done !== true) throw malformed()
-      keepUp(session, drop)
+      keepUp(session, socket, drop)
       this.#session = session
       return session
     } catch (error) {

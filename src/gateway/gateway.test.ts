@@ -1,7 +1,11 @@
 /** The parts of a gateway that need no system. `test/gateway/` has the rest. */
 import assert from 'node:assert/strict'
-import { Readable } from 'node:stream'
+import { once } from 'node:events'
+import { connect, performServerHandshake } from 'node:http2'
+import type { Socket } from 'node:net'
+import { Duplex, Readable } from 'node:stream'
 import { describe, it } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { encode } from '../base/codec/codec.ts'
 import { type Address, port } from '../base/identifiers.ts'
@@ -10,7 +14,7 @@ import type { AuditNote } from '../kernel/standard/audit.ts'
 import { AuditTally, tallyEveryMs } from './audit-tally.ts'
 import { refuseCapabilities } from './boundary.ts'
 import { QuotaMeter } from './quota.ts'
-import { endFrame, failureFrame, itemFrame, itemsOf } from './wire.ts'
+import { endFrame, failureFrame, itemFrame, itemsOf, keepUp, readingAhead, sessionOptions } from './wire.ts'
 
 describe('a quota', () => {
   it('is renewed after its period, and refused calls do not count', () => {
@@ -90,4 +94,56 @@ describe('an answer of a gateway', () => {
       await assert.rejects(read(bytes), { code: 'frame-refused', executed: 'unknown' })
     await assert.rejects(read(failureFrame(new CardumenError('too-large', 'a\u001b[2Jb'))), { message: 'a\\u001b[2Jb' })
   })
+})
+
+describe('a slow link', () => {
+  /** A write ends only when `carry` has taken all of its bytes to the other end. */
+  class End extends Duplex {
+    #writing: { bytes: Buffer; done: () => void } | undefined
+
+    override _read(): void {}
+
+    override _write(bytes: Buffer, _: unknown, done: () => void): void {
+      this.#writing = { bytes, done }
+    }
+
+    carry(to: End, sizeBytes: number): void {
+      if (this.#writing === undefined) return
+      const { bytes, done } = this.#writing
+      this.#writing = bytes.length > sizeBytes ? { bytes: bytes.subarray(sizeBytes), done } : undefined
+      to.push(bytes.subarray(0, sizeBytes))
+      if (bytes.length <= sizeBytes) done()
+    }
+  }
+
+  for (const [upBytes, downBytes] of [
+    [800_000, 0],
+    [0, 800_000],
+    [800_000, 800_000],
+  ] as const)
+    it(`carries ${upBytes} bytes up and ${downBytes} down, and is dropped only when it is silent`, async (context) => {
+      context.mock.timers.enable({ apis: ['setInterval'] })
+      const [near, far] = [new End(), new End()] as [End & Socket, End & Socket]
+      const server = performServerHandshake(readingAhead(far), sessionOptions)
+      const client = connect('http://gateway', { ...sessionOptions, createConnection: () => readingAhead(near) })
+      context.after(() => [client, server].forEach((session) => session.destroy()))
+      await once(client, 'connect')
+      const dropped = new Set<End>()
+      keepUp(client, near, () => dropped.add(near))
+      keepUp(server, far, () => dropped.add(far))
+      let arrivedBytes = 0
+      const exchange = (stream: Duplex, sizeBytes: number): void =>
+        void stream.on('data', (chunk: Buffer) => (arrivedBytes += chunk.length)).write(Buffer.alloc(sizeBytes))
+      server.on('stream', (stream: Duplex) => exchange(stream, downBytes))
+      exchange(client.request({ ':method': 'POST' }), upBytes)
+      for (let second = 0; second < 300; second++) {
+        near.carry(far, 4_000)
+        far.carry(near, 4_000)
+        context.mock.timers.tick(1_000)
+        await nextTurn()
+      }
+      assert.deepEqual([arrivedBytes, dropped.size], [upBytes + downBytes, 0])
+      context.mock.timers.tick(40_000)
+      assert.equal(dropped.size, 2)
+    })
 })

@@ -20,7 +20,16 @@ import { AuditTally } from './audit-tally.ts'
 import { credentialsOf, grantRows, isSecretOf, noteOf } from './grants.ts'
 import { isHex, portDefault } from './invitation.ts'
 import { sendLast, ServedGrant } from './served-grant.ts'
-import { endFrame, failureFrame, greetingMsMax, helloPath, keepUp, sessionOptions, tlsOptions } from './wire.ts'
+import {
+  endFrame,
+  failureFrame,
+  greetingMsMax,
+  helloPath,
+  keepUp,
+  readingAhead,
+  sessionOptions,
+  tlsOptions,
+} from './wire.ts'
 
 /** The options of `serveGateway`. */
 export interface ServeGatewayOptions extends AccessLogOptions {
@@ -173,7 +182,7 @@ class Gateway implements ServedGateway {
     const client = socket.remoteAddress
     let hasGreeted = false
     connection.socket = socket.on('error', drop)
-    connection.session = http2.performServerHandshake(socket, sessionOptions).on('error', drop)
+    connection.session = http2.performServerHandshake(readingAhead(socket), sessionOptions).on('error', drop)
     connection.session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       stream.on('error', () => undefined)
       const { served } = connection
@@ -217,7 +226,7 @@ class Gateway implements ServedGateway {
     this.#makeRoom(served, connectionsPerGrantMax)
     connection.served = served
     connection.untilMs = Infinity
-    keepUp(connection.session, () => this.#drop(connection))
+    keepUp(connection.session, connection.socket, () => this.#drop(connection))
     this.#tally.add(noteOf(this.#system, 'partner-connected', served.grant), { connections: 1 })
     await sendLast(stream, endFrame)
     return undefined

@@ -10,6 +10,8 @@
  * has one item. A response that stops earlier says nothing about whether the call ran. Neither side trusts the other.
  */
 import type { Http2Session } from 'node:http2'
+import type { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
 import { CardumenError, type Executed } from '../base/cardumen-error.ts'
 import { isErrorCode } from '../base/error-codes.ts'
 import { safeText } from '../base/safe-text.ts'
@@ -25,9 +27,11 @@ export const helloPath = '/1/hello'
 export const tlsOptions = { minVersion: 'TLSv1.3' as const, ALPNProtocols: ['h2'] }
 const resetsPerSecondMax = 1_000
 const windowBytes = 1_048_576
+const sessionWindowBytes = 4 * windowBytes
 /** Node refuses streams above `maxSessionMemory` megabytes; here the quota is what bounds the memory. */
 export const sessionOptions = {
   maxSessionMemory: 4_096,
+  maxOutstandingPings: 1_000,
   // Each cancelled call resets a stream, and a connection that resets more than this is dropped.
   streamResetBurst: 10_000,
   streamResetRate: resetsPerSecondMax,
@@ -35,7 +39,8 @@ export const sessionOptions = {
 }
 export const frameHeaderBytes = 5
 const kinds = { item: 1, end: 2, failure: 3 } as const
-const pingEveryMs = 20_000
+const pingEveryMs = 5_000
+const silenceMsMax = 30_000
 const textCharactersMax = 8_192
 const sentence = text(textCharactersMax)
 const failureSchema = objectOf({
@@ -102,15 +107,42 @@ export function checkSize(what: string, sizeBytes: number, executed: Executed): 
   throw new CardumenError('too-large', message, { executed })
 }
 
-/** Opens the window of an authenticated session, and calls `onSilent` if a ping has no answer when the next is due. */
-export function keepUp(session: Http2Session, onSilent: () => void): void {
-  session.setLocalWindowSize(4 * windowBytes)
-  let isAnswered = true
+/**
+ * The socket as a session must get it. Node's HTTP/2 stops reading while a write is in progress, which takes minutes on a
+ * slow link. This reads on, a little further than flow control lets the other side send, so that `keepUp` hears it.
+ */
+export function readingAhead(socket: Socket): Duplex {
+  const stream = new Duplex({
+    readableHighWaterMark: sessionWindowBytes + windowBytes,
+    read: () => void socket.resume(),
+    writev: (chunks, done) => void socket.write(Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)), done),
+    final: (done) => void socket.end(done),
+    destroy(error, done) {
+      socket.destroy()
+      done(error)
+    },
+  })
+  socket.on('data', (chunk) => {
+    if (!stream.push(chunk)) socket.pause()
+  })
+  socket.once('end', () => stream.push(null)).once('close', () => stream.destroy())
+  return stream
+}
+
+/**
+ * Opens the window of an authenticated session, and calls `onSilent` when no byte has arrived for `silenceMsMax`.
+ * A ping or its answer can wait behind megabytes of data, so each side keeps sending pings without waiting for answers.
+ */
+export function keepUp(session: Http2Session, socket: Socket, onSilent: () => void): void {
+  session.setLocalWindowSize(sessionWindowBytes)
+  let silentMs = 0
+  socket.on('data', () => (silentMs = 0))
   const timer = setInterval(() => {
-    if (!isAnswered || session.destroyed) return onSilent()
+    if (silentMs >= silenceMsMax || session.destroyed) return onSilent()
     // A session that is closing cancels pings, but it lasts only as long as its calls.
-    isAnswered = session.closed
-    if (!isAnswered) session.ping(() => (isAnswered = true))
+    if (session.closed) return
+    silentMs += pingEveryMs
+    session.ping(() => undefined)
   }, pingEveryMs).unref()
   session.once('close', () => clearInterval(timer))
 }
