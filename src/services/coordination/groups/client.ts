@@ -60,12 +60,12 @@ export class Groups {
     const group = { id: resource.id, path: typeof target === 'string' ? target : resource.path }
     let membership: Membership | undefined
     const isWorthAnother = (error: CardumenError): boolean =>
-      membership?.hasBegun === false && (error.code === 'put-out' || isTemporary(error))
+      membership?.mayJoinAgain === true && (error.code === 'put-out' || isTemporary(error))
     return await this.#persist({ signal, timeoutMs: leftMs(), isWorthAnother }, async () => {
       if (this.#hasLeft()) throw refusalAfter(this.#member.endError ?? endErrors.left, group.path)
       const id = `${incarnationOf(address)}.${++this.#joinCount}`
       const info = { id, address, host: hostOf(this.#member), resilience, timeLimitMs }
-      membership = new Membership(this.#member, group, info, options)
+      membership = new Membership(this.#member, group, info, options, membership)
       this.#memberships.set(id, membership)
       void membership.ended.then(() => this.#memberships.delete(id))
       const entered = membership.enter()

@@ -47,6 +47,20 @@ describe('a group', () => {
       await assert.rejects(first.send('f'), { code: 'closed', executed: 'no' })
     }))
 
+  for (const how of ['leaves', 'dies'])
+    it(`refuses its newcomers if the only member ${how} before it has sent the state`, () =>
+      playOnHosts(async (world) => {
+        const first = await attend(world, 'm1', { getState: never })
+        const refusals = ['m2', 'm3'].map((name) =>
+          assert.rejects(attend(world, name), { code: 'put-out', message: /last member/ }),
+        )
+        await world.sleep(1_000)
+        if (how === 'dies') world.crash('m1')
+        else await world.on('m1', () => first.group.leave())
+        await Promise.all(refusals)
+        assert.deepEqual((await attend(world, 'm2')).log, ['m2'])
+      }))
+
   it('can be joined twice by one process', () =>
     playOnHosts(async (world) => {
       const [first, second] = await Promise.all([attend(world, 'm1', { resilience: 1 }), attend(world, 'm1')])

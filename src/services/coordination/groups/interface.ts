@@ -78,7 +78,7 @@ export interface Group<Message = unknown, State = unknown> extends GroupSender<M
   /**
    * Resolves when this member has the state and its first view.
    * @throws CardumenError `option-invalid`, `right-missing`, `wrong-kind`, `capacity-reached`, `handler-failed`,
-   * `timed-out`, `cancelled`.
+   * `timed-out`, `cancelled`; `put-out` if the last member that had the state went before it had sent it.
    */
   join(options?: GroupJoinOptions<Message, State>): Promise<JoinedGroup<Message>>
   /** Oldest first, with those that are still joining. */

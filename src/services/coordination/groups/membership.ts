@@ -71,6 +71,7 @@ export class Membership implements JoinedGroup {
   #sendingBytes = 0
   #isFounder = false
   #hasBegun = false
+  #wasAdmitted: boolean
   /** Set once this member takes no more messages to send. */
   #refusal: CardumenError | undefined
 
@@ -79,7 +80,9 @@ export class Membership implements JoinedGroup {
     group: { readonly id: string; readonly path: string },
     info: GroupMemberInfo,
     handlers: GroupJoinOptions<unknown, unknown>,
+    earlierAttempt: Membership | undefined,
   ) {
+    this.#wasAdmitted = earlierAttempt !== undefined && earlierAttempt.#wasAdmitted
     this.#member = member
     this.#group = group
     this.#info = info
@@ -104,9 +107,14 @@ export class Membership implements JoinedGroup {
     return this.#view
   }
 
-  /** @internal Whether a handler of the program has run, so that joining must not be repeated. */
-  get hasBegun(): boolean {
-    return this.#hasBegun
+  /** @internal Joining must not be repeated once a handler of the program has run, or the state is lost. */
+  get mayJoinAgain(): boolean {
+    return !this.#hasBegun && !this.#isStateLost
+  }
+
+  /** The group had a state during this call of `join`, and no member that has it is left. */
+  get #isStateLost(): boolean {
+    return this.#isFounder && this.#wasAdmitted && this.#handlers.setState !== undefined
   }
 
   /**
@@ -210,6 +218,7 @@ export class Membership implements JoinedGroup {
       case 'too-slow':
         return void this.#expel(outcome.seat)
       case 'ended':
+        this.#wasAdmitted ||= outcome.how === 'orphaned'
         if (outcome.how === 'left') return this.stop(undefined)
         return this.stop(
           this.#putOut(
@@ -257,6 +266,7 @@ export class Membership implements JoinedGroup {
   }
 
   async #handleView(number: number, entry: ViewEntry): Promise<void> {
+    if (this.#isStateLost) return this.stop(stateLost(this.#group.path))
     if (!this.#hasBegun && !this.#isFounder) await this.#loadState()
     if (this.#refusal !== undefined) return
     this.#hasBegun = true
@@ -272,6 +282,7 @@ export class Membership implements JoinedGroup {
   }
 
   async #loadState(): Promise<void> {
+    this.#wasAdmitted = true
     const oldest = this.#rows[0] as GroupMemberRow
     const fetched = await fetchState(this.#member, oldest, this.#info.id, this.#stopper.signal).catch(
       (error: unknown) => this.#stopFor(error),
@@ -351,6 +362,12 @@ export class Membership implements JoinedGroup {
   #hasLeft(): CardumenError {
     return new CardumenError('closed', `This member has left the group ${this.#group.path}.`)
   }
+}
+
+function stateLost(path: string): CardumenError {
+  return new CardumenError('put-out', `The last member of the group ${path} went before it had sent the state.`, {
+    hint: 'The state is lost. Join again to start the group with the state that this process has.',
+  })
 }
 
 function handlerFailed(what: string, cause: unknown): CardumenError {
