@@ -83,7 +83,7 @@ function checkHttpConditions(exchange: Exchange, stat: Stat | undefined): void {
 }
 
 /** How long after the header's date the file was changed. NaN, which fails every comparison, without one valid date. */
-export function secondsAfter({ request, clock }: Exchange, stat: Stat | undefined, header: string): number {
+function secondsAfter({ request, clock }: Exchange, stat: Stat | undefined, header: string): number {
   const dateMs = timeOfHttpDate(request.headersDistinct[header]?.join() ?? '', clock.wallMs())
   return stat?.kind === 'file' && dateMs !== undefined ? Math.floor(stat.modifiedMs / 1_000) - dateMs / 1_000 : NaN
 }

@@ -1,7 +1,8 @@
 /** GET and HEAD: a file or one range of it, or the names in a folder as text. */
 import { visible } from '../../base/safe-text.ts'
+import type { FileStat, ReadFileOptions } from '../../services/files/interface.ts'
 import { Refusal } from '../failure.ts'
-import { checkConditions, etagOf, secondsAfter } from './conditions.ts'
+import { checkConditions, etagOf } from './conditions.ts'
 import { type Exchange, headerOf, sendPieces } from './exchange.ts'
 import { existing, membersOf, type Resource } from './tree.ts'
 
@@ -32,7 +33,7 @@ export function mediaTypeOf({ names }: Resource): string {
 }
 
 export async function onGet(exchange: Exchange, resource: Resource): Promise<void> {
-  const { request, response, files } = exchange
+  const { request, response } = exchange
   const { stat } = existing(resource)
   const isHead = request.method === 'HEAD'
   const etag = etagOf(stat)
@@ -41,9 +42,7 @@ export async function onGet(exchange: Exchange, resource: Resource): Promise<voi
   if (stat.kind !== 'file')
     return await sendPieces(exchange, 200, { 'content-type': textType }, isHead ? [] : linesOf(exchange, resource))
   const modified = new Date(stat.modifiedMs).toUTCString()
-  const isSameVersion =
-    [undefined, etag].includes(headerOf(exchange, 'if-range')) || secondsAfter(exchange, stat, 'if-range') === 0
-  const range = isSameVersion && !isHead ? rangeOf(exchange, stat.sizeBytes) : undefined
+  const range = !isHead && allowsRange(exchange, etag) ? rangeOf(exchange, stat.sizeBytes) : undefined
   const headers = {
     'accept-ranges': 'bytes',
     'content-length': (range ?? stat).sizeBytes,
@@ -57,7 +56,28 @@ export async function onGet(exchange: Exchange, resource: Resource): Promise<voi
   // A file of an exported folder can change its size while it is read.
   response.strictContentLength = !isHead
   // By capability, so that the bytes belong to the headers even if the name is replaced meanwhile.
-  await sendPieces(exchange, range ? 206 : 200, headers, isHead ? [] : files.stream(stat.capability, range ?? {}))
+  await sendPieces(exchange, range ? 206 : 200, headers, isHead ? [] : piecesOf(exchange, stat, range ?? {}))
+}
+
+/** A file without a digest can change in place. Its last piece waits for a check, so that a mixed answer is never complete. */
+async function* piecesOf({ files }: Exchange, stat: FileStat, range: ReadFileOptions): AsyncGenerator<Uint8Array> {
+  const pieces = files.stream(stat.capability, range)
+  if (stat.digest !== undefined) return yield* pieces
+  let last: Uint8Array | undefined
+  for await (const piece of pieces) {
+    if (last !== undefined) yield last
+    last = piece
+  }
+  if (etagOf(await files.stat(stat.capability)) !== etagOf(stat))
+    throw new Refusal(409, 'file-changed', 'The file has changed while it was read; start again.')
+  if (last !== undefined) yield last
+}
+
+/** A date does not identify a version: two can be written in one second, and a writer can set any time. */
+function allowsRange(exchange: Exchange, etag: string | undefined): boolean {
+  const wanted = headerOf(exchange, 'if-range')
+  if (wanted !== undefined) return wanted === etag
+  return headerOf(exchange, 'if-unmodified-since') === undefined || headerOf(exchange, 'if-match') === etag
 }
 
 /** Several ranges or a malformed one get the whole file, as HTTP allows. @throws Refusal 416. */

@@ -21,6 +21,7 @@ import {
   type ServedHttp,
 } from '../../../src/http.ts'
 import { exportFolder } from '../../../src/node/export/export-folder.ts'
+import { FileService } from '../../../src/services/files/interface.ts'
 import { Sandbox } from '../../cli/fixtures/sandbox.ts'
 import { slow } from '../../support/effort.ts'
 import { until } from '../../support/until.ts'
@@ -183,12 +184,16 @@ describe('a WebDAV gateway', () => {
 
   it('answers ranges and conditions', async () => {
     const { etag = '' } = (await client.send('PUT', '/digits', {}, '0123456789')).headers
+    const { 'last-modified': date = '' } = (await client.send('HEAD', '/digits')).headers
     const cases: readonly (readonly [Headers, number, string?])[] = [
       [{ range: 'bytes=2-4' }, 206, '234'],
       [{ range: 'bytes=8-' }, 206, '89'],
       [{ range: 'bytes=-3' }, 206, '789'],
       [{ range: 'bytes=9-99', 'if-range': etag }, 206, '9'],
       [{ range: 'bytes=2-4', 'if-range': '"old"' }, 200, '0123456789'],
+      [{ range: 'bytes=2-4', 'if-range': date }, 200, '0123456789'],
+      [{ range: 'bytes=2-4', 'if-unmodified-since': date }, 200, '0123456789'],
+      [{ range: 'bytes=2-4', 'if-unmodified-since': date, 'if-match': etag }, 206, '234'],
       [{ range: 'bytes=0-1,4-5' }, 200, '0123456789'],
       [{ range: 'bytes=10-' }, 416],
       [{ 'if-none-match': `"old", W/${etag}` }, 304, ''],
@@ -204,6 +209,22 @@ describe('a WebDAV gateway', () => {
       assert.deepEqual([answer.status, answer.body], [status, body ?? answer.body], JSON.stringify(headers))
     }
     assert.equal(await client.status('MOVE', '/digits', { 'if-match': etag, destination: '/figures' }), 201)
+  })
+
+  it('does not continue a download from a file that changes after its tag was checked', async () => {
+    let modifiedMs = 1
+    await using served = await system.serve(FileService, {
+      stat: () => ({ sizeBytes: 4, modifiedMs, digest: undefined }),
+      async *read() {
+        modifiedMs++
+        yield Buffer.from('BB')
+      },
+    })
+    await system.files.link('/changing', served.capability)
+    const { etag = '' } = (await client.send('HEAD', '/changing')).headers
+    const status = await client.status('GET', '/changing', { range: 'bytes=2-', 'if-range': etag })
+    await system.directory.remove('/changing')
+    assert.equal(status, 409)
   })
 
   it('lets one of several conditional writers win, and all unconditional ones', async () => {
