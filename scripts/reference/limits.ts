@@ -112,6 +112,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Waiting runs of a schedule without a report', 'src/services/durable/schedules/inspect.ts', 'unreportedRunsMax'],
   ['Items of `step.map` at once', 'src/services/durable/replay/step-map.ts', 'concurrencyMax'],
   ['Tags of a run', 'src/platform/job-options.ts', 'tagsMax'],
+  ['Digits of a whole number in JSON', 'src/base/exact-json.ts', 'wholeDigitsMax'],
   ['Body that `tokenHandler` takes', 'src/http/token-handler.ts', 'bodyBytesMaxDefault'],
   ['Key of a run', 'src/platform/run-keys.ts', 'plainCharactersMax'],
   ['Name or key of a message', 'src/services/durable/runs/client.ts', 'nameCharactersMax'],
@@ -147,7 +148,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Connections of one grant to a gateway', 'src/gateway/server.ts', 'connectionsPerGrantMax'],
   ['Connections to a gateway that have shown no invitation', 'src/gateway/server.ts', 'strangersMax'],
   ['Time to connect to a gateway and show an invitation', 'src/gateway/wire.ts', 'greetingMsMax'],
-  ['Time for a gateway to answer a ping', 'src/gateway/wire.ts', 'pingEveryMs'],
+  ['Silence on a connection between gateways', 'src/gateway/wire.ts', 'silenceMsMax'],
   [
     'Cancelled calls between two gateways in a second, after a first 10,000',
     'src/gateway/wire.ts',

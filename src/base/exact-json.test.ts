@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fc } from '../../test/support/seeded-properties.ts'
+import { decode, encode } from './codec/codec.ts'
 import { exactJsonOf, parseExactJson } from './exact-json.ts'
 
 test('whole numbers keep all their digits, and those that JavaScript wrote stay numbers', () => {
@@ -31,4 +32,10 @@ test('every whole number comes back with the digits that it had', () => {
 
 test('any other JSON is read as usual', () => {
   fc.assert(fc.property(fc.json(), (text) => assert.deepEqual(parseExactJson(text), JSON.parse(text))))
+})
+
+test('the longest whole number can be sent, and a longer one is refused with the limit', () => {
+  const digits = `-${'9'.repeat(19_727)}`
+  assert.equal(decode(encode(parseExactJson(digits))), BigInt(digits))
+  assert.throws(() => parseExactJson(`${digits}9`), { code: 'too-large', message: /the limit is 19727/ })
 })

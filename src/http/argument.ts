@@ -1,5 +1,6 @@
 /** Reads the argument of a call from the body of its request. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { isCardumenError } from '../base/cardumen-error.ts'
 import { parseExactJson } from '../base/exact-json.ts'
 import { messageOf } from '../base/thrown.ts'
 import { mediaTypes } from './answers.ts'
@@ -23,6 +24,7 @@ export async function readJson(
   try {
     return body.length === 0 ? undefined : parseExactJson(utf8.decode(body))
   } catch (error) {
+    if (isCardumenError(error)) throw error
     throw new Refusal(400, 'input-refused', `The body is not valid JSON in UTF-8: ${messageOf(error)}.`)
   }
 }

@@ -240,6 +240,7 @@ class ServiceServer {
   ): Promise<unknown> {
     const { bodyBytesMax = bodyBytesMaxDefault } = this.#options
     if (definition.raw === true) return await readBytes(request, response, bodyBytesMax)
+    const isParsed = request.readableEnded
     const json = await readJson(request, response, bodyBytesMax)
     const schema = schemaOf(name, definition, 'input', this.#schemas)
     // Many clients cannot send a POST without a body.
@@ -248,7 +249,7 @@ class ServiceServer {
     if (input === undefined && !isEmpty) throw new CardumenError('input-refused', `${subject} takes no argument.`)
     const takesNone = input === undefined || this.#schemas.referredBy(schema ?? {})?.[typeKeyword] === 'undefined'
     if (takesNone ? isEmpty : json === null && isNullForNone(input)) return undefined
-    return revived(json, schema, this.#schemas)
+    return revived(json, schema, this.#schemas, isParsed)
   }
 }
 

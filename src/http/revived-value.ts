@@ -1,10 +1,11 @@
 /**
  * Turns the JSON forms in an argument into the types that its schema asks for: the reverse of `plain-value.ts`.
  *
- * It checks nothing. A part that does not have the form stays as it is, and the service's own schema refuses it.
+ * It checks only the length of a bigint. A part that does not have the form stays as it is, and the service's own schema refuses it.
  */
 import { attempt } from '../base/thrown.ts'
 import { depthMax } from '../base/codec/sendable.ts'
+import { bigintOf } from '../base/exact-json.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { isRecord, type JsonSchema, type MarkedType, typeKeyword } from './json-schema.ts'
 import type { JsonSchemas } from './json-schemas.ts'
@@ -28,10 +29,7 @@ const revivers: Readonly<Record<Exclude<MarkedType, 'undefined'>, (value: unknow
     const [, source, flags] = (typeof value === 'string' && /^\/(.+)\/([a-z]*)$/.exec(value)) || []
     return source === undefined ? undefined : attempt(() => new RegExp(source, flags))
   },
-  bigint(value) {
-    const isWhole = typeof value === 'string' ? /^-?\d+$/.test(value) : Number.isSafeInteger(value)
-    return isWhole || typeof value === 'bigint' ? BigInt(value as string) : undefined
-  },
+  bigint: (value) => (isWhole(value) ? bigintOf(String(value)) : undefined),
   date(value) {
     const day = typeof value === 'string' ? instant.exec(value)?.[1] : undefined
     if (day === undefined || Number.isNaN(Date.parse(value as string))) return undefined
@@ -53,7 +51,19 @@ const revivers: Readonly<Record<Exclude<MarkedType, 'undefined'>, (value: unknow
   },
 }
 
-export function revived(value: unknown, schema: JsonSchema | undefined, schemas: JsonSchemas, depth = 0): unknown {
+/** The exact parser leaves a long number such as 10^18 a double, because that prints with the same digits. */
+function isWhole(value: unknown): boolean {
+  return ['string', 'number', 'bigint'].includes(typeof value) && /^-?\d+$/.test(String(value))
+}
+
+/** @param isRounded - the application has parsed the body, so a long number may have lost digits. */
+export function revived(
+  value: unknown,
+  schema: JsonSchema | undefined,
+  schemas: JsonSchemas,
+  isRounded: boolean,
+  depth = 0,
+): unknown {
   // The codec refuses what is nested deeper.
   if (schema === undefined || depth > depthMax) return value
   const members = schema.anyOf ?? schema.oneOf
@@ -64,8 +74,8 @@ export function revived(value: unknown, schema: JsonSchema | undefined, schemas:
   const chosen = exact ?? real ?? members?.find((each) => fits(value, each, schemas))
   let result = value
   for (const each of [schemas.referredBy(schema), chosen, ...(schema.allOf ?? [])])
-    result = revived(result, each, schemas, depth)
-  const inner = (part: unknown, of: JsonSchema | undefined): unknown => revived(part, of, schemas, depth + 1)
+    result = revived(result, each, schemas, isRounded, depth)
+  const inner = (part: unknown, of: JsonSchema | undefined): unknown => revived(part, of, schemas, isRounded, depth + 1)
   const { prefixItems, items, properties = {}, additionalProperties, type, [typeKeyword]: marked } = schema
   if (Array.isArray(result)) result = result.map((item, index) => inner(item, prefixItems?.[index] ?? items))
   else if (isRecord(result))
@@ -76,9 +86,12 @@ export function revived(value: unknown, schema: JsonSchema | undefined, schemas:
       ]),
     )
   if (marked === 'undefined') return result ?? undefined
+  if (isRounded && typeof result === 'number' && !Number.isSafeInteger(result)) return result
   if (marked !== undefined) return revivers[marked](result) ?? result
   // The parser makes a bigint of a long whole number.
-  return typeof result === 'bigint' && [type].flat().includes('number') ? Number(result) : result
+  return typeof result === 'bigint' && [type].flat().includes('number') && Number.isFinite(Number(result))
+    ? Number(result)
+    : result
 }
 
 /** Chooses among the members of a union. It looks at an object's fields but no deeper, so the work stays linear. */
@@ -87,7 +100,10 @@ function fits(value: unknown, schema: JsonSchema, schemas: JsonSchemas, isField 
   const { type, required = [], properties = {}, [typeKeyword]: marked } = schema
   if (marked === 'undefined') return value === null
   if (marked !== undefined)
-    return revivers[marked](value) !== undefined && [undefined, String(value)].includes(schema['const'] as string)
+    return (
+      (marked === 'bigint' ? isWhole(value) : revivers[marked](value) !== undefined) &&
+      [undefined, String(value)].includes(schema['const'] as string)
+    )
   const referred = schemas.referredBy(schema)
   if (referred !== undefined && !also(referred)) return false
   if ((schema.anyOf ?? schema.oneOf)?.some(also) === false) return false

@@ -6,6 +6,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isCardumenError } from '../base/cardumen-error.ts'
+import { parseExactJson } from '../base/exact-json.ts'
 import { checkCount, checkOptionNames } from '../base/options.ts'
 import type { System } from '../services/system.ts'
 import { failureOf, Refusal, statusOf } from './failure.ts'
@@ -107,8 +108,9 @@ function valueOf(bytes: Uint8Array, contentType = ''): unknown {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
     if (type === 'application/x-www-form-urlencoded') return Object.fromEntries(new URLSearchParams(text))
-    return /[/+]json$/.test(type) ? JSON.parse(text) : text
-  } catch {
+    return /[/+]json$/.test(type) ? parseExactJson(text) : text
+  } catch (error) {
+    if (isCardumenError(error, 'too-large')) throw new Refusal(413, error.code, error.message)
     throw new Refusal(400, 'body-damaged', 'The body is not valid UTF-8, or not valid JSON. The token was not used.')
   }
 }

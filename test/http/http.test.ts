@@ -170,6 +170,15 @@ describe('a service over HTTP', withCurl, () => {
     assert.equal(await echo('5'), '200 {"numberOrBig":5}')
   })
 
+  it('takes a whole number up to the limit of its digits, as a number or a string', async () => {
+    await using roomy = await serveHttp(system, Sample)
+    for (const quote of ['', '"']) {
+      const echo = (whole: bigint): Promise<string> => post(`${roomy.url}echo`, `{"big":${quote}${whole}${quote}}`)
+      for (const whole of [10n ** 18n, -(10n ** 19_726n)]) assert.equal(await echo(whole), `200 {"big":"${whole}"}`)
+      assert.match(await echo(10n ** 19_727n), /^413 .*the limit is 19727/)
+    }
+  })
+
   const badInputs: readonly (readonly [string, string, string | Buffer, string, ...string[]])[] = [
     ['malformed JSON', 'greet', '{"who":', '400 input-refused'],
     ['bytes that are not UTF-8', 'greet', Buffer.from('{"who":"ë"}', 'latin1'), '400 input-refused'],

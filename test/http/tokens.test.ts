@@ -28,6 +28,7 @@ it('a token is completed by one POST with a valid body, and by nothing else', as
   const bodies = [
     ['application/json; charset=utf-8', '{"ok":true}', { ok: true }],
     ['application/x-www-form-urlencoded', 'ok=yes', { ok: 'yes' }],
+    ['application/json', '9007199254740993', 9_007_199_254_740_993n],
     ['text/plain', 'fine', 'fine'],
     ['application/json', '', undefined],
   ] as const
