@@ -23,7 +23,7 @@ export const folders: readonly string[] = [
   ...inside('services/naming', ['directory', 'resources']),
   'services/contents',
   'services/network',
-  ...inside('services/coordination', ['locks', 'leaders', 'topics', 'groups', 'tuples']),
+  ...inside('services/coordination', ['locks', 'signalling', 'leaders', 'topics', 'groups', 'tuples']),
   'services/compute/bundles',
   ...inside('services/compute', ['faults', 'keeper', 'user-processes']),
   ...inside('services/durable', ['replay', 'runs', 'queues', 'schedules', 'objects', 'work']),

@@ -103,6 +103,11 @@ export type {
   SystemSemaphore,
 } from './services/coordination/locks/interface.ts'
 export type {
+  SignallingSemaphore,
+  SystemEvent,
+  SystemSemaphoreOptions,
+} from './services/coordination/signalling/interface.ts'
+export type {
   EndedJob,
   FailedJob,
   Queue,
@@ -160,11 +165,14 @@ export type {
   SendToOneOptions,
 } from './services/coordination/groups/interface.ts'
 export type {
+  FailedTuple,
   MatchingTuple,
   TakenTuple,
   TupleField,
   TuplePattern,
   TupleSpace,
+  TupleSpaceDescription,
+  TupleTakeOptions,
   TupleWaitOptions,
 } from './services/coordination/tuples/interface.ts'
 export type { Leader, LeadOptions, Term } from './services/coordination/leaders/interface.ts'

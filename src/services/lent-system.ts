@@ -5,6 +5,7 @@ import { viewOf } from '../base/view.ts'
 import type { CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, endErrors, refusalAfter } from '../kernel/ending.ts'
 import type { AcquireUnitsOptions, Hold, SystemSemaphore } from './coordination/locks/interface.ts'
+import type { SignallingSemaphore } from './coordination/signalling/interface.ts'
 import type { TupleSpace } from './coordination/tuples/interface.ts'
 import type { System } from './system.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
@@ -34,7 +35,14 @@ export function borrowed(system: System): System {
       return (ended ??= Promise.race([system.ended, loan.ended]))
     },
     lock: (target) => loan.lock(system.lock(target)),
-    semaphore: (target, units) => loan.lock(system.semaphore(target, units)),
+    semaphore: ((...args: Parameters<System['semaphore']>) =>
+      loan.semaphore(system.semaphore(...args))) as System['semaphore'],
+    event(target) {
+      const event = system.event(target)
+      return viewOf(() => event, {
+        waitAsync: (options = {}) => loan.wait('waitAsync', options, (given) => event.waitAsync(given)),
+      })
+    },
     tuples: (target, schema) => loan.tuples(system.tuples(target, schema)),
     serve: ((...args: Parameters<System['serve']>) =>
       loan.take('serve', () => system.serve(...args), closing)) as System['serve'],
@@ -117,6 +125,15 @@ class Loan {
       (options: AcquireUnitsOptions = {}): Promise<Hold> =>
         this.#hold(method, options, (given) => lock[method](given))
     return viewOf(() => lock, { holdAsync: tracked('holdAsync'), acquireAsync: tracked('acquireAsync') })
+  }
+
+  /** The units of a semaphore that signals have no holder, so only its waits end with the loan. */
+  semaphore(semaphore: SystemSemaphore | SignallingSemaphore): SystemSemaphore | SignallingSemaphore {
+    if (!('tryAcquire' in semaphore)) return this.lock(semaphore)
+    return viewOf(() => semaphore, {
+      acquireAsync: (options = {}) => this.wait('acquireAsync', options, (given) => semaphore.acquireAsync(given)),
+      holdAsync: (options = {}) => this.wait('holdAsync', options, (given) => semaphore.holdAsync(given)),
+    })
   }
 
   tuples<Tuple, Input>(space: TupleSpace<Tuple, Input>): TupleSpace<Tuple, Input> {

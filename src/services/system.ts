@@ -6,7 +6,7 @@
  * on a host and in a simulation. `src/node/join.ts` creates it on a host.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { warnOfUnknownOptions } from '../base/options.ts'
+import { checkFlag, warnOfUnknownOptions } from '../base/options.ts'
 import type { Clock } from '../platform/clock.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import { clientWithSpans, handlersWithSpans } from '../kernel/calls/call-spans.ts'
@@ -54,6 +54,7 @@ import { lazyFiles } from './files/lazy-files.ts'
 import type { RegionOptions, Region, Segment, Segments } from './memory/interface.ts'
 import type { KeepOptions, ModuleUrl, ServiceDescription, Services } from './compute/keeper/interface.ts'
 import type { Group } from './coordination/groups/interface.ts'
+import type { SignallingSemaphore, SystemEvent, SystemSemaphoreOptions } from './coordination/signalling/interface.ts'
 import type { TupleSpace } from './coordination/tuples/interface.ts'
 import type { Leader, LeadOptions, Term } from './coordination/leaders/interface.ts'
 import type { SystemLock, SystemSemaphore } from './coordination/locks/interface.ts'
@@ -652,9 +653,29 @@ export class System implements AsyncDisposable {
     return this.#wiring.lock(target, 'lock', 1)
   }
 
+  /** A semaphore that starts with no units signals: any member may release, and a member's death returns nothing. */
+  semaphore(target: string | Capability, units: 0): SignallingSemaphore
+  /** A semaphore that signals, and starts with `units`. */
+  semaphore(target: string | Capability, units: number, options: { readonly recover: false }): SignallingSemaphore
   /** Like `lock`, but with `units` that can be held at the same time. */
-  semaphore(target: string | Capability, units: number): SystemSemaphore {
-    return this.#wiring.lock(target, 'semaphore', units)
+  semaphore(target: string | Capability, units: number, options?: { readonly recover?: true }): SystemSemaphore
+  semaphore(
+    target: string | Capability,
+    units: number,
+    options: SystemSemaphoreOptions = {},
+  ): SystemSemaphore | SignallingSemaphore {
+    warnOfUnknownOptions('semaphore', options, ['recover'])
+    const { recover = units !== 0 } = options
+    checkFlag('recover', recover)
+    return recover ? this.#wiring.lock(target, 'semaphore', units) : this.#wiring.signallingSemaphore(target, units)
+  }
+
+  /**
+   * A flag that all members can set and wait for, named like a lock.
+   * @throws CardumenError `name-invalid`, `option-invalid`.
+   */
+  event(target: string | Capability): SystemEvent {
+    return this.#wiring.event(target)
   }
 
   /**

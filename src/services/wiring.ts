@@ -52,6 +52,8 @@ import { KeptServices } from './compute/keeper/kept-services.ts'
 import type { CallRelay } from './compute/user-processes/server.ts'
 import type { Groups } from './coordination/groups/client.ts'
 import type { Group } from './coordination/groups/interface.ts'
+import { EventClient, SemaphoreClient } from './coordination/signalling/client.ts'
+import { Counters } from './coordination/signalling/counters.ts'
 import type { TupleSpaces } from './coordination/tuples/client.ts'
 import type { TupleSpace } from './coordination/tuples/interface.ts'
 import { Leaders } from './coordination/leaders/client.ts'
@@ -197,6 +199,7 @@ export class Wiring {
     const { FileStore: Store = (await import('./files/client.ts')).FileStore, openLocalFile } = this.#machine
     return new Store({ member, contents, resources, queues: () => this.waiting, directories, openLocalFile })
   })
+  #counters: Counters | undefined
   readonly #tupleSpaces = new Lazy(async () => {
     const { TupleSpaces: Loaded = (await import('./coordination/tuples/client.ts')).TupleSpaces } = this.#machine
     return new Loaded(this.member, this.resources)
@@ -261,6 +264,8 @@ export class Wiring {
       object: (id, removeResource) => this.objects.destroy(id, removeResource),
       queue: (id) => this.schedules.checkUnused(id).then(() => this.queues.remove(id)),
       space: async (id, removeResource) => (await this.#tupleSpaces.get()).remove(id, removeResource),
+      'signalling semaphore': (id, removeResource) => this.counters.remove(id, removeResource),
+      event: (id, removeResource) => this.counters.remove(id, removeResource),
       topic: (id, removeResource) => removeTopic(member.engine, id, removeResource),
       group: async (id) => (await this.#groups.get()).remove(id),
       schedule: (id) => this.schedules.onDestroyed(id),
@@ -448,6 +453,18 @@ export class Wiring {
     return new LockClient(locking, target, kind, units)
   }
 
+  get counters(): Counters {
+    return (this.#counters ??= new Counters(this.member, this.resources))
+  }
+
+  signallingSemaphore(target: ResourceTarget, initial: number): SemaphoreClient {
+    return new SemaphoreClient(() => this.#system.internals.counters, target, initial)
+  }
+
+  event(target: ResourceTarget): EventClient {
+    return new EventClient(() => this.#system.internals.counters, target)
+  }
+
   tuples(target: ResourceTarget, schema: StandardSchemaV1): TupleSpace {
     checkTarget(target, 'space')
     if (!('~standard' in Object(schema)))
@@ -459,6 +476,12 @@ export class Wiring {
       rd: async (pattern, options) => (await space()).rd(pattern, options),
       tryIn: async (pattern, options) => (await space()).tryIn(pattern, options),
       tryRd: async (pattern, options) => (await space()).tryRd(pattern, options),
+      describe: async (options) => (await space()).describe(options),
+      async *failed(options) {
+        yield* (await space()).failed(options)
+      },
+      retry: async (id, options) => (await space()).retry(id, options),
+      cancel: async (id, options) => (await space()).cancel(id, options),
     }
   }
 
@@ -513,6 +536,7 @@ export class Wiring {
       this.jobs,
       ...this.#offers,
       { close: async () => await this.#machine.workers.haveLeft?.() },
+      ...(this.#counters === undefined ? [] : [this.#counters]),
       this.faults,
       this.directories,
       this.presence,
@@ -528,6 +552,7 @@ export class Wiring {
   /** Resolves when the member leads nothing any more, is in no group, and has flushed its segments. */
   #withdraw(options: CloseOptions): Promise<unknown> | undefined {
     this.#isLeaving = true
+    this.#counters?.limitClosing(options)
     this.#topics?.limitClosing(options)
     const resigned = this.#leaders?.close(options)
     const left = this.#groups.started?.then((groups) => groups.close(options))

@@ -1,4 +1,4 @@
-/** `work topics`. */
+/** `work topics` and `work tuples`. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { z } from 'zod'
@@ -35,5 +35,23 @@ it('lists topics, and shows and steers a subscription', slow, async () => {
     const { code, stdout, stderr } = await sandbox.run(`work topics ${line}`.trim().split(' '))
     assert.match((stdout + stderr).replaceAll(/ +/g, ' '), expected)
     assert.equal(code, expectedCode, line)
+  }
+})
+
+it('reports, lists and retries the failed tuples of a space', slow, async () => {
+  await using sandbox = new Sandbox()
+  const space = (await sandbox.member('ana')).tuples('/work', z.object({ order: z.string() }))
+  await space.out({ order: 'tea' })
+  await (await space.in({}, { attempts: 1 })).fail(new Error('No cups.'))
+  const transcript = [
+    ['status', /Failed: 1 tuple of \/work/],
+    ['work tuples /work', /0 0 1\n.*tea.*No cups/s],
+    ['work tuples /work --cancel --tuple 7', /not among the failed/],
+    ['work tuples /work --retry --json', /"waiting":1.*"failedTuples":\[\]/],
+    ['info /work', /1 tuple: 1 waiting/],
+  ] as const
+  for (const [line, expected] of transcript) {
+    const { stdout, stderr } = await sandbox.run(line.split(' '))
+    assert.match((stdout + stderr).replaceAll(/ +/g, ' '), expected)
   }
 })

@@ -156,6 +156,11 @@ const kinds = {
     (facts) => `Waiting to start together: ${many(facts, 'program')} of ${facts.subject}`,
     'Each program needs a member of its own. Start more members.',
   ],
+  'tuples-failed': [
+    'warning',
+    (facts) => `Failed: ${many(facts, 'tuple')} of ${facts.subject}`,
+    'Fix the worker and retry them, or give them up.',
+  ],
   'tuples-held': [
     'warning',
     (facts) => `Held for over 10 minutes: ${many(facts, 'tuple')} of ${facts.subject}`,

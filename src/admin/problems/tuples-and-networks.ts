@@ -1,6 +1,6 @@
 /** The problems of tuple spaces and of offered networks. */
 import { shellWord } from '../../os/command-word.ts'
-import { takenTuples } from '../../services/coordination/tuples/inspect.ts'
+import { takenAndFailedTuples } from '../../services/coordination/tuples/inspect.ts'
 import { failingDestinations } from '../../services/network/inspect.ts'
 import type { System } from '../../services/system.ts'
 import { type Problem, problem } from './problem.ts'
@@ -9,7 +9,15 @@ const heldMsMax = 600_000
 
 export async function tupleProblems(system: System, nowMs: number): Promise<Problem[]> {
   const problems: Problem[] = []
-  for await (const taken of takenTuples(system.internals.member.engine)) {
+  for await (const { taken, failed } of takenAndFailedTuples(system.internals.member.engine)) {
+    if (failed[0] !== undefined) {
+      const subject = failed[0].path
+      const sinceMs = Math.min(...failed.map(({ failedAtMs }) => failedAtMs))
+      const show = `cardumen work tuples ${shellWord(subject)}`
+      const commands = [show, `${show} --retry`, `${show} --cancel`]
+      const why = 'They were set aside after their last attempt.'
+      problems.push(problem('tuples-failed', { subject, count: failed.length, sinceMs, why, commands }))
+    }
     const late = taken.filter(({ atMs }) => nowMs - atMs > heldMsMax).sort((left, right) => left.atMs - right.atMs)
     if (late[0] === undefined) continue
     const { path: subject, member, atMs: sinceMs } = late[0]

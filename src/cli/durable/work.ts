@@ -13,6 +13,7 @@ import { schedulesCommand } from './schedules.ts'
 import { sendCommand } from './send.ts'
 import { stagedCommand } from './staged.ts'
 import { topicsCommand } from '../coordination/topics.ts'
+import { tuplesCommand } from '../coordination/tuples.ts'
 
 export const workCommand: CommandDefinition = {
   name: 'work',
@@ -31,6 +32,7 @@ export const workCommand: CommandDefinition = {
     queuesCommand,
     schedulesCommand,
     topicsCommand,
+    tuplesCommand,
     locksCommand,
     leadersCommand,
     releasesCommand,

@@ -10,20 +10,16 @@ import type { ResourceFinder } from './resources.ts'
 import type { RunFinder } from './runs.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
 
+const kindsWithoutPage = ['group', 'segment', 'space', 'event', 'signalling semaphore'] as const
+type KindWithPage = Exclude<Resource['kind'], (typeof kindsWithoutPage)[number]>
+
 /** A run's key or tag is shorter, and the engine refuses a prefix that is much longer. */
 const keyCharactersMax = 256
 const indexWaitMsMax = 1_000
 const errorsMax = 10
 
 export interface Found {
-  readonly kind:
-    | 'run'
-    | 'member'
-    | 'file'
-    | 'function'
-    | 'tag'
-    | 'error'
-    | Exclude<Resource['kind'], 'group' | 'segment' | 'space'>
+  readonly kind: 'run' | 'member' | 'file' | 'function' | 'tag' | 'error' | KindWithPage
   /** For an error, the pattern of its group. */
   readonly id: string
   /** The runs of a function, a tag or an error, as far as the console keeps them. */
@@ -49,7 +45,7 @@ export async function search(
     resources.at(text),
     mayBeKey ? pageOfRuns(engine, { prefix: text }) : undefined,
   ])
-  if (resource !== undefined && resource.kind !== 'group' && resource.kind !== 'segment' && resource.kind !== 'space')
+  if (resource !== undefined && hasPage(resource.kind))
     return { rows: [{ kind: resource.kind, id: text }], isCut: false }
   const keys = (listing?.entries ?? []).map(keyOfRun)
   if (keys.includes(text)) return { rows: [{ kind: 'run', id: text }], isCut: false }
@@ -74,9 +70,7 @@ export async function search(
       'function',
       summaries.map((run) => run.functionName),
     ),
-    ...named.rows.flatMap(({ kind, path }) =>
-      kind === 'group' || kind === 'segment' || kind === 'space' ? [] : { kind, id: path },
-    ),
+    ...named.rows.flatMap(({ kind, path }) => (hasPage(kind) ? { kind, id: path } : [])),
     ...tags,
     ...keys.map((id) => ({ kind: 'run', id }) as const),
   ].filter((each) => namesOf(each).some((name) => name.startsWith(text)))
@@ -101,4 +95,8 @@ function counted(kind: 'function' | 'tag', names: readonly string[]): Found[] {
 
 function namesOf({ kind, id }: Found): readonly string[] {
   return kind === 'run' || kind === 'tag' ? [id] : [id, lastName(id)]
+}
+
+function hasPage(kind: Resource['kind']): kind is KindWithPage {
+  return kindsWithoutPage.every((each) => each !== kind)
 }

@@ -141,6 +141,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `A la espera de un inicio conjunto: ${many(each, 'programa')} de ${each.subject}`,
     'Cada programa necesita su propio miembro. Inicie más miembros.',
   ],
+  'tuples-failed': (each) => [
+    `Con fallo: ${many(each, 'tupla')} de ${each.subject}`,
+    'Corrija el trabajador y reinténtelas, o descártelas.',
+  ],
   'tuples-held': (each) => [
     `Sin soltar desde hace más de 10 minutos: ${many(each, 'tupla')} de ${each.subject}`,
     'Si el trabajador está colgado, termine su miembro. Sus tuplas vuelven entonces al espacio.',

@@ -4,34 +4,43 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { toHex } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
+import { checkCount, warnOfUnknownOptions } from '../../../base/options.ts'
 import { checked } from '../../../base/schema-check.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
+import { messageOf } from '../../../base/thrown.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesAt } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
-import { type Condition, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
+import { type Condition, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { request, type RequestOptions, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import { resourceIs, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import type { TakenTuple, TupleSpace } from './interface.ts'
+import { countTuples } from './inspect.ts'
+import type { FailedTuple, TakenTuple, TupleSpace, TupleTakeOptions } from './interface.ts'
 import {
   additionOf,
+  backoffLeftMs,
   destroyedKeyOf,
+  type FailedRow,
   mayBringMatch,
   namesWith,
   prefixOf,
   removalOf,
   type TakenRow,
   termsOfPattern,
+  type TriedRow,
   type TupleRow,
 } from './rows.ts'
 
 const resultsMax = 4
+const attemptsDefault = 20
+const reasonCharactersMax = 1_000
+const failedPerPage = 32
 const receiptsDeletedMax = 8
 /** A wait checks its capability again after this long. The timer also keeps the process alive. */
 const lookAgainMs = 30_000
@@ -39,6 +48,10 @@ const uses = {
   out: { rights: rights.create, operation: 'out' },
   rd: { rights: rights.read, operation: 'rd' },
   in: { rights: rights.read | rights.modify, operation: 'in' },
+  describe: { rights: rights.read, operation: 'observe' },
+  failed: { rights: rights.read, operation: 'observe' },
+  retry: { rights: rights.modify, operation: 'steer' },
+  cancel: { rights: rights.modify, operation: 'steer' },
 } as const
 
 interface Space {
@@ -49,6 +62,17 @@ interface Space {
 interface Search extends Space {
   readonly use: 'in' | 'rd'
   readonly terms: readonly string[]
+  readonly attempts: number
+  /** Time until the first backoff ends, among the tuples that the latest pass has skipped. */
+  waitMs: number
+}
+
+/** A tuple that matches, and was not taken when its rows were read. */
+interface Candidate {
+  readonly name: string
+  readonly tried: TriedRow | undefined
+  /** That it has not been taken since. */
+  readonly isUnchanged: Condition
 }
 
 type Found = TakenTuple<unknown> | { readonly tuple: unknown }
@@ -69,8 +93,11 @@ export class TupleSpaces {
 
   open(target: ResourceTarget, schema: StandardSchemaV1): TupleSpace {
     const space = { target, schema }
-    const finder = (use: Search['use'], waits: boolean) => async (pattern: unknown, options?: RequestOptions) => {
-      const search = { ...space, use, terms: termsOfPattern(this.#member.crypto, pattern) }
+    const finder = (use: Search['use'], waits: boolean) => async (pattern: unknown, options?: TupleTakeOptions) => {
+      warnOfUnknownOptions(use, options, use === 'in' ? ['signal', 'timeoutMs', 'attempts'] : ['signal', 'timeoutMs'])
+      const attempts = options?.attempts ?? attemptsDefault
+      if (attempts !== Infinity) checkCount('attempts', attempts, 1)
+      const search = { ...space, use, terms: termsOfPattern(this.#member.crypto, pattern), attempts, waitMs: 0 }
       const found = await this.#find(search, waits, options)
       return use === 'in' ? found : found?.tuple
     }
@@ -80,7 +107,17 @@ export class TupleSpaces {
       rd: finder('rd', true),
       tryIn: finder('in', false),
       tryRd: finder('rd', false),
+      describe: (options) => this.#ask(space, 'describe', options, ({ id }) => countTuples(this.#member.engine, id)),
+      failed: (options) => this.#failed(space, options),
+      retry: (id, options) => this.#settle(space, 'retry', id, options),
+      cancel: (id, options) => this.#settle(space, 'cancel', id, options),
     } as TupleSpace
+  }
+
+  async info(id: string): Promise<string> {
+    const { waiting, taken, failed } = await countTuples(this.#member.engine, id)
+    const count = waiting + taken + failed
+    return `space of ${count} ${count === 1 ? 'tuple' : 'tuples'}: ${waiting} waiting, ${taken} taken, ${failed} failed`
   }
 
   /** The second pass removes what was added during the first. */
@@ -100,7 +137,6 @@ export class TupleSpaces {
   }
 
   async #find(search: Search, waits: boolean, options: RequestOptions | undefined): Promise<Found | undefined> {
-    warnOfRequestOptions(search.use, options)
     const { signal, timeoutMs = waits ? Infinity : undefined } = options ?? {}
     let last: Promise<Found | undefined> | undefined
     try {
@@ -125,7 +161,7 @@ export class TupleSpaces {
       guard.obstacle = 'No tuple that matches the pattern and the schema was free.'
       using stopper = linkedSignal(guard.signal)
       const changed = this.#untilChanged(resource, search.terms, before.revision, stopper.signal)
-      if (await settlesWithin(clock, lookAgainMs, changed, stopper.signal))
+      if (await settlesWithin(clock, search.waitMs, changed, stopper.signal))
         await changed.catch(recoverWith(0, 'compacted'))
     }
   }
@@ -138,34 +174,62 @@ export class TupleSpaces {
     }
   }
 
+  /** Tuples that have returned more than once are taken last and in turn, so that they cannot starve the others. */
   async #firstMatch(search: Search, resource: Resource, guard: WriteGuard): Promise<Found | undefined> {
-    const { engine } = this.#member
-    const takenPrefix = prefixOf(resource.id, 'taken/')
+    const { engine, clock } = this.#member
+    const returned: (Candidate & { readonly atMs: number })[] = []
+    search.waitMs = lookAgainMs
     for await (const names of namesWith(engine, resource.id, search.terms)) {
-      const claims = await entriesAt(
-        engine,
-        names.map((name) => takenPrefix + name),
-      )
-      const free = names.filter((name) => !claims.some(({ key }) => key === takenPrefix + name))
-      while (free.length > 0) {
-        if (guard.isGivenUp) return undefined
-        const [name = ''] = free.splice(
-          Math.max(
-            0,
-            free.findIndex((each) => !this.#contested.has(each)),
-          ),
-          1,
-        )
-        if (search.use === 'in') this.#contested.add(name)
-        const found = await this.#tryTuple(search, resource, name).finally(() => this.#contested.delete(name))
-        if (found !== undefined) return found
+      const first: Candidate[] = []
+      for (const candidate of await this.#freeAmong(resource, names)) {
+        const tried = search.use === 'in' ? candidate.tried : undefined
+        const leftMs = tried === undefined ? 0 : backoffLeftMs(tried, clock.wallMs())
+        if (leftMs > 0) search.waitMs = Math.min(search.waitMs, Math.ceil(leftMs))
+        else if (tried === undefined || tried.takes === 1 || tried.next === 'set-aside') first.push(candidate)
+        else returned.push({ ...candidate, atMs: tried.atMs })
       }
+      const found = await this.#tryEach(search, resource, first, guard)
+      if (found !== undefined || guard.isGivenUp) return found
     }
-    return undefined
+    returned.sort((left, right) => left.atMs - right.atMs)
+    return await this.#tryEach(search, resource, returned, guard)
+  }
+
+  async #freeAmong({ id }: Resource, names: readonly string[]): Promise<Candidate[]> {
+    const [takenPrefix, triedPrefix] = [prefixOf(id, 'taken/'), prefixOf(id, 'tried/')]
+    const keys = names.flatMap((name) => [takenPrefix + name, triedPrefix + name])
+    const entries = new Map((await entriesAt(this.#member.engine, keys)).map((entry) => [entry.key, entry]))
+    return names
+      .filter((name) => !entries.has(takenPrefix + name))
+      .map((name) => {
+        const key = triedPrefix + name
+        const entry = entries.get(key)
+        if (entry === undefined) return { name, tried: undefined, isUnchanged: { kind: 'absent', key } }
+        return {
+          name,
+          tried: decodeRow(entry) as TriedRow,
+          isUnchanged: { kind: 'revision', key, equals: entry.revision },
+        }
+      })
+  }
+
+  async #tryEach(search: Search, resource: Resource, free: Candidate[], guard: WriteGuard): Promise<Found | undefined> {
+    for (;;) {
+      const uncontested = free.findIndex(({ name }) => !this.#contested.has(name))
+      const [next] = free.splice(Math.max(0, uncontested), 1)
+      if (next === undefined || guard.isGivenUp) return undefined
+      if (search.use === 'in') this.#contested.add(next.name)
+      const found = await this.#tryTuple(search, resource, next).finally(() => this.#contested.delete(next.name))
+      if (found !== undefined) return found
+    }
   }
 
   /** Undefined if the tuple is gone, another worker was first, or it does not fit this program's schema. */
-  async #tryTuple(search: Search, { id, path }: Resource, name: string): Promise<Found | undefined> {
+  async #tryTuple(
+    search: Search,
+    { id, path }: Resource,
+    { name, tried, isUnchanged }: Candidate,
+  ): Promise<Found | undefined> {
     const { engine, ownership, clock } = this.#member
     const entry = await engine.get(prefixOf(id, 'value/') + name)
     if (entry === undefined) return undefined
@@ -173,10 +237,33 @@ export class TupleSpaces {
     const tuple = await validated(search.schema, row.tuple).catch(recoverWith(undefined, 'input-refused'))
     if (tuple === undefined) return undefined
     if (search.use === 'rd') return { tuple }
+    const conditions: Condition[] = [{ kind: 'present', key: entry.key }, isUnchanged]
+    const takenKey = prefixOf(id, 'taken/') + name
+    const settingAside = (attempts: number, reason: string): Operation[] => {
+      const value = encodeRow({
+        path,
+        tuple: row.tuple,
+        attempts,
+        failedAtMs: clock.wallMs(),
+        reason,
+      } satisfies FailedRow)
+      return [...removalOf(id, name, row.terms), { kind: 'put', key: prefixOf(id, 'failed/') + name, value }]
+    }
+    if (tried?.next === 'set-aside') {
+      const then = settingAside(tried.attempts, 'Its worker died, left or was cut off.')
+      await engine.transact({ conditions: [...conditions, { kind: 'absent', key: takenKey }], then })
+      return undefined
+    }
+    const [takes, attempt] = [(tried?.takes ?? 0) + 1, (tried?.attempts ?? 0) + 1]
+    const isLast = attempt >= search.attempts
+    const noting = (attempts: number, next: TriedRow['next']): Operation => {
+      const value = encodeRow({ takes, attempts, atMs: clock.wallMs(), next } satisfies TriedRow)
+      return { kind: 'put', key: isUnchanged.key, value }
+    }
     const claim: TakenRow = { path, member: this.#member.id, atMs: clock.wallMs(), claim: this.#newName() }
     const owned = await ownership.tryClaimWith(
-      { key: prefixOf(id, 'taken/') + name, value: encodeRow(claim) },
-      { conditions: [{ kind: 'present', key: entry.key }], then: [] },
+      { key: takenKey, value: encodeRow(claim) },
+      { conditions, then: [noting(attempt, isLast ? 'set-aside' : 'back-off')] },
     )
     if (owned === undefined) return undefined
     let isDone = false
@@ -195,9 +282,83 @@ export class TupleSpaces {
       finishing = Promise.allSettled([finishing, finished])
       await finished
     }
-    // `return task.done()` ends the block of `await using` while the commit is on its way.
-    const release = (): Promise<void> => (released ??= finishing.then(() => (isDone ? undefined : owned.release())))
-    return { tuple, signal: owned.signal, done, release, [Symbol.asyncDispose]: release }
+    const giveBack = async (failure: string | undefined): Promise<void> => {
+      // `return task.done()` ends the block of `await using` while the commit is on its way.
+      await finishing
+      if (isDone) return
+      owned.forget()
+      const note = failure === undefined ? noting(attempt - 1, 'return') : noting(attempt, 'back-off')
+      const then: Operation[] =
+        failure !== undefined && isLast ? settingAside(attempt, failure) : [note, { kind: 'delete', key: takenKey }]
+      await engine
+        .transact({ conditions: [owned.fence], then })
+        .catch(() => ownership.removeLater(owned.fence, [takenKey]))
+    }
+    const release = (): Promise<void> => (released ??= giveBack(undefined))
+    const fail = (error: unknown = 'Its worker did not call done.'): Promise<void> =>
+      (released ??= giveBack(messageOf(error).slice(0, reasonCharactersMax).toWellFormed()))
+    return { tuple, signal: owned.signal, done, release, fail, [Symbol.asyncDispose]: () => fail() }
+  }
+
+  async *#failed(space: Space, options: RequestOptions | undefined): AsyncGenerator<FailedTuple> {
+    for await (const entry of this.#failedEntries(space, 'failed', '', options)) {
+      const { tuple, attempts, failedAtMs, reason } = decodeRow(entry) as FailedRow
+      yield { id: nameOf(entry), tuple, attempts, failedAtMs, reason }
+    }
+  }
+
+  async #settle(
+    space: Space,
+    use: 'retry' | 'cancel',
+    which: string,
+    options: RequestOptions | undefined,
+  ): Promise<number> {
+    if (typeof which !== 'string' || !/^\w{1,64}$/.test(which))
+      throw invalidOption(`The first argument of ${use}`, which, 'the id of a failed tuple, or "all"')
+    let count = 0
+    for await (const entry of this.#failedEntries(space, use, which === 'all' ? '' : which, options)) {
+      const [{ key }, name] = [entry, nameOf(entry)]
+      if (which !== 'all' && which !== name) break
+      await this.#ask(space, use, options, ({ id }, guard) => {
+        const added =
+          use === 'retry' ? additionOf(this.#member.crypto, id, name, (decodeRow(entry) as FailedRow).tuple) : []
+        return guard.transact({
+          conditions: [{ kind: 'revision', key, equals: entry.revision }],
+          then: [{ kind: 'delete', key }, ...added],
+        })
+      })
+      count++
+    }
+    return count
+  }
+
+  async *#failedEntries(
+    space: Space,
+    use: keyof typeof uses,
+    namePrefix: string,
+    options: RequestOptions | undefined,
+  ): AsyncGenerator<Entry> {
+    for (let last: Entry | undefined; ; ) {
+      const page = { ...(last && { after: last.key }), entriesMax: failedPerPage }
+      const { entries, more } = await this.#ask(space, use, options, ({ id }) =>
+        this.#member.engine.list(prefixOf(id, 'failed/') + namePrefix, page),
+      )
+      yield* entries
+      if (!more) return
+      last = entries.at(-1)
+    }
+  }
+
+  #ask<Answer>(
+    space: Space,
+    use: keyof typeof uses,
+    options: RequestOptions | undefined,
+    work: (resource: Resource, guard: WriteGuard) => Promise<Answer>,
+  ): Promise<Answer> {
+    warnOfRequestOptions(use, options)
+    return request(this.#member, { ...options, subject: use }, async (guard) =>
+      work(await this.#resourceOf(space, use, guard), guard),
+    )
   }
 
   /**
@@ -265,6 +426,10 @@ export class TupleSpaces {
     this.#lastTime = Math.max(this.#lastTime + 1, Math.floor(clock.wallMs()) * 1_000)
     return sortableNumber(this.#lastTime) + toHex(crypto.randomBytes(8))
   }
+}
+
+function nameOf({ key }: Entry): string {
+  return key.slice(key.lastIndexOf('/') + 1)
 }
 
 async function validated(schema: StandardSchemaV1, value: unknown): Promise<unknown> {

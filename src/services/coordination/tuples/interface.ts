@@ -22,7 +22,34 @@ export interface TupleWaitOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** A tuple that no other worker sees. It returns to the space if this member dies, or disposes of it before `done`. */
+/** The options of `in` and `tryIn`. */
+export interface TupleTakeOptions extends TupleWaitOptions {
+  /** Failed attempts after which the tuple is set aside. Default 20; may be Infinity. */
+  readonly attempts?: number | undefined
+}
+
+/** A tuple that was set aside after its last attempt. */
+export interface FailedTuple {
+  /** For `retry` and `cancel`. */
+  readonly id: string
+  /** As it was stored, whatever the reader's schema. */
+  readonly tuple: unknown
+  readonly attempts: number
+  /** In milliseconds since 1970. */
+  readonly failedAtMs: number
+  /** How its last attempt ended. */
+  readonly reason: string
+}
+
+/** The number of a space's tuples in each state. */
+export interface TupleSpaceDescription {
+  /** Includes those that back off. */
+  readonly waiting: number
+  readonly taken: number
+  readonly failed: number
+}
+
+/** A tuple that no other worker sees. The attempt fails if this member dies, or disposes of it before `done`. */
 export interface TakenTuple<Tuple, Input = Tuple> extends AsyncDisposable {
   readonly tuple: Tuple
   /** Aborts when the tuple is no longer held, or shortly before another worker can get it. */
@@ -32,8 +59,10 @@ export interface TakenTuple<Tuple, Input = Tuple> extends AsyncDisposable {
    * @throws CardumenError `lease-lost` if it is no longer held, and what `out` throws.
    */
   done(...results: readonly Input[]): Promise<void>
-  /** Returns the tuple to the space. It waits for a `done` in progress, and does nothing if that succeeds. */
+  /** Returns the tuple without using an attempt. It waits for a `done` in progress, and does nothing if that succeeds. */
   release(): Promise<void>
+  /** Like `release`, but the attempt has failed: the tuple backs off, or is set aside with the message of `error`. */
+  fail(error?: unknown): Promise<void>
 }
 
 /** What `system.tuples` returns. `Input` is what the schema takes, and `Tuple` what it gives. */
@@ -46,7 +75,7 @@ export interface TupleSpace<Tuple = object, Input = Tuple> {
   /** Waits for a matching tuple, and takes it. Needs the rights `read` and `modify`. */
   in<const Pattern extends TuplePattern<Tuple>>(
     pattern: Pattern,
-    options?: TupleWaitOptions,
+    options?: TupleTakeOptions,
   ): Promise<TakenTuple<MatchingTuple<Tuple, Pattern>, Input>>
   /** Waits for a matching tuple, and leaves it in the space. Needs the right `read`. */
   rd<const Pattern extends TuplePattern<Tuple>>(
@@ -56,11 +85,19 @@ export interface TupleSpace<Tuple = object, Input = Tuple> {
   /** Like `in`, but resolves to undefined if no tuple matches now. */
   tryIn<const Pattern extends TuplePattern<Tuple>>(
     pattern: Pattern,
-    options?: RequestOptions,
+    options?: RequestOptions & Pick<TupleTakeOptions, 'attempts'>,
   ): Promise<TakenTuple<MatchingTuple<Tuple, Pattern>, Input> | undefined>
   /** Like `rd`, but resolves to undefined if no tuple matches now. */
   tryRd<const Pattern extends TuplePattern<Tuple>>(
     pattern: Pattern,
     options?: RequestOptions,
   ): Promise<MatchingTuple<Tuple, Pattern> | undefined>
+  /** Counts the tuples, by reading their index. Needs the right `read`. */
+  describe(options?: RequestOptions): Promise<TupleSpaceDescription>
+  /** The tuples that were set aside, oldest first. Needs the right `read`. */
+  failed(options?: RequestOptions): AsyncIterable<FailedTuple>
+  /** Returns the failed tuple with this id, or `'all'`, to the space. Resolves to how many there were. Needs `modify`. */
+  retry(id: string, options?: RequestOptions): Promise<number>
+  /** Like `retry`, but deletes them. */
+  cancel(id: string, options?: RequestOptions): Promise<number>
 }

@@ -4,12 +4,15 @@
  *     tuple/<id>/index/<term>/<name>   nothing; one row for each field that a pattern can ask for, and one for "any"
  *     tuple/<id>/taken/<name>          who has the tuple since when, under that member's lease
  *     tuple/<id>/value/<name>          the tuple and its terms
+ *     tuple/<id>/tried/<name>          how often it was taken; written with the claim, so that a worker's death counts
+ *     tuple/<id>/failed/<name>         a tuple that was set aside; it has no other row
  *     tuple/<id>/destroyed             nothing; written and deleted at once, to end the waits of a destroyed space
  *     tuple-receipt/<name>             nothing, under the writer's lease; tells it that a write in doubt was committed
  *
  * A term is a hash of a field's name and value. The name of a tuple begins with the time, so each index lists old tuples
  * first. A taken tuple keeps its other rows: when the lease ends, it is back without a write.
  */
+import { backoffMs } from '../../../base/backoff.ts'
 import { toHex } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { toUtf8 } from '../../../base/text.ts'
@@ -23,7 +26,9 @@ const fieldsMax = 16
 const tupleBytesMax = 65_536
 const namesPerPage = 32
 const termBytes = 16
-const anyTerm = 'any'
+const backoffMsMin = 100
+const backoffMsMax = 60_000
+export const anyTerm = 'any'
 const nothing = new Uint8Array(0)
 
 export interface TupleRow {
@@ -39,7 +44,31 @@ export interface TakenRow {
   readonly claim: string
 }
 
-export function prefixOf(id: string, part: 'index/' | 'taken/' | 'value/' | '' = ''): string {
+export interface TriedRow {
+  readonly takes: number
+  /** The takes that did not end with `release`. */
+  readonly attempts: number
+  /** When it was last taken or returned. */
+  readonly atMs: number
+  /** What becomes of the tuple once it is not held. */
+  readonly next: 'return' | 'back-off' | 'set-aside'
+}
+
+export interface FailedRow {
+  readonly path: string
+  readonly tuple: object
+  readonly attempts: number
+  readonly failedAtMs: number
+  readonly reason: string
+}
+
+/** The first failure has no backoff. A clock that is behind by more than the backoff was set back, and ends the wait. */
+export function backoffLeftMs({ attempts, atMs, next }: TriedRow, nowMs: number): number {
+  const delayMs = next === 'back-off' && attempts > 1 ? backoffMs(attempts - 1, backoffMsMin, backoffMsMax) : 0
+  return Math.abs(nowMs - atMs) < delayMs ? atMs + delayMs - nowMs : 0
+}
+
+export function prefixOf(id: string, part: 'index/' | 'taken/' | 'value/' | 'tried/' | 'failed/' | '' = ''): string {
   return `${spacesPrefix}${id}/${part}`
 }
 
@@ -47,7 +76,7 @@ export function destroyedKeyOf(id: string): string {
   return `${prefixOf(id)}destroyed`
 }
 
-function indexOf(id: string, term: string): string {
+export function indexOf(id: string, term: string): string {
   return `${prefixOf(id, 'index/')}${term}/`
 }
 
@@ -98,7 +127,12 @@ export function additionOf(crypto: Crypto, id: string, name: string, tuple: unkn
 }
 
 export function removalOf(id: string, name: string, terms: readonly string[]): Operation[] {
-  const prefixes = [prefixOf(id, 'value/'), prefixOf(id, 'taken/'), ...terms.map((term) => indexOf(id, term))]
+  const prefixes = [
+    prefixOf(id, 'value/'),
+    prefixOf(id, 'taken/'),
+    prefixOf(id, 'tried/'),
+    ...terms.map((term) => indexOf(id, term)),
+  ]
   return prefixes.map((prefix) => ({ kind: 'delete', key: prefix + name }))
 }
 

@@ -132,3 +132,54 @@ test("closing a job's system returns its tuples", () =>
     await job.close()
     assert.equal((await system.tuples(path, Item).tryRd({}))?.n, 1)
   }))
+
+test('a tuple that keeps failing backs off, is set aside, and can be retried or cancelled', () =>
+  inMember(async (system) => {
+    const space = system.tuples(path, Item)
+    await space.out({ kind: 'task', n: 0 })
+    const startMs = system.clock.now()
+    for (const _ of range(5)) await (await space.in({}))[Symbol.asyncDispose]()
+    assert.equal(await space.tryIn({}), undefined)
+    assert.equal((await space.tryRd({}))?.n, 0)
+    await (await space.in({}, { attempts: 6 })).fail(new Error('cut off'))
+    assert.equal(Math.floor((system.clock.now() - startMs) / 3_000), 1, 'the pauses are 200, 400, 800 and 1,600 ms')
+    assert.deepEqual(await space.describe(), { waiting: 0, taken: 0, failed: 1 })
+    const [failed] = await Array.fromAsync(space.failed())
+    assert.ok(failed)
+    assert.partialDeepStrictEqual(failed, { tuple: { n: 0 }, attempts: 6, reason: 'cut off' })
+    const reader = system.tuples((await system.directory.lookup(path)).capability.restrict({ rights: 'read' }), Item)
+    await assert.rejects(reader.retry('all'), { code: 'right-missing' })
+    await assert.rejects(space.in({}, { attempts: 0 }), { code: 'option-invalid' })
+    assert.deepEqual([await space.cancel(failed.id.slice(0, -1)), await space.retry(failed.id)], [0, 1])
+    for (const n of range(40)) await space.out({ kind: 'task', n })
+    for (const _ of range(41)) await (await space.in({}, { attempts: 1 })).fail()
+    assert.equal(await space.cancel('all'), 41)
+    assert.deepEqual((await system.internals.member.engine.list('tuple/')).entries, [])
+  }))
+
+test('a released tuple uses no attempt, and does not starve the others', () =>
+  inMember(async (system) => {
+    const space = system.tuples(path, Item)
+    for (const n of range(2)) await space.out({ kind: 'task', n })
+    const order: unknown[] = []
+    for (const _ of range(7)) {
+      await using task = await space.tryIn({}, { attempts: 1 })
+      order.push(task?.tuple.n)
+      await system.sleep(5)
+      await task?.release()
+    }
+    assert.deepEqual(order, [0, 0, 1, 1, 0, 1, 0])
+  }))
+
+test('a tuple that kills its workers is set aside', () =>
+  playOnHosts(async (world) => {
+    await world.on('m1', (system) => system.tuples(path, Item).out({ kind: 'task', n: 0 }))
+    for (const name of ['m2', 'm3']) {
+      await world.on(name, (system) => system.tuples(path, Item).in({}, { attempts: 2 }))
+      world.crash(name)
+    }
+    await world.on('m1', async (system) => {
+      await assert.rejects(system.tuples(path, Item).in({}, { timeoutMs: 15_000 }), { code: 'timed-out' })
+      assert.equal(await system.standard(path).info(), 'space of 1 tuple: 0 waiting, 0 taken, 1 failed')
+    })
+  }))

@@ -10,6 +10,8 @@ import { namesToRow } from '../directory/client.ts'
 export type ResourceKind =
   | 'lock'
   | 'semaphore'
+  | 'signalling semaphore'
+  | 'event'
   | 'leader'
   | 'object'
   | 'queue'
