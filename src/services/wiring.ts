@@ -274,6 +274,7 @@ export class Wiring {
     }
     this.resources = new Resources(member, () => this.directory, removers, {
       segment: async (id) => (await this.memory.get()).describe(id),
+      space: async (id) => (await this.#tupleSpaces.get()).info(id),
     })
     this.kept = new KeptServices(
       { member, resources: this.resources, bundles: () => this.bundles },
