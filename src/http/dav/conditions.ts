@@ -1,10 +1,11 @@
 /** What must hold before a request is executed: HTTP's conditions, WebDAV's `If` header, and the tokens of locks. */
+import { hash } from 'node:crypto'
 import type { Stat } from '../../services/files/interface.ts'
 import { Refusal } from '../failure.ts'
 import { type Exchange, FailedCondition, headerOf } from './exchange.ts'
 import type { Lock, Locks } from './lock-table.ts'
 import { timeOfHttpDate } from './times.ts'
-import { locate, type Resource, type Subtree } from './tree.ts'
+import { idOf, locate, type Resource, type Subtree } from './tree.ts'
 import { dav } from './xml.ts'
 
 /** Each list with a URL costs look-ups. */
@@ -25,7 +26,9 @@ interface List {
 /** Half of the digest, since some clients have little room for an `If` header. */
 export function etagOf(stat: Stat | undefined): string | undefined {
   if (stat?.kind !== 'file') return undefined
-  return `"${stat.digest?.slice(0, 32) ?? `${stat.sizeBytes}-${stat.modifiedMs}`}"`
+  // The capability of an exported file names one version, also after a change that keeps its size and time.
+  const digest = stat.digest ?? hash('sha256', `${idOf(stat)} ${stat.sizeBytes} ${stat.modifiedMs}`)
+  return `"${digest.slice(0, 32)}"`
 }
 
 /**

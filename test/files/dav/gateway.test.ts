@@ -220,10 +220,10 @@ describe('a WebDAV gateway', () => {
         yield Buffer.from('BB')
       },
     })
-    await system.files.link('/changing', served.capability)
+    await system.files.link('/shared/changing', served.capability)
     const { etag = '' } = (await client.send('HEAD', '/changing')).headers
     const status = await client.status('GET', '/changing', { range: 'bytes=2-', 'if-range': etag })
-    await system.directory.remove('/changing')
+    await system.directory.remove('/shared/changing')
     assert.equal(status, 409)
   })
 
@@ -312,10 +312,11 @@ describe('a WebDAV gateway', () => {
     }
   })
 
-  it('gives the checksums of an exported file, also after a change that keeps its size and time', async () => {
+  it('gives the checksums and the tag of an exported file, also after a change that keeps its size and time', async () => {
     const folder = join(sandbox.folder, 'exported')
     await mkdir(folder)
     await using _exported = await exportFolder(system, folder, '/shared/exported')
+    let etag = '"none"'
     for (const content of ['one', 'two']) {
       await writeFile(join(folder, 'next'), content)
       await utimes(join(folder, 'next'), 1, 1)
@@ -324,6 +325,10 @@ describe('a WebDAV gateway', () => {
       const isListed = async () =>
         (await client.send('PROPFIND', '/exported/', { depth: 1 }, askingChecksums)).body.includes(md5)
       await until(isListed, 'the checksum is listed')
+      const resume = (): Promise<Answer> => client.send('GET', '/exported/a', { range: 'bytes=1-', 'if-range': etag })
+      const whole = await resume()
+      etag = whole.headers.etag ?? ''
+      assert.deepEqual([whole.body, (await resume()).body], [content, content.slice(1)])
     }
   })
 
