@@ -84,7 +84,8 @@ export class OwnedSegment {
     const pages = this.#pagesOf(request)
     using _unchanging = await this.#changing.take(pages, signal)
     this.#checkIsOurs()
-    const bytes = await this.#bytes.read(request)
+    // Kept pages need no copy: a page changes only after the caller has voided its fetch.
+    const bytes = (request.keeps ? this.#bytes.peek(request) : undefined) ?? (await this.#bytes.read(request))
     if (request.keeps) this.#readerAt(caller).pages.fill(1, pages.from, pages.to)
     return bytes
   }

@@ -56,6 +56,11 @@ export class SegmentBytes {
     return this.#state !== 'flushed'
   }
 
+  /** The range itself, which later writes change, if it is in memory in one piece. */
+  peek(range: Range): Uint8Array | undefined {
+    return this.#version.changed.peek(range)
+  }
+
   /** Returns a copy. The range must not be written meanwhile. */
   async read(range: Range): Promise<Uint8Array> {
     for (;;) {
