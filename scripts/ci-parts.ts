@@ -93,8 +93,8 @@ export const parts: Readonly<Record<string, Part>> = {
     ),
   },
   compute: {
-    about: 'jobs, programs, kept services and large values in real processes',
-    tests: ['test/compute/', 'test/contents/'],
+    about: 'jobs, programs, kept services, large values and mounts in real processes',
+    tests: ['test/compute/', 'test/contents/', 'test/files/mount'],
   },
   campaigns: { about: 'random faults in real processes, on each engine', tests: ['test/campaign/'] },
   applications: {

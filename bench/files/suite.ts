@@ -18,6 +18,7 @@ import { Remote } from '../harness/remote.ts'
 import { interleave } from '../harness/rounds.ts'
 import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
 import type { MemberMethods } from './member-process.ts'
+import { measureMount } from './mount.ts'
 
 const MIB = 2 ** 20
 const SMALL_BYTES = 4_096
@@ -38,6 +39,7 @@ export const filesSuite: Suite = inParts('files', 'creating, reading and listing
   copies: measureTwoCopies,
   read: measureReads,
   transfer: measureTransfer,
+  mount: measureMount,
   million: measureMillion,
 })
 

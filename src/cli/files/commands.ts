@@ -31,6 +31,7 @@ export const putCommand = defineCommand({
     argument('<path...>', 'the target in the system; more files may come before it'),
     recursiveOption,
     option('-L, --follow', 'follow symbolic links inside folders'),
+    option('--links', 'store symbolic links inside folders as links').conflicts('follow'),
     copiesOption,
     jsonLinesOption,
   ],

@@ -7,7 +7,7 @@
  */
 import { createHash, randomUUID } from 'node:crypto'
 import { constants, type Stats } from 'node:fs'
-import { type FileHandle, lstat, mkdir, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, lstat, mkdir, open, readlink, realpath, rename, rm, stat, symlink } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Files, FileStat } from '../../services/files/interface.ts'
@@ -19,6 +19,7 @@ import { continuedBytesMin, type FileJob, type Outcome } from './transfer.ts'
 type Job = FileJob<FileStat>
 
 const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_RDWR } = constants
+const pathBytesMax = 4_096
 
 export async function makeLocalFolder(path: string, isNamed: boolean): Promise<void> {
   const present = await presentAt(path, isNamed)
@@ -40,6 +41,7 @@ export async function download(files: Files, job: Job): Promise<Outcome> {
   const { file, target, isTargetNamed } = job
   const facts = { sizeBytes: file.sizeBytes, digest: file.digest }
   try {
+    if (file.isSymbolicLink === true) return { ...facts, isUnchanged: await writeLink(files, job) }
     const present = await presentAt(target, isTargetNamed)
     if (present === undefined) return { ...facts, continuedBytes: await replace(files, job, target, undefined) }
     if (present.isDirectory()) throw wrongKind(target, 'a folder, not a file')
@@ -58,13 +60,37 @@ export async function download(files: Files, job: Job): Promise<Outcome> {
   }
 }
 
-/** Compares the contents. If they are the same, it also corrects the modification time. */
+/** Resolves to true if the link is there already. */
+async function writeLink(files: Files, { file, target, isTargetNamed, signal }: Job): Promise<boolean> {
+  const bytes = Buffer.from(await files.read(file.capability, { sizeBytes: pathBytesMax, signal }))
+  if (bytes.includes(0)) throw wrongKind(target, 'a symbolic link whose target is not a valid path, and was left out')
+  const present = await presentAt(target, false)
+  if (present?.isSymbolicLink() === true) {
+    if (bytes.equals(await readlink(target, 'buffer'))) return true
+    // A link that the user names, such as /dev/stdout, stands for what it leads to.
+    if (isTargetNamed) throw wrongKind(target, 'another symbolic link', 'Remove it first.')
+  } else if (present?.isFile() === false) throw wrongKind(target, 'not a file, so a symbolic link cannot replace it')
+  const partial = pathWithin(dirname(target), `.cardumen-${randomUUID()}.part`)
+  await symlink(bytes, partial)
+  await rename(partial, target).finally(() => rm(partial, { force: true }))
+  return false
+}
+
+/** The executable bit is never taken away, since files of earlier releases do not have it. */
+function permissionsFor({ isExecutable }: FileStat, mode: number): number {
+  const isMissing = isExecutable === true && (mode & 0o100) === 0
+  return (mode & 0o777) | (isMissing ? (mode & 0o444) >> 2 : 0)
+}
+
+/** Compares the contents. If they are the same, it also corrects the modification time and the executable bit. */
 async function isSame(job: Job, path: string, present: Stats): Promise<boolean> {
   const { sizeBytes, digest, modifiedMs } = job.file
   if (!present.isFile() || present.size !== sizeBytes || digest === undefined) return false
   await using handle = await open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
   if ((await hashOf(handle, sizeBytes, job)).digest('hex') !== digest) return false
   if (Math.abs(present.mtimeMs - modifiedMs) >= 1) await setTime(handle, modifiedMs)
+  const permissions = permissionsFor(job.file, present.mode)
+  if (permissions !== (present.mode & 0o777)) await handle.chmod(permissions)
   return true
 }
 
@@ -83,7 +109,8 @@ async function replace(files: Files, job: Job, path: string, mode: number | unde
         throw new CardumenError('content-missing', `${job.source} arrived with other contents than its SHA-256 names.`)
       continuedBytes = 0
     }
-    if (mode !== undefined) await handle.chmod(mode & 0o777)
+    if (mode !== undefined || job.file.isExecutable === true)
+      await handle.chmod(permissionsFor(job.file, mode ?? (await handle.stat()).mode))
     await setTime(handle, modifiedMs)
     await handle.sync()
     await rename(partial, path)

@@ -13,11 +13,12 @@ import { folderRefused, wrongKind } from '../shell/failure.ts'
 import type { Source } from './transfer.ts'
 
 /** A stream is standard input, a pipe or a device: it can be read only once, and its size is not known. */
-export type LocalFile = 'regular' | 'stream'
+export type LocalFile = 'regular' | 'stream' | 'link'
 
 interface Walk {
   readonly recursive?: boolean
   readonly follow?: boolean
+  readonly links?: boolean
 }
 
 export async function* localSources(paths: readonly string[], walk: Walk): AsyncGenerator<Source<LocalFile>> {
@@ -43,7 +44,9 @@ async function* sourcesAt(
       if (above.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino))
         throw wrongKind(path, 'a link to a folder that contains it, and was left out')
       yield* folderSources(path, below, walk, [...above, stats])
-    } else if (stats.isSymbolicLink())
+    } else if (stats.isSymbolicLink() && walk.links === true)
+      yield { kind: 'file', path, below, sizeBytes: Number(stats.size), file: 'link' }
+    else if (stats.isSymbolicLink())
       throw wrongKind(path, 'a symbolic link, and was left out', 'Add --follow to store what links lead to.')
     else if (isNamed && !stats.isSocket()) yield { kind: 'file', path, below, sizeBytes: 0, file: 'stream' }
     else

@@ -105,6 +105,8 @@ async function copy(files: Files, job: FileJob<FileStat>, copies: number | undef
     present?.kind === 'file' &&
     file.digest !== undefined &&
     present.digest === file.digest &&
+    present.isExecutable === file.isExecutable &&
+    present.isSymbolicLink === file.isSymbolicLink &&
     present.modifiedMs === file.modifiedMs
   const options = { parents: job.isTargetNamed, masksMax: await files.getMasks(job.source) }
   const stored = isUnchanged ? present : await files.copy(file.capability, target, options)

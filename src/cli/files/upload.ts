@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import { type BigIntStats, constants, createReadStream, openSync, statSync } from 'node:fs'
-import { type FileHandle, open } from 'node:fs/promises'
+import { type FileHandle, open, readlink } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import process from 'node:process'
 import { addAbortSignal, type Readable } from 'node:stream'
@@ -38,6 +38,13 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
     signal,
   }
   if (job.file === 'stream') return await putStream(files, job, streamOf(source), options)
+  if (job.file === 'link') {
+    const bytes = await readlink(source, 'buffer')
+    const digest = createHash('sha256').update(bytes).digest('hex')
+    if (present?.kind === 'file' && present.isSymbolicLink === true && present.digest === digest)
+      return { ...present, isUnchanged: true }
+    return await files.put(target, bytes, { ...options, isSymbolicLink: true })
+  }
   // The file may have been replaced by a link or a pipe since its folder was read.
   const { O_RDONLY, O_NONBLOCK, O_NOFOLLOW } = constants
   await using handle = await open(
@@ -46,7 +53,10 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
   )
   const stats = await handle.stat({ bigint: true })
   if (!stats.isFile()) throw changed(source)
-  if (present?.kind === 'file' && (await isSame(job, handle, stats, present))) {
+  // Windows has no such bit, so a file keeps the one that it has.
+  const wasExecutable = present?.kind === 'file' && present.isExecutable === true
+  const isExecutable = process.platform === 'win32' ? wasExecutable : (Number(stats.mode) & constants.S_IXUSR) !== 0
+  if (present?.kind === 'file' && isExecutable === wasExecutable && (await isSame(job, handle, stats, present))) {
     if (copies !== undefined && copies !== present.copies) await files.setCopies(target, copies)
     return { ...present, isUnchanged: true }
   }
@@ -56,7 +66,7 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
     steadyPieces(source, handle, stats, (continuedBytes = offset))
   const whole = sizeBytes < pieceBytes ? Buffer.concat(await Array.fromAsync(piecesFrom(0))) : undefined
   const put = (upload?: string): Promise<FileStat> =>
-    files.put(target, whole ?? piecesFrom, { ...options, modifiedMs: Number(stats.mtimeMs), upload })
+    files.put(target, whole ?? piecesFrom, { ...options, modifiedMs: Number(stats.mtimeMs), isExecutable, upload })
   if (sizeBytes < continuedBytesMin || canContinue === false) return { ...(await put()), continuedBytes }
   const name = createHash('sha256')
     .update(`${stateOf(stats)} ${target}`)
@@ -94,6 +104,7 @@ function putStream(files: Files, { target, signal }: Job, stream: Readable, opti
 }
 
 async function isSame(job: Job, handle: FileHandle, stats: BigIntStats, present: FileStat): Promise<boolean> {
+  if (present.isSymbolicLink === true) return false
   if (present.sizeBytes !== Number(stats.size) || present.modifiedMs !== Number(stats.mtimeMs)) return false
   return (await hashOf(handle, present.sizeBytes, job)).digest('hex') === present.digest
 }

@@ -8,7 +8,7 @@ import { Refusal } from './errno.ts'
 import { detach, type FolderInode, identityOf, type Inode, type Inodes, move } from './inodes.ts'
 import { inTurn, type OpenFiles } from './open-files.ts'
 
-const { S_IFDIR, S_IFLNK, S_IFREG, S_IFSOCK, O_APPEND, O_EXCL } = constants
+const { S_IFDIR, S_IFLNK, S_IFREG, S_IFSOCK, O_EXCL } = constants
 const statusName = 'system'
 const statusInodesMax = 16_384
 
@@ -82,12 +82,8 @@ export class Folders {
   /** Only O_EXCL needs the system's consent now. Any other new file is first stored when it is closed. */
   async create(folder: FolderInode, name: string, flags: number, isExecutable: boolean): Promise<Inode> {
     if ((flags & O_EXCL) !== 0) return await this.enter(folder, name, '', { isExecutable })
-    const state = {
-      stored: undefined,
-      isExecutable,
-      isDirty: true,
-      appendedFrom: (flags & O_APPEND) === 0 ? undefined : 0,
-    }
+    // It begins as an append of nothing, which cannot empty a file that another host creates meanwhile.
+    const state = { stored: undefined, isExecutable, isDirty: true, appendedFrom: 0 }
     return this.#inodes.add(folder, name, Date.now(), { kind: 'file', ...state })
   }
 

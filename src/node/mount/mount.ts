@@ -134,6 +134,10 @@ export class Mount implements AsyncDisposable {
     })
   }
 
+  get pid(): number | undefined {
+    return this.#server.pid
+  }
+
   /** What to spawn to run a command in a private mount. The process becomes the command, so signals and exit codes are its own. */
   commandLine(
     file: string,

@@ -31,15 +31,17 @@ export class WorkingCopy {
     this.sizeBytes = sizeBytes
   }
 
-  read(offset: number, sizeBytes: number): Uint8Array {
+  read(offset: number, sizeBytes: number, into?: Buffer): Uint8Array {
     const end = Math.max(offset, Math.min(this.sizeBytes, offset + sizeBytes))
     if (this.#descriptor === undefined) return Buffer.from(this.#bytes.subarray(offset, end))
-    const bytes = Buffer.allocUnsafe(end - offset)
-    return bytes.subarray(0, readSync(this.#descriptor, bytes, 0, bytes.length, offset))
+    const bytes = into ?? Buffer.allocUnsafe(end - offset)
+    return bytes.subarray(0, readSync(this.#descriptor, bytes, 0, end - offset, offset))
   }
 
+  /** Each piece overwrites the one before it. */
   *piecesFrom(offset: number): Generator<Uint8Array> {
-    for (let at = offset; at < this.sizeBytes; at += pieceBytesMax) yield this.read(at, pieceBytesMax)
+    const piece = Buffer.allocUnsafe(Math.min(this.sizeBytes, pieceBytesMax))
+    for (let at = offset; at < this.sizeBytes; at += pieceBytesMax) yield this.read(at, pieceBytesMax, piece)
   }
 
   asSource(): FileSource {

@@ -10,12 +10,28 @@ import { fromUtf8Lenient, toUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import type { Hold } from '../../coordination/locks/interface.ts'
-import { type BasicFiles, type FileSource, type FileStat, pieceBytesMax, readBytesMax } from '../interface.ts'
+import {
+  type BasicFiles,
+  type CreateFileOptions,
+  type FileSource,
+  type FileStat,
+  pieceBytesMax,
+  readBytesMax,
+} from '../interface.ts'
 import { applyChanges, type Change, copyOverlap, keptBytes, sizeAfter } from './changes.ts'
 import type { FileHandle, FileRange } from './interface.ts'
 import type { Pieces } from './pieces.ts'
 import type { Policy } from './policy.ts'
-import { isClash, masksToKeep, missing, statIfExists, untilNoClash, type Version, versionAt } from './versions.ts'
+import {
+  isClash,
+  keptFrom,
+  masksToKeep,
+  missing,
+  statIfExists,
+  untilNoClash,
+  type Version,
+  versionAt,
+} from './versions.ts'
 
 /** A handle that has this many bytes or changes in memory stores them before it takes another. */
 const pendingBytesMax = 64 * 1_048_576
@@ -255,7 +271,7 @@ export class Handle implements FileHandle {
       else {
         const expected = policy.semantics === 'immutable' || onlyCreates ? 'absent' : undefined
         const masksMax = this.#masks && (await statIfExists(files, path)) === undefined ? this.#masks : undefined
-        await this.#makeVersion((source, copies) => files.put(path, source, { copies, expected, masksMax }))
+        await this.#makeVersion((source, kept) => files.put(path, source, { ...kept, expected, masksMax }))
       }
     } catch (error) {
       if (policy.semantics === 'immutable' && isClash(error)) throw exists(path)
@@ -275,21 +291,21 @@ export class Handle implements FileHandle {
     await untilNoClash(member, path, {}, async (attempt) => {
       await (attempt === 0 ? this.#refresh() : this.#ask())
       const expected = this.#version
-      await this.#makeVersion((source, copies) => files.put(path, source, { copies, expected }))
+      await this.#makeVersion((source, kept) => files.put(path, source, { ...kept, expected }))
     })
   }
 
   /** Moves the changes from memory into a version that has no path. */
   #spill(): Promise<void> {
-    return this.#makeVersion((source, copies) => this.#parts.files.create(source, { copies }))
+    return this.#makeVersion((source, kept) => this.#parts.files.create(source, kept))
   }
 
-  async #makeVersion(put: (source: FileSource, copies: number | undefined) => Promise<FileStat>): Promise<void> {
+  async #makeVersion(put: (source: FileSource, kept: CreateFileOptions) => Promise<FileStat>): Promise<void> {
     const { member, pieces, policy } = this.#parts
     const askedMs = member.clock.now()
     const sizeBytes = this.#sizeBytes
     const bytes = sizeBytes <= policy.pieceBytes ? await this.#window(0, sizeBytes) : undefined
-    const version = (await put(bytes ?? this.#stream(sizeBytes), this.#version?.copies)) as Version
+    const version = (await put(bytes ?? this.#stream(sizeBytes), keptFrom(this.#version))) as Version
     this.#version = version
     this.#askedMs = askedMs
     this.#forgetChanges()

@@ -10,7 +10,16 @@ import type { Member } from '../../../kernel/member.ts'
 import { changesPerInstallMax } from '../../naming/directory/interface.ts'
 import type { BasicFiles, FileChange, FileStat, Stat } from '../interface.ts'
 import type { FileRange, FileTransaction, FileTransactionOptions } from './interface.ts'
-import { asVersion, folderOf, isClash, missing, normalPathOf, statIfExists, untilNoClash } from './versions.ts'
+import {
+  asVersion,
+  folderOf,
+  isClash,
+  keptFrom,
+  missing,
+  normalPathOf,
+  statIfExists,
+  untilNoClash,
+} from './versions.ts'
 
 export async function transact<Result>(
   member: Member,
@@ -67,9 +76,9 @@ class Attempt {
     text: async (path) => fromUtf8Lenient(await this.#read(path)),
     put: (path, data) =>
       this.#change(path, async (row) => {
-        const copies = row.now && asVersion(path, row.now).copies
+        const kept = keptFrom(row.now && asVersion(path, row.now))
         if (!row.hasFolder) throw missing(folderOf(path))
-        row.now = await this.#files.create(data, { copies })
+        row.now = await this.#files.create(data, kept)
       }),
     remove: (path) =>
       this.#change(path, (row) => {

@@ -4,8 +4,9 @@ import { CardumenError, isCardumenError, restated } from '../../../base/cardumen
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { RequestOptions } from '../../../store/request.ts'
-import type { BasicFiles, FileStat, Stat } from '../interface.ts'
+import type { BasicFiles, CreateFileOptions, FileStat, Stat } from '../interface.ts'
 import { fileNameOf, fileNamesIn, rowPathOf } from '../names.ts'
+import { attributesOf } from '../rows.ts'
 import { waitMsDefault } from './policy.ts'
 
 const pauseMsMax = 500
@@ -49,6 +50,11 @@ export function asVersion(path: string, stat: Stat): Version {
   throw new CardumenError('wrong-kind', `${path} is a file of another server, which can change it in place.`, {
     hint: 'Read it with files.read, or copy it into the system.',
   })
+}
+
+/** What the next version of a file inherits. */
+export function keptFrom(version: Version | undefined): CreateFileOptions {
+  return { copies: version?.copies, ...attributesOf(version) }
 }
 
 /** One spelling for each path. @throws CardumenError `name-invalid`, `too-large`. */

@@ -11,9 +11,9 @@ import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, sleep } from '../../../kernel/sleep.ts'
 import type { Clock } from '../../../platform/clock.ts'
-import { mayKnowOf } from './access.ts'
+import { isOwner, mayKnowOf } from './access.ts'
 import type { PlannedChange } from './edits.ts'
-import { LeasingDirectoryService, rowsPerPageMax } from './interface.ts'
+import { LeasingDirectoryService, rootObject, rowsPerPageMax } from './interface.ts'
 
 /** The longest that a holder which has died delays a change. */
 export const leaseMs = 4_000
@@ -117,18 +117,19 @@ export interface NameLeaseOptions {
   readonly drop: (recalls: readonly Recall[] | 'all') => Promise<void>
 }
 
-/** The holder's side. With a server of a release that has no leases, it covers nothing. */
+/** The holder's side. Unless the member owns the root, and the server's release has leases, it covers nothing. */
 export class NameLease {
   readonly #options: NameLeaseOptions
   readonly #clock: Clock
   readonly #closed = signalSource()
-  readonly #renewing: Promise<void>
+  readonly #renewing: Promise<void> | undefined
   #held: { readonly id: number; readonly directories: Set<number>; untilMs: number } | undefined
 
   constructor(options: NameLeaseOptions) {
     this.#options = options
     this.#clock = options.member().clock
-    this.#renewing = this.#renew()
+    const mayHold = Capability.partsOf(options.root).object === rootObject && isOwner(options.root.rights)
+    this.#renewing = mayHold ? this.#renew() : undefined
   }
 
   /** Cached names may be used for this long. */
@@ -151,6 +152,7 @@ export class NameLease {
 
   /** Returns the lease, so that no writer waits for it to expire. */
   async close(): Promise<void> {
+    if (this.#renewing === undefined) return
     this.#closed.abort()
     await this.#renewing
     const { member, root } = this.#options
