@@ -637,3 +637,16 @@ describe('an uncommitted version', () => {
       assert.deepEqual([await others.text('/a'), await others.text('/b')], ['other', 'abde'])
     }))
 })
+
+it('attributes last through copies, edits, transactions and changes of the record', () =>
+  play(async ({ files, others }) => {
+    for (const name of ['isExecutable', 'isSymbolicLink'] as const) {
+      await files.put('/a', 'text', { [name]: true })
+      await files.copy('/a', '/b')
+      await (await files.edit('/b')).commit()
+      await files.transaction((inside) => inside.put('/b', 'other'))
+      await files.setCopies('/b', 1)
+      assert.partialDeepStrictEqual(await others.stat('/b'), { [name]: true })
+      assert.ok(!(name in (await files.put('/b', 'plain'))))
+    }
+  }))

@@ -1,0 +1,42 @@
+/** Leases on names, in a simulated world: m1 serves the directory and writes, and m2 caches. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
+import { LeasingDirectoryService } from './interface.ts'
+import { leaseMs, NameLease } from './leases.ts'
+
+it('a change is answered when the holder has dropped the name, or has lost its lease', () =>
+  playOnHosts(async (world) => {
+    const [writer, holder] = [world.system('m1'), world.system('m2')]
+    await writer.directory.create('uncached')
+    const root = holder.directory.capability
+    const dropped: string[] = []
+    const lease = new NameLease({
+      member: () => holder.internals.member,
+      root,
+      async drop(recalls) {
+        for (const { name } of recalls === 'all' ? [{ name: 'all' }] : recalls) {
+          await holder.sleep(name === 'stuck' ? 2 * leaseMs : 500)
+          dropped.push(name)
+        }
+      },
+    })
+    while (!(await lease.cover(root))) await holder.sleep(100)
+    await holder.sleep(3 * leaseMs)
+    await holder.directory.create('own')
+    await writer.directory.create('uncached/inner')
+    await writer.directory.create('new')
+    assert.deepEqual(dropped, ['new'])
+    await writer.directory.create('stuck')
+    assert.deepEqual([dropped, lease.leftMs], [['new'], 0])
+    while (lease.leftMs === 0) await holder.sleep(100)
+    assert.deepEqual(dropped, ['new', 'stuck', 'all'])
+    await lease.close()
+  }))
+
+it('only an owner of the root gets a lease', () =>
+  playOnHosts(async (world) => {
+    const system = world.system('m1')
+    const { capability } = await system.directory.create('home')
+    await assert.rejects(system.open(LeasingDirectoryService, capability).recalls({}), { code: 'right-missing' })
+  }))
