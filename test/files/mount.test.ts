@@ -49,7 +49,7 @@ function operate(root: string, open: number[], dice: Buffer): unknown {
   return pick<() => unknown>([
     () => fs.writeFileSync(path(), bytes(), { flag: pick(['w', 'wx', 'a', 'r+']) }),
     () => open.push(fs.openSync(path(), pick(['r', 'r+', 'w+', 'wx+', 'a+']))),
-    () => fs.writeSync(file(), bytes(), { position: size() }),
+    () => fs.writeSync(file(), bytes(), 0, undefined, size()),
     () => fs.ftruncateSync(file(), size()),
     () => fs.fsyncSync(file()),
     () => fs.fstatSync(file()).size,

@@ -72,7 +72,11 @@ async function writeLink(files: Files, { file, target, isTargetNamed, signal }: 
   } else if (present?.isFile() === false) throw wrongKind(target, 'not a file, so a symbolic link cannot replace it')
   const partial = pathWithin(dirname(target), `.cardumen-${randomUUID()}.part`)
   await symlink(bytes, partial)
-  await rename(partial, target).finally(() => rm(partial, { force: true }))
+  try {
+    await rename(partial, target)
+  } finally {
+    await rm(partial, { force: true })
+  }
   return false
 }
 

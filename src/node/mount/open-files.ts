@@ -76,7 +76,12 @@ export class OpenFiles {
       const isChanged = modifiedMs !== file.modifiedMs || isExecutable !== file.isExecutable
       if (isChanged && file.isDirty !== true) await this.#storeAttributes(file, { modifiedMs, isExecutable })
       Object.assign(file, { modifiedMs, isExecutable })
-      if (!isStoredLater) await this.store(file).finally(() => this.#dropUnlessOpen(file))
+      if (isStoredLater) return
+      try {
+        await this.store(file)
+      } finally {
+        await this.#dropUnlessOpen(file)
+      }
     })
   }
 
