@@ -9,7 +9,7 @@
  * answers the next use with ESTALE, upon which the kernel looks the path up again. A folder or an open file must not get
  * that answer; there the recall waits until the kernel's entry has expired.
  */
-import { hash } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
@@ -163,7 +163,10 @@ export class Inodes {
   }
 
   numberFor(parent: FolderInode | undefined, name: string): number {
-    let number = Number.parseInt(hash('sha256', `${parent?.identity}/${name}`).slice(0, 12), 16)
+    let number = Number.parseInt(
+      createHash('sha256').update(`${parent?.identity}/${name}`).digest('hex').slice(0, 12),
+      16,
+    )
     while (this.#numbers.has(number)) number++
     return number
   }

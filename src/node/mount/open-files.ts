@@ -4,16 +4,14 @@
  * Changes go to a working copy, which becomes the next version at `close` or `fsync`. The operations that change one file
  * take turns, so a version is never stored under a name that the file has just lost.
  */
-import { BoundedMap } from '../../base/bounded-map.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { type Files, type FileStat, pieceBytesMax, type PutOptions } from '../../services/files/interface.ts'
+import type { Files, PutOptions } from '../../services/files/interface.ts'
 import { earlyCollection } from '../early-collection.ts'
+import { BlockCache } from './block-cache.ts'
 import { Refusal } from './errno.ts'
-import { detach, type FileInode, type FolderInode, identityOf, type Inode, type Inodes, isSameFile } from './inodes.ts'
+import { detach, type FileInode, type FolderInode, type Inode, type Inodes, isSameFile } from './inodes.ts'
 import { WorkingCopy } from './working-copy.ts'
 
-const blocksKeptMax = 12
-const blocksAhead = 3
 const appendAttemptsMax = 256
 
 export interface FileChanges {
@@ -28,28 +26,19 @@ export class OpenFiles {
   readonly #files: Files
   readonly #inodes: Inodes
   readonly #localFolder: string
-  readonly #blocks = new BoundedMap<string, Promise<Uint8Array>>(blocksKeptMax)
+  readonly #blocks: BlockCache
 
   constructor(files: Files, inodes: Inodes, localFolder: string) {
     this.#files = files
     this.#inodes = inodes
     this.#localFolder = localFolder
+    this.#blocks = new BlockCache(files)
   }
 
   async read({ copy, stored }: FileInode, offset: number, sizeBytes: number): Promise<Uint8Array[]> {
     earlyCollection.onRead(sizeBytes)
     if (copy !== undefined) return [copy.read(offset, sizeBytes)]
-    if (stored === undefined) return []
-    const end = Math.min(stored.sizeBytes, offset + sizeBytes)
-    const pieces: Uint8Array[] = []
-    for (let start = offset - (offset % pieceBytesMax); start < end; start += pieceBytesMax) {
-      const isSequential = start >= offset && this.#blocks.has(blockKeyOf(stored, start - pieceBytesMax))
-      const block = this.#block(stored, start)
-      for (let ahead = 1; isSequential && ahead <= blocksAhead; ahead++)
-        void this.#block(stored, start + ahead * pieceBytesMax)
-      pieces.push((await block).subarray(Math.max(0, offset - start), end - start))
-    }
-    return pieces
+    return stored === undefined ? [] : await this.#blocks.read(stored, offset, sizeBytes)
   }
 
   /** @param bytes - valid only during the call. */
@@ -175,6 +164,7 @@ export class OpenFiles {
       if (file.stored !== undefined && sizeBytes > 0)
         for await (const piece of this.#files.stream(file.stored.capability, { sizeBytes })) {
           copy.write(copy.sizeBytes, piece)
+          earlyCollection.onRead(piece.length)
           this.#onProgress()
         }
     } catch (error) {
@@ -182,18 +172,6 @@ export class OpenFiles {
       throw error
     }
     return (file.copy = copy)
-  }
-
-  #block(stored: FileStat, offset: number): Promise<Uint8Array> {
-    const key = blockKeyOf(stored, offset)
-    const kept = this.#blocks.get(key)
-    if (kept !== undefined) return kept
-    const block = Array.fromAsync(this.#files.stream(stored.capability, { offset, sizeBytes: pieceBytesMax })).then(
-      (pieces) => (pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces)),
-    )
-    block.catch(() => this.#blocks.delete(key))
-    this.#blocks.set(key, block)
-    return block
   }
 
   #onProgress(): void {
@@ -216,10 +194,6 @@ function markChanged(file: FileInode, appendedAt: number | undefined): void {
   file.isDirty = true
   file.hasFailed = false
   file.modifiedMs = Date.now()
-}
-
-function blockKeyOf({ digest, capability, modifiedMs, sizeBytes }: FileStat, offset: number): string {
-  return `${digest ?? `${identityOf(capability)} ${modifiedMs} ${sizeBytes}`} ${offset}`
 }
 
 async function* chain(...sources: (Iterable<Uint8Array> | AsyncIterable<Uint8Array>)[]): AsyncGenerator<Uint8Array> {

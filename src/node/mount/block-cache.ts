@@ -1,0 +1,59 @@
+/**
+ * The last blocks that a mount has read. A block is verified whole, while the kernel asks for small parts of it.
+ *
+ * The cache copies blocks into buffers that it reuses. If it kept the blocks themselves, only a full garbage collection
+ * would free them, and a large file would add some 60 MB to the process.
+ */
+import { type Files, type FileStat, pieceBytesMax as blockBytes } from '../../services/files/interface.ts'
+import { identityOf } from './inodes.ts'
+
+const blocksKeptMax = 8
+const blocksAhead = 2
+
+export class BlockCache {
+  readonly #files: Files
+  readonly #kept = new Map<string, Uint8Array>()
+  readonly #loading = new Map<string, Promise<Uint8Array>>()
+
+  constructor(files: Files) {
+    this.#files = files
+  }
+
+  async read(file: FileStat, offset: number, sizeBytes: number): Promise<Uint8Array[]> {
+    const end = Math.min(file.sizeBytes, offset + sizeBytes)
+    const pieces: Uint8Array[] = []
+    for (let start = offset - (offset % blockBytes); start < end; start += blockBytes) {
+      if (start >= offset && this.#kept.has(keyOf(file, start - blockBytes))) this.#readAhead(file, start)
+      const block = this.#kept.get(keyOf(file, start)) ?? (await this.#load(file, start))
+      pieces.push(Buffer.from(block.subarray(Math.max(0, offset - start), end - start)))
+    }
+    return pieces
+  }
+
+  #readAhead(file: FileStat, start: number): void {
+    for (let at = start; at <= start + blocksAhead * blockBytes && at < file.sizeBytes; at += blockBytes)
+      if (!this.#kept.has(keyOf(file, at))) this.#load(file, at).catch(() => undefined)
+  }
+
+  #load(file: FileStat, offset: number): Promise<Uint8Array> {
+    const key = keyOf(file, offset)
+    const loading = this.#loading.get(key) ?? this.#fetch(file, offset).finally(() => this.#loading.delete(key))
+    this.#loading.set(key, loading)
+    return loading
+  }
+
+  async #fetch(file: FileStat, offset: number): Promise<Uint8Array> {
+    const pieces = await Array.fromAsync(this.#files.stream(file.capability, { offset, sizeBytes: blockBytes }))
+    const block = pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces)
+    const [oldest] = this.#kept.size < blocksKeptMax ? [] : this.#kept
+    if (oldest !== undefined) this.#kept.delete(oldest[0])
+    const copy = new Uint8Array(oldest?.[1].buffer ?? new ArrayBuffer(blockBytes), 0, block.length)
+    copy.set(block)
+    this.#kept.set(keyOf(file, offset), copy)
+    return block
+  }
+}
+
+function keyOf({ digest, capability, modifiedMs, sizeBytes }: FileStat, offset: number): string {
+  return `${digest ?? `${identityOf(capability)} ${modifiedMs} ${sizeBytes}`} ${offset}`
+}
