@@ -4,15 +4,17 @@
  * Changes go to a working copy, which becomes the next version at `close` or `fsync`. The operations that change one file
  * take turns, so a version is never stored under a name that the file has just lost.
  */
+import { getHeapStatistics } from 'node:v8'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Files, PutOptions } from '../../services/files/interface.ts'
-import { earlyCollection } from '../early-collection.ts'
 import { BlockCache } from './block-cache.ts'
 import { Refusal } from './errno.ts'
 import { detach, type FileInode, type FolderInode, type Inode, type Inodes, isSameFile } from './inodes.ts'
 import { WorkingCopy } from './working-copy.ts'
 
 const appendAttemptsMax = 256
+const collectionBytes = 6 * 1_048_576
+const survivorBytesMax = 24 * 1_048_576
 
 export interface FileChanges {
   readonly sizeBytes?: number | undefined
@@ -27,6 +29,9 @@ export class OpenFiles {
   readonly #inodes: Inodes
   readonly #localFolder: string
   readonly #blocks: BlockCache
+  #garbageBytes = 0
+  /** The least memory in buffers since the last full collection. */
+  #liveBytes = Infinity
 
   constructor(files: Files, inodes: Inodes, localFolder: string) {
     this.#files = files
@@ -36,7 +41,7 @@ export class OpenFiles {
   }
 
   async read({ copy, stored }: FileInode, offset: number, sizeBytes: number): Promise<Uint8Array[]> {
-    earlyCollection.onRead(sizeBytes)
+    this.#onRead(sizeBytes)
     if (copy !== undefined) return [copy.read(offset, sizeBytes)]
     return stored === undefined ? [] : await this.#blocks.read(stored, offset, sizeBytes)
   }
@@ -164,7 +169,7 @@ export class OpenFiles {
       if (file.stored !== undefined && sizeBytes > 0)
         for await (const piece of this.#files.stream(file.stored.capability, { sizeBytes })) {
           copy.write(copy.sizeBytes, piece)
-          earlyCollection.onRead(piece.length)
+          this.#onRead(piece.length)
           this.#onProgress()
         }
     } catch (error) {
@@ -172,6 +177,20 @@ export class OpenFiles {
       throw error
     }
     return (file.copy = copy)
+  }
+
+  /** Left alone, V8 lets 64 MB of dead buffers pile up. Unlike `EarlyCollection`, this never rests: memory comes first. */
+  #onRead(sizeBytes: number): void {
+    this.#garbageBytes += sizeBytes
+    if (this.#garbageBytes < collectionBytes) return
+    this.#garbageBytes = 0
+    const bufferBytes = getHeapStatistics().external_memory
+    this.#liveBytes = Math.min(this.#liveBytes, bufferBytes)
+    if (bufferBytes < this.#liveBytes + survivorBytesMax) globalThis.gc?.({ type: 'minor' })
+    else {
+      globalThis.gc?.()
+      this.#liveBytes = Infinity
+    }
   }
 
   #onProgress(): void {
