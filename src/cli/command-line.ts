@@ -116,10 +116,9 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
   Durable: [workCommand],
   Files: [
     ...[putCommand, getCommand, catCommand, cpCommand, statCommand, duCommand],
-    ...[mountCommand, shellCommand],
     ...[exportCommand, undeleteCommand, verifyCommand, copiesCommand, collectCommand, usageCommand],
   ],
-  Serve: [httpCommand, davCommand, gatewayCommand, forwardCommand],
+  Serve: [httpCommand, davCommand, mountCommand, shellCommand, gatewayCommand, forwardCommand],
   Simulator: [simulateCommand, checkCommand, exploreCommand],
   Lab: [labCommand, tablesCommand, scheduleCommand, learnCommand, gradeCommand],
 }

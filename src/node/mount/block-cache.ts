@@ -2,7 +2,7 @@
  * The last blocks that a mount has read. A block is verified whole, while the kernel asks for small parts of it.
  *
  * The cache copies blocks into buffers that it reuses. If it kept the blocks themselves, only a full garbage collection
- * would free them, and a large file would add some 60 MB to the process.
+ * would free them.
  */
 import { type Files, type FileStat, pieceBytesMax as blockBytes } from '../../services/files/interface.ts'
 import { identityOf } from './inodes.ts'
