@@ -32,9 +32,11 @@ const starts: readonly Readonly<Record<string, string>>[] = [
 ]
 /**
  * The check of Node's version, with all that it imports, must run before any chunk. `src/threads/waiting/block.ts` knows the
- * stack frames of its layer by their paths, and each kind of thread loads another part of that layer.
+ * stack frames of its layer by their paths, and each kind of thread loads another part of that layer. `cardumen-sh` starts
+ * for each recipe, and needs only the table of mounts and a socket.
  */
-const neverMerged = /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version)|threads\/)/
+const neverMerged =
+  /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version|socket-folder|sibling-module)|node\/mount\/|threads\/)/
 
 const newerBuiltIns = join(root, 'src/base/newer-built-ins.ts')
 const realms = join(root, 'src/os/realms.ts')

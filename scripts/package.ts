@@ -38,7 +38,6 @@ const staging = join(root, 'build', 'package')
 const mainJob = 'examples/index-files/'
 /** The programs that `cardumen new` copies. */
 const starter = 'examples/starter'
-const commandFile = 'bin/cardumen.js'
 const bundledPackages = [
   'msgpackr',
   '@noble/hashes',
@@ -112,7 +111,7 @@ export async function stageCode(folder: string, importable: readonly string[] = 
     ...importable.map((path) => `./${path}`),
   ])
   cpSync(join(root, starter), join(folder, 'dist', 'starter'), { recursive: true })
-  cpSync(join(root, commandFile), join(folder, commandFile))
+  for (const command of Object.values(own.bin)) cpSync(join(root, command), join(folder, command))
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(publishedManifest(), undefined, 2)}\n`)
 }
 

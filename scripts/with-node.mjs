@@ -25,7 +25,7 @@ function run(path, list) {
     NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(root, 'node_modules', '.cache', 'node-compile'),
   }
   // Tests, benches and campaigns make systems of their own, and must not join the developer's.
-  if (script !== 'src/cli/main.ts') Reflect.deleteProperty(env, 'CARDUMEN_ENGINE')
+  if (!script.startsWith('src/cli/')) Reflect.deleteProperty(env, 'CARDUMEN_ENGINE')
   let node
   try {
     node = nodeForSources()

@@ -82,6 +82,9 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Size of a module that is sent, with its imports', 'src/services/contents/interface.ts', 'contentBytesMax'],
   ['Files of a module that is sent', 'src/node/bundles/archive.ts', 'bundleFilesMax'],
   ['Sent modules that have jobs at one member', 'src/services/compute/jobs/sent-pools.ts', 'sentPoolsMax'],
+  ['Names in a working folder that is copied', 'src/node/working-folders/folder-copy.ts', 'copiedNamesMax'],
+  ['Size of a working folder that is copied', 'src/node/working-folders/folder-copy.ts', 'copiedBytesMax'],
+  ['Attempts of a recipe of `cardumen-sh`', 'src/cli/compute/recipe-shell.ts', 'recipeAttemptsMax'],
   ['Runs of `exec -n` at a time', 'src/cli/compute/exec.ts', 'atOnceDefault'],
   ['Line that `exec -n` keeps whole', 'src/cli/shell/whole-lines.ts', 'lineBytesMax'],
   [

@@ -248,6 +248,8 @@ export const errorCodes = {
   // The message gives the reason of each host that was asked. Install the executable, or correct its path, its mode or
   // the working folder.
   'executable-unavailable': 'No host can run the executable.',
+  // The message has the cause, which is usually another program that changed the same file. Run the program again.
+  'changes-lost': 'A program has ended, but its changes to a folder of the system were not all stored.',
   // It has ended. `cardumen ps` lists the running processes.
   'process-unknown': 'No running process has this identifier.',
 

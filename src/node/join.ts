@@ -61,6 +61,7 @@ import {
   variablesFor,
 } from './state-folder.ts'
 import { type Logger, logOf, type MemberLog } from './logger.ts'
+import type { MountOptions } from './mount/mount.ts'
 import { drawMemberName } from './member-name.ts'
 import { rejoiningOf } from './rejoining.ts'
 import { type JoinSite, joinSite } from './reloads/join-site.ts'
@@ -300,10 +301,16 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
               }),
             enter: async (next) => await Member.join((await platformOf(next, location)).platform, { ...options, name }),
           })
+    const mounting = {
+      ...locationAt(folder),
+      engine: address ?? '',
+      env: url === undefined ? {} : hostVariables(host?.name),
+      onFailure: log.warn,
+    }
     const system: System = await System.start(
       member,
       {
-        ...hostEnvironment(folder, engine, host?.name),
+        ...hostEnvironment(folder, engine, mounting, host?.name),
         processes: processesOf(folder, address, host?.name, password),
         warn: log.warn,
         logFailure: options.tags?.['command'] === undefined ? log.error : undefined,
@@ -460,6 +467,7 @@ function userName(): string {
 function hostEnvironment(
   stateFolder: string,
   engine: Engine,
+  mounting: MountOptions,
   host?: string,
 ): Omit<SystemEnvironment, 'Wiring' | 'workers' | 'processes' | 'warn'> {
   const contentFiles = new ContentFolder(stateFolder, engine.systemId)
@@ -471,6 +479,11 @@ function hostEnvironment(
     openBucket,
     bundleFiles: lazyBundleFiles({ stateFolder, projectFolder, contentFolder: contentFiles.path }),
     openLocalFile: async (path) => (await import('./platform/local-file.ts')).openLocalFile(path),
+    findInMount: async (local) => (await import('./working-folders/find-in-mount.ts')).findInMount(local, stateFolder),
+    async openWorkingFolders(filesAt) {
+      const { HostFolders } = await import('./working-folders/host-folders.ts')
+      return new HostFolders(filesAt, { stateFolder, projectFolder, contentFolder: contentFiles.path }, mounting)
+    },
     runAsJob(job, work) {
       captureConsole()
       currentJob.run(job, work)

@@ -35,6 +35,35 @@ export interface ExecutableTerms {
   readonly priority: ExecutablePriority
   readonly timeoutMs?: number | undefined
   readonly memoryMegabytesMax?: number | undefined
+  readonly terminal?: TerminalSize | undefined
+}
+
+/** The size of a terminal, in characters. */
+export interface TerminalSize {
+  readonly columns: number
+  readonly rows: number
+}
+
+/** A working folder among the system's files. Its paths start from the program's root directory. */
+export interface SystemFolder {
+  readonly path: string
+  /** The folder around `path` that a host without FUSE copies. */
+  readonly copyFolder?: string | undefined
+  /** The path of the program, if that is stored too. */
+  readonly program?: string | undefined
+  /** The local folder in which the caller sees `mountedPath`. */
+  readonly mountPoint?: string | undefined
+  readonly mountedPath?: string | undefined
+  /** The caller's clock when it sent the request. */
+  readonly callerMs: number
+}
+
+/** The mounts of another process. */
+export interface MountNamespace {
+  /** A command that enters them and the working folder, and then becomes the command in its further arguments. */
+  readonly launcher: readonly string[]
+  /** The path through which this process sees them. */
+  readonly root: string
 }
 
 export const signalNames = [
@@ -59,6 +88,11 @@ export interface ProcessSpec {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly workingFolder?: string | undefined
+  /** A run server turns this into a `workingFolder`, and perhaps a `namespace`. */
+  readonly systemFolder?: SystemFolder | undefined
+  /** Whether the program is stored in the system, and another host has asked for it. */
+  readonly isForeign?: boolean
+  readonly namespace?: MountNamespace | undefined
   /** If true, the process does not load its module until it gets SIGCONT. Not for executables. */
   readonly startsSuspended?: boolean | undefined
   /** Options for Node itself. Callers cannot set them. */
@@ -91,6 +125,8 @@ export interface ChildProcess {
    * @throws CardumenError `process-failed` if the host refuses it.
    */
   setPriority?(priority: ExecutablePriority): void
+  /** Left out if it has no terminal. */
+  resize?(size: TerminalSize): void
 }
 
 export interface ProcessEvents {
@@ -98,8 +134,8 @@ export interface ProcessEvents {
   onInputDrain(): void
   /** If present, the process stops at an uncaught error, and waits for the answer. Must not reject. */
   readonly onFault?: (fault: UncaughtError) => Promise<'continue' | 'end'>
-  /** The last event, called after both outputs have ended. */
-  onExit(status: ExitStatus): void
+  /** The last event, called after both outputs have ended. `failure` says why its changes to files were lost. */
+  onExit(status: ExitStatus, failure?: Error): void
 }
 
 /** Time for the answer to a fault. */

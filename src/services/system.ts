@@ -110,6 +110,8 @@ const programOptionNames = [
   'capabilities',
   'stdin',
   'workingFolder',
+  'systemFolder',
+  'copyFolder',
   'on',
   'signal',
   'faultsTo',
@@ -608,6 +610,7 @@ export class System implements AsyncDisposable {
     warnOfUnknownOptions('exec', options, [
       ...programOptionNames,
       'arch',
+      'terminal',
       'priority',
       'timeoutMs',
       'memoryMegabytesMax',

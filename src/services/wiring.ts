@@ -25,6 +25,7 @@ import type { StagedWrites } from '../store/staged-writes.ts'
 import { type BundleEnvironment, Bundles } from './compute/bundles/client.ts'
 import { RunClient } from './compute/client.ts'
 import type { runTogether } from './compute/together/client.ts'
+import type { FindInMount, WorkingFolders } from './compute/programs/system-folder.ts'
 import { Faults } from './compute/faults/client.ts'
 import type { ServiceClient } from './compute/keeper/client.ts'
 import { type OfferOptions, RunServer } from './compute/server.ts'
@@ -34,6 +35,7 @@ import { workClient } from './durable/work/client.ts'
 import type { ServedWork, ServeWorkOptions, Work } from './durable/work/interface.ts'
 import type { serveWork, WorkParts } from './durable/work/server.ts'
 import type { FileStore } from './files/client.ts'
+import type { Files } from './files/interface.ts'
 import type { Pager, SharedMemory } from './memory/client.ts'
 import { RunMeter } from './members/run-meter.ts'
 import type { Measurements } from './members/status/interface.ts'
@@ -104,6 +106,9 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly runAsJob?: WorkParts['runAsJob']
   /** Left out in a simulation. */
   readonly openLocalFile?: OpenLocalFile
+  /** Left out in a simulation, as is `openWorkingFolders`. */
+  readonly findInMount?: FindInMount
+  readonly openWorkingFolders?: (filesAt: (root: Capability) => Files) => Promise<WorkingFolders>
   readonly workers: Workers
   readonly processes: Processes
   /** Worker threads of a member that offers to run jobs without giving a number. */
@@ -304,6 +309,8 @@ export class Wiring {
     this.jobs = new RunClient(member, {
       project: machine.project,
       bundles: this.bundles,
+      findInMount: machine.findInMount,
+      root,
       startLocal: () => this.#ownRun.get(),
       startRun: (...call) => this.runs.start(...call),
     })
@@ -498,6 +505,7 @@ export class Wiring {
 
   /** Starts a server of jobs and programs: for all members if it is public, otherwise for this one. */
   async startRun(options: OfferOptions & { readonly isPublic: boolean }): Promise<RunServer> {
+    const { openWorkingFolders } = this.#machine
     const server = await RunServer.start(this.member, {
       workers: this.#machine.workers,
       processes: this.faults.reporting(this.#machine.processes),
@@ -508,6 +516,8 @@ export class Wiring {
         return new Loaded((service, capability) => this.lent.open(service, capability))
       },
       acceptsCode: options.acceptCode,
+      acceptsStored: (host) => this.bundles.accepts(host, options.acceptCode),
+      openFolders: openWorkingFolders && (() => openWorkingFolders((root) => this.#system.files.at(root))),
       threadsMax: options.threads ?? this.#machine.threadsDefault,
       freeMegabytes: () => this.#machine.freeMegabytes(),
       memoryMegabytesMax: options.memoryMegabytesMax ?? options.heapMegabytesMax,

@@ -412,6 +412,10 @@ describe('the packed tarball in an empty project', () => {
     )
   })
 
+  it('has the shell for make', slow, () => {
+    assert.match(run([join(project, 'node_modules/cardumen/bin/cardumen-sh.js'), '--help']).stdout, /SHELL=cardumen-sh/)
+  })
+
   it('is refused by an older Node with one sentence', {
     skip:
       slow.skip ||

@@ -2,21 +2,26 @@
  * `cardumen exec` runs an executable on the most suitable host, once or many times, and `cardumen run` a program on the most
  * suitable member, as if they ran here. If no member offers to run programs, `run` runs it itself.
  */
+import { spawnSync } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
+import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { memberId } from '../../base/identifiers.ts'
-import { executablePriorities, type SignalName } from '../../platform/processes.ts'
+import { systemFolderOf } from '../../node/mount/mount-table.ts'
+import { locationAt } from '../../node/state-folder.ts'
+import { executablePriorities, type ExitStatus, type SignalName, type TerminalSize } from '../../platform/processes.ts'
 import type { ExecOptions, RemoteProgram } from '../../services/compute/client.ts'
+import type { System } from '../../services/system.ts'
 import { onInterruption } from '../shell/interruption.ts'
 import { envOption, forward, passOutputs, reportedCode } from './attached-program.ts'
-import { argument, defineCommand, option, timeOption, wholeNumber } from '../shell/command.ts'
+import { argument, defineCommand, option, type StandardOptions, timeOption, wholeNumber } from '../shell/command.ts'
 import { exitCodeOf, signalExitCode } from '../shell/exit-code.ts'
 import { printFailure } from '../shell/failure.ts'
 import { joinAs } from '../shell/joined.ts'
-import { note, styledError } from '../shell/terminal.ts'
+import { columnsDefault, note, styledError } from '../shell/terminal.ts'
 import { wholeLines } from '../shell/whole-lines.ts'
 
 const countMax = 1_000_000
@@ -24,6 +29,10 @@ const atOnceDefault = 32
 const atOnceMax = 256
 const endingSignals: readonly SignalName[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
 const passedSignals: readonly SignalName[] = [...endingSignals, 'SIGUSR1', 'SIGUSR2']
+const copyFolderVariable = 'CARDUMEN_COPY_FOLDER'
+const rowsDefault = 24
+
+const systemFolderOption = option('--in <folder>', 'work in this folder of the system; needs no mount')
 
 export const execCommand = defineCommand({
   name: 'exec',
@@ -37,6 +46,8 @@ export const execCommand = defineCommand({
     option('--arch <name>', 'run it on a host with this architecture, such as x64 or arm64'),
     envOption,
     option('--folder <path>', 'its working folder (default: the current one)'),
+    systemFolderOption,
+    option('-t, --terminal', 'give it a terminal, for an interactive program'),
     option('--priority <level>', 'its share of busy processors').choices(executablePriorities),
     timeOption('--timeout <time>', 'end it after this time'),
     option('--memory <size>', 'kill it above this much memory, such as 500M or 2G', megabytes),
@@ -55,6 +66,7 @@ export const execCommand = defineCommand({
   examples: [
     ['cardumen exec -- sort < big.txt', 'sort a local file on the best host'],
     ['cardumen exec -n 8 -- ./render {}', 'run ./render 1 to ./render 8'],
+    ['cardumen exec -t --on b -- bash', 'a shell on the host b'],
     ['cardumen exec --on b --timeout 1m -- make test', 'on the host b, for at most a minute'],
   ],
   exitCodes:
@@ -62,20 +74,24 @@ export const execCommand = defineCommand({
   async run(options, file: string, args: readonly string[]) {
     const { on, arch, env, priority, count, atOnce } = options
     if (count === undefined && atOnce !== undefined) throw usageError('--at-once needs -n.')
+    if (count !== undefined && options.terminal) throw usageError('-t and -n exclude each other.')
     const common: ExecOptions = {
       on,
       arch,
-      env,
+      env: { ...(options.terminal && { TERM: process.env['TERM'] ?? 'dumb' }), ...env },
       priority,
-      workingFolder: resolve(options.folder ?? '.'),
+      workingFolder: options.in === undefined ? resolve(options.folder ?? '.') : options.folder,
+      systemFolder: options.in,
+      copyFolder: process.env[copyFolderVariable] || undefined,
+      terminal: options.terminal && terminalSize(),
       timeoutMs: options.timeout,
       memoryMegabytesMax: options.memory,
     }
-    await using system = await joinAs(options)
+    await using system = await joinHere(options, options.folder)
     using relay = new SignalRelay()
     if (count === undefined) {
       const program = relay.add(await system.exec(file, { ...common, args, stdin: process.stdin }))
-      return reportedCode(await passOutputs(program))
+      return reportedCode(await (options.terminal ? passTerminal : passOutputs)(program))
     }
     return await runMany(count, atOnce ?? atOnceDefault, relay, (number) =>
       system.exec(file, { ...common, args: args.map((each) => each.replaceAll('{}', String(number))), stdin: '' }),
@@ -153,6 +169,36 @@ class SignalRelay implements Disposable {
   }
 }
 
+/** In a mount, the default system is the one that it shows. */
+function joinHere(options: StandardOptions, folder = '.'): Promise<System> {
+  const mount = systemFolderOf(folder)
+  return joinAs({ ...(mount && locationAt(mount.stateFolder)), ...options })
+}
+
+function terminalSize(): TerminalSize {
+  const screen = [process.stdout, process.stderr].find((stream) => stream.isTTY)
+  return { columns: screen?.columns || columnsDefault, rows: screen?.rows || rowsDefault }
+}
+
+/** Like `passOutputs`, but the program's terminal takes over from this one: every key goes to it, and every change of size. */
+async function passTerminal(program: RemoteProgram): Promise<ExitStatus> {
+  const { stdin } = process
+  // Node's own listener has read the new size before this one runs.
+  const onResize = (): void => void program.resize(terminalSize()).catch(ignoreCardumenError)
+  process.on('SIGWINCH', onResize)
+  if (stdin.isTTY) {
+    stdin.setRawMode(true)
+    // Node's raw mode still adds a carriage return to each line feed.
+    spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] })
+  }
+  try {
+    return await passOutputs(program)
+  } finally {
+    process.off('SIGWINCH', onResize)
+    if (stdin.isTTY) stdin.setRawMode(false)
+  }
+}
+
 function megabytes(text: string): number {
   const [, digits, unit = 'M'] = /^(\d+(?:\.\d+)?) ?(?:([MG])(?:I?B)?)?$/.exec(text.toUpperCase()) ?? []
   const value = Math.round(Number(digits) * (unit === 'G' ? 1_024 : 1))
@@ -170,6 +216,7 @@ export const runCommand = defineCommand({
     argument('[args...]', 'its arguments'),
     option('--on <member>', 'run it on this member'),
     envOption,
+    systemFolderOption,
     option('--no-send-code', 'run it only on a host that has this version of it'),
   ],
   passesOptionsOn: true,
@@ -179,13 +226,14 @@ export const runCommand = defineCommand({
     ['cardumen run --env LEVEL=debug job.ts', 'set an environment variable'],
   ],
   async run(options, file: string, args: readonly string[]) {
-    await using system = await joinAs(options)
-    const program = await system.run(moduleUrl(file), {
+    await using system = await joinHere(options)
+    const program = await system.run(options.in === undefined ? moduleUrl(file) : file, {
       args,
       env: options.env,
       sendCode: options.sendCode,
       stdin: process.stdin,
-      workingFolder: process.cwd(),
+      ...(options.in === undefined ? { workingFolder: process.cwd() } : { systemFolder: options.in }),
+      copyFolder: process.env[copyFolderVariable] || undefined,
       ...(options.on !== undefined && { on: memberId(options.on) }),
     })
     using _forwarding = onInterruption((name) => void forward(program, name === 'SIGINT' ? name : 'SIGTERM', name))

@@ -81,5 +81,8 @@ function commandsFolder(): Disposable & { readonly path: string } {
 }
 
 function commandEntries(): Record<string, URL> {
-  return { cardumen: siblingModule(import.meta.url, '../main') }
+  return {
+    cardumen: siblingModule(import.meta.url, '../main'),
+    'cardumen-sh': siblingModule(import.meta.url, '../sh-main'),
+  }
 }

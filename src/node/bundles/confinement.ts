@@ -39,8 +39,12 @@ export function userArguments({ folder, scratch }: BundleRights): string[] {
   return [
     ...leastArguments([filesOf(folder), join(folder, 'package.json')], scratch),
     '--no-experimental-sqlite',
-    `--import=${siblingModule(import.meta.url, 'own-imports').href}`,
+    ownImportsArgument(),
   ]
+}
+
+export function ownImportsArgument(): string {
+  return `--import=${siblingModule(import.meta.url, 'own-imports').href}`
 }
 
 function leastArguments(code: readonly string[], scratch: string): string[] {

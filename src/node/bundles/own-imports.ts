@@ -1,5 +1,5 @@
 /**
- * Preloaded into user processes: resolves `cardumen` to this copy of the package.
+ * Preloaded into user processes and stored programs: resolves `cardumen` to this copy of the package.
  *
  * Other sent code finds it through a link in its bundle. A user process may not read that link: the permission model
  * checks a path as it is written, so a link to a folder would open what lies around its target.

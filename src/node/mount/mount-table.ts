@@ -15,11 +15,11 @@ export interface SystemFolder {
   readonly mountedPath: string
 }
 
-/** Undefined unless the local path lies in a mount. */
-export function systemFolderOf(localPath: string): SystemFolder | undefined {
+/** Undefined unless the local path lies in a mount. With `isReal`, the path has no links, and the mount is not asked. */
+export function systemFolderOf(localPath: string, { isReal = false } = {}): SystemFolder | undefined {
   const table = attempt(() => readFileSync('/proc/self/mountinfo', 'utf8'))
   if (table?.includes(mountType) !== true) return undefined
-  const real = attempt(() => realpathSync.native(localPath)) ?? resolve(localPath)
+  const real = isReal ? localPath : (attempt(() => realpathSync.native(localPath)) ?? resolve(localPath))
   const mounts = table
     .trim()
     .split('\n')

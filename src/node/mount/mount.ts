@@ -43,6 +43,8 @@ cd "$at/$3" || exit 126
 shift 3 && exec "$@"`
 
 export interface MountOptions extends SystemLocation {
+  /** Added to the environment of the server. */
+  readonly env?: Readonly<Record<string, string>>
   /** Told why a program got an I/O error. */
   readonly onFailure?: (text: string) => void
 }
@@ -109,7 +111,7 @@ export class Mount implements AsyncDisposable {
     const server = spawn(file, [...args, stateFolderOf(options), folder, ...command], {
       cwd: '/',
       detached: true,
-      env: { ...process.env, ...variablesFor(stateFolderOf(options), engineAddressOf(options)) },
+      env: { ...process.env, ...options.env, ...variablesFor(stateFolderOf(options), engineAddressOf(options)) },
     })
     this.#server = server
     const lines: string[] = []

@@ -43,7 +43,7 @@ export const childProcesses: Processes = {
 
 async function start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess> {
   if (spec.executable !== undefined) return (await import('./start.ts')).startExecutable(spec, spec.executable, events)
-  const path = await pathOf(spec.module)
+  const path = spec.systemFolder?.program === undefined ? await pathOf(spec.module) : spec.module
   const { relay } = spec
   const relaying = relay && (await import('./relay-socket.ts'))
   leaveRemovedFolder()
@@ -66,9 +66,11 @@ async function spawned(
 ): Promise<ChildProcessWithoutNullStreams> {
   const faults = events.onFault === undefined ? [] : (['pipe'] as const)
   const more = spec.relay === undefined ? faults : ([faults[0] ?? 'ignore', 'overlapped'] as const)
+  const [command, ...first] = [...(spec.namespace?.launcher ?? []), process.execPath]
   const child = spawn(
-    process.execPath,
+    command,
     [
+      ...first,
       ...(spec.nodeArguments ?? []),
       '--import',
       siblingModule(import.meta.url, 'end-with-parent').href + (spec.startsSuspended === true ? '?suspended' : ''),
@@ -80,7 +82,7 @@ async function spawned(
       // On Windows, a plain pipe cannot be written while a read waits.
       stdio: ['pipe', 'pipe', 'pipe', 'overlapped', ...more],
       env: { ...(spec.relay === undefined && process.env), ...spec.env, ...tree.variables },
-      cwd: spec.workingFolder,
+      cwd: spec.namespace === undefined ? spec.workingFolder : '/',
       windowsHide: true,
       detached: hasSessions,
     },

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import process from 'node:process'
+import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
@@ -16,6 +17,7 @@ import type {
   ProcessEvents,
   ProcessSpec,
   SignalName,
+  TerminalSize,
 } from '../../platform/processes.ts'
 import { onChildExit } from '../../os/child-exit.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
@@ -23,6 +25,7 @@ import { type ChildStreams, hostedChild } from './hosted-child.ts'
 import { openPipes } from './pipes.ts'
 import { niceness, TreePriority } from './priority.ts'
 import { findExecutable } from './search.ts'
+import { scriptArguments, Terminal } from './terminal.ts'
 
 const memoryCheckMs = 200
 /** Time between SIGTERM and SIGKILL at the time limit. */
@@ -48,13 +51,13 @@ export async function startExecutable(
   try {
     if (terms.memoryMegabytesMax !== undefined && process.platform !== 'linux')
       throw new Error('a memory limit needs Linux')
-    const nice = niceness[terms.priority]
-    const [command, ...first] = nice === 0 ? ([path] as const) : ([await nicePath(), '-n', String(nice), path] as const)
+    const env = { ...process.env, PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
+    const [command = path, ...args] = await commandOf(path, spec, terms)
     tree = new ProcessTree()
-    const child = spawn(command, [...first, ...spec.args], {
-      stdio: pipes === undefined ? 'pipe' : [...pipes.childEnds],
-      env: { ...process.env, PWD: resolve(spec.workingFolder ?? '.'), ...spec.env, ...tree.variables },
-      cwd: spec.workingFolder,
+    const child = spawn(command, args, {
+      stdio: [...(pipes?.childEnds ?? (['pipe', 'pipe', 'pipe'] as const)), terms.terminal ? 'pipe' : 'ignore'],
+      env: { ...env, ...tree.variables, ...(terms.terminal && { SHELL: '/bin/sh' }) },
+      cwd: spec.namespace === undefined ? spec.workingFolder : '/',
       detached: true,
     })
     if (child.pid === undefined) throw (await once(child, 'error'))[0]
@@ -71,10 +74,20 @@ export async function startExecutable(
   }
 }
 
-/** `nice` replaces itself with the executable. Lowering the priority after the start would miss early threads and children. */
-async function nicePath(): Promise<string> {
-  const { url } = await findExecutable({ file: 'nice', workingFolder: '/' })
-  if (url === undefined) throw new Error('a lower priority needs the program "nice"')
+async function commandOf(path: string, spec: ProcessSpec, { priority, terminal }: ExecutableTerms): Promise<string[]> {
+  const nice = niceness[priority]
+  // `nice` replaces itself with the executable. Lowering the priority after the start would miss early threads and children.
+  const lowering = nice === 0 ? [] : [await toolPath('nice', 'a lower priority'), '-n', String(nice)]
+  const command = [...lowering, ...(spec.namespace?.launcher ?? []), path, ...spec.args]
+  if (terminal === undefined) return command
+  if (process.platform !== 'linux') throw new Error('a terminal needs Linux')
+  const [script, stty] = await Promise.all([toolPath('script', 'a terminal'), toolPath('stty', 'a terminal')])
+  return [script, ...scriptArguments(stty, command, terminal, spec.env['SHELL'] ?? process.env['SHELL'])]
+}
+
+async function toolPath(file: string, purpose: string): Promise<string> {
+  const { url } = await findExecutable({ file, workingFolder: '/' })
+  if (url === undefined) throw new Error(`${purpose} needs the program "${file}"`)
   return fileURLToPath(url)
 }
 
@@ -83,11 +96,12 @@ function supervised(
   pid: number,
   streams: ChildStreams,
   tree: ProcessTree,
-  { timeoutMs, memoryMegabytesMax, priority: firstPriority }: ExecutableTerms,
+  { timeoutMs, memoryMegabytesMax, priority: firstPriority, terminal: size }: ExecutableTerms,
   events: ProcessEvents,
 ): ChildProcess {
   const priority = new TreePriority(pid, tree)
   if (firstPriority !== 'normal') priority.setSession(firstPriority)
+  const terminal = size && new Terminal(child.stdio[3] as Readable)
   const timers: NodeJS.Timeout[] = []
   let limit: ExitStatus['limit']
   let hasExited = false
@@ -124,17 +138,21 @@ function supervised(
   const signal = (name: SignalName): void => {
     // The output may be read long after the exit, when the id already belongs to another process.
     if (hasExited) return
-    if (treeSignals.has(name)) tree.signal(name)
+    if (terminal !== undefined && !['SIGSTOP', 'SIGCONT', 'SIGKILL'].includes(name)) terminal.signal(name)
+    else if (treeSignals.has(name)) tree.signal(name)
     else child.kill(name)
   }
   const hosted = hostedChild(streams, exited, events)
   const pauseOutput = (): void => {
     if (!hasExited) hosted.pauseOutput()
   }
+  const resize = (next: TerminalSize): void => {
+    if (!hasExited) terminal?.resize(next)
+  }
   // An escaped child must not fill the memory of a member that no longer pauses the output.
   for (const output of [streams.stdout, streams.stderr])
     output.on('data', () => {
       if (hasExited && readBytes() - bytesAtExit > lastOutputBytesMax) output.destroy()
     })
-  return { ...hosted, pauseOutput, pid, signal, setPriority: (level) => priority.set(level) }
+  return { ...hosted, pauseOutput, pid, signal, resize, setPriority: (level) => priority.set(level) }
 }

@@ -7,6 +7,7 @@
  */
 import { warnOfUnknownOptions } from '../../base/options.ts'
 import { jobOptionNames, type JobOptions } from '../../platform/job-options.ts'
+import type { SystemFolder } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
 import { jobSpan, type TraceContext, within } from '../../platform/tracer.ts'
 import type { JobRequest } from '../../platform/workers.ts'
@@ -33,6 +34,7 @@ import { FunctionMap, type Items, type MapOptions, type RemoteMap } from './jobs
 import { remoteModule, type RemoteModule, type RemoteTarget } from './jobs/remote-module.ts'
 import type { FunctionCaller, ImportOptions, RemoteCallOptions } from './jobs/remote-module.ts'
 import { checkKind, type ProgramOptions, RemoteProgram, type StreamOptions } from './programs/remote-program.ts'
+import { type FindInMount, folderStartTimeoutMs, type WantedFolder, wantedFolder } from './programs/system-folder.ts'
 import { doubt, loadTimeoutMs, JobServer, JobServers } from './jobs/job-servers.ts'
 
 export { JobExecution, type RunJob } from './jobs/execution.ts'
@@ -44,6 +46,7 @@ export {
   type RemoteModule,
   type RemoteTarget,
 } from './jobs/remote-module.ts'
+export type { WorkingFolders } from './programs/system-folder.ts'
 export type { Items } from './jobs/remote-map.ts'
 export type { ExecOptions, ProcessInfo, RemoteProgram } from './programs/remote-program.ts'
 
@@ -71,7 +74,12 @@ export interface RunClientOptions {
   readonly project?: Project | undefined
   /** Left out: modules are not sent to other hosts. */
   readonly bundles?: Bundles
+  /** Left out in a simulation. */
+  readonly findInMount?: FindInMount | undefined
+  readonly root?: Capability | undefined
 }
+
+type StartOptions = ProgramOptions & { readonly folder: WantedFolder | undefined }
 
 /** The version that calls expect, and what sends it. */
 type Code = Pick<CallPlan, 'version' | 'sender'>
@@ -130,10 +138,12 @@ export class RunClient implements CallSites {
   async runProgram(module: string | { readonly href: string }, options: ProgramOptions = {}): Promise<RemoteProgram> {
     const url = typeof module === 'string' ? module : module.href
     checkKind(options)
+    const mayHaveFolder = (this.#options.findInMount ?? options.systemFolder) !== undefined
+    const folder = mayHaveFolder ? await this.folderFor(url, options) : undefined
     for (let refusals: Refusals | undefined; ; ) {
       const site = await this.choose({ module: url, on: options.on }, undefined, refusals)
       try {
-        return await this.#startOrSend(site, url, options)
+        return await this.#startOrSend(site, url, { ...options, folder })
       } catch (error) {
         if (!isCardumenError(error, 'module-differs')) throw error
         this.onRefusal(site, url)
@@ -142,7 +152,18 @@ export class RunClient implements CallSites {
     }
   }
 
-  async #startOrSend(site: JobServer, url: string, options: ProgramOptions): Promise<RemoteProgram> {
+  /** @internal The folder of the system in which a program is to work, if any. */
+  folderFor(file: string | undefined, options: Parameters<typeof wantedFolder>[2]): Promise<WantedFolder | undefined> {
+    const { findInMount, root } = this.#options
+    return wantedFolder({ findInMount, root }, file, options)
+  }
+
+  /** @internal The folder as a request has it. */
+  stamped(folder: WantedFolder): SystemFolder & { readonly host: string | undefined } {
+    return { ...folder, callerMs: this.clock.wallMs(), host: this.#options.project?.host }
+  }
+
+  async #startOrSend(site: JobServer, url: string, options: StartOptions): Promise<RemoteProgram> {
     const { bundles } = this.#options
     if (options.kind === 'user' && options.bundle === undefined) {
       assert(bundles !== undefined, 'the client of a system can send modules')
@@ -151,10 +172,9 @@ export class RunClient implements CallSites {
     try {
       return await this.#startProgram(site, url, options)
     } catch (refusal) {
-      if (options.bundle !== undefined)
-        throw isCardumenError(refusal, 'operation-unknown')
-          ? cannotSend(`${site.memberId} is of an earlier release.`)
-          : refusal
+      if ((options.bundle ?? options.folder) !== undefined && isCardumenError(refusal, 'operation-unknown'))
+        throw cannotSend(`${site.memberId} is of an earlier release.`)
+      if ((options.bundle ?? options.folder?.program) !== undefined) throw refusal
       if (!isCardumenError(refusal, 'module-differs') || bundles === undefined || options.sendCode === false)
         throw refusal
       try {
@@ -165,11 +185,11 @@ export class RunClient implements CallSites {
     }
   }
 
-  async #startProgram(site: JobServer, url: string, options: ProgramOptions): Promise<RemoteProgram> {
-    const { args = [], env = {}, workingFolder, detached = false, bundle } = options
+  async #startProgram(site: JobServer, url: string, options: StartOptions): Promise<RemoteProgram> {
+    const { args = [], env = {}, workingFolder, detached = false, bundle, folder } = options
     const capabilities = capabilitySet(options.capabilities ?? {})
     const { project } = this.#options
-    const abroad = bundle === undefined &&
+    const abroad = (bundle ?? folder?.program) === undefined &&
       project?.host !== undefined &&
       project.host !== this.hostOf(site) && {
         expected: {
@@ -182,6 +202,10 @@ export class RunClient implements CallSites {
     const { kind, startsSuspended } = options
     const suspended = startsSuspended === true ? 'startSuspended' : undefined
     const start: Parameters<RunClient['startOn']>[2] = (callOptions) => {
+      if (folder !== undefined) {
+        const attached = { ...request, bundle, startsSuspended, systemFolder: this.stamped(folder) }
+        return site.run.startAttached(attached, { timeoutMs: folderStartTimeoutMs })
+      }
       if (bundle === undefined) return site.run[suspended ?? 'start'](request, callOptions)
       const receiving = { timeoutMs: receiveTimeoutMs(bundle) }
       return kind === 'user'

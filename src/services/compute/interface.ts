@@ -67,6 +67,7 @@ export const argumentCharactersMax = 131_072
 export const pathCharactersMax = 4_096
 /** The longest time limit of an executable, which is that of a timer. */
 export const executableMsMax = 2_147_483_647
+export const terminalSideMax = 65_535
 export const environmentMax = 1_024
 export const inputBytesMax = 262_144
 export const processesListedMax = 1_024
@@ -123,10 +124,25 @@ const programFields = {
   capabilities: recordOf(capability, capabilitiesMax),
 }
 
+const terminalSize = objectOf({ columns: wholeNumber(terminalSideMax), rows: wholeNumber(terminalSideMax) })
+
+const systemFolder = objectOf({
+  path: text(pathCharactersMax),
+  copyFolder: optional(text(pathCharactersMax)),
+  program: optional(text(pathCharactersMax)),
+  mountPoint: optional(text(pathCharactersMax)),
+  mountedPath: optional(text(pathCharactersMax)),
+  callerMs: finiteNumber(),
+  /** The caller's host. */
+  host: optional(text(pathCharactersMax)),
+})
+
 const program = objectOf({
   module: moduleUrl,
   ...programFields,
   workingFolder: optional(text(4_096)),
+  systemFolder: optional(systemFolder),
+  startsSuspended: optional(truth()),
   /** If true, the program keeps running when the member that started it is gone. */
   detached: truth(),
   /** Runs this instead of the host's own copy of the module. */
@@ -142,10 +158,39 @@ const program = objectOf({
 const executableQuery = objectOf({
   file: text(pathCharactersMax),
   workingFolder: optional(text(pathCharactersMax)),
+  systemFolder: optional(systemFolder),
   searchPath: optional(text(argumentCharactersMax)),
   /** Sent to other hosts: those two paths relative to the project, if they lie in it. */
   places: optional(objectOf({ file: optional(moduleUrl), workingFolder: optional(moduleUrl) })),
 })
+
+const findExecutable = {
+  right: 'create',
+  input: executableQuery,
+  output: objectOf({
+    obstacle: optional(text(4 * pathCharactersMax)),
+    arch: text(32),
+    cores: count,
+    load: finiteNumber(),
+    freeMegabytes: count,
+    processes: count,
+  }),
+} as const
+
+const exec = {
+  right: 'create',
+  input: objectOf({
+    query: executableQuery,
+    ...programFields,
+    terms: objectOf({
+      priority: oneOf(...executablePriorities),
+      timeoutMs: optional(wholeNumber(executableMsMax)),
+      memoryMegabytesMax: optional(count),
+      terminal: optional(terminalSize),
+    }),
+  }),
+  output: objectOf({ process: capability, info: processInfo }),
+} as const
 
 export const Run = defineService('run', {
   /** Runs one job. */
@@ -180,31 +225,12 @@ export const Run = defineService('run', {
   /** Fetches a module for jobs, and returns the ticket for them. */
   receive: { right: 'create', input: bundleReference, output: count, idempotent: true },
   /** Tells whether this host can run an executable, and how busy it is. It reveals files, so it needs `create`. */
-  findExecutable: {
-    right: 'create',
-    input: executableQuery,
-    output: objectOf({
-      obstacle: optional(text(4 * pathCharactersMax)),
-      arch: text(32),
-      cores: count,
-      load: finiteNumber(),
-      freeMegabytes: count,
-      processes: count,
-    }),
-  },
-  exec: {
-    right: 'create',
-    input: objectOf({
-      query: executableQuery,
-      ...programFields,
-      terms: objectOf({
-        priority: oneOf(...executablePriorities),
-        timeoutMs: optional(wholeNumber(executableMsMax)),
-        memoryMegabytesMax: optional(count),
-      }),
-    }),
-    output: objectOf({ process: capability, info: processInfo }),
-  },
+  findExecutable,
+  exec,
+  // The same with a folder of the system or a terminal. Members of earlier releases would ignore those fields.
+  findAttached: findExecutable,
+  execAttached: exec,
+  startAttached: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
   /** Lists the processes with their capabilities, and therefore needs the right `admin`. */
   processes: {
     right: ['read', 'admin'],
@@ -229,6 +255,7 @@ export const Process = defineService('process', {
   closeOutput: { right: 'destroy', input: objectOf({ stream: oneOf('stdout', 'stderr') }) },
   signal: { right: 'destroy', input: objectOf({ name: oneOf(...signalNames) }) },
   setPriority: { right: 'modify', input: objectOf({ priority: oneOf(...executablePriorities) }) },
+  resize: { right: 'modify', input: terminalSize },
   /** Answers when the process has ended. */
   wait: { right: 'read', output: objectOf({ ...exitFields, limit: optional(oneOf('time', 'memory')) }) },
   /** Removes a process from the table, and kills it if it is still running. */

@@ -15,6 +15,7 @@ import type { CallContext, Handlers } from '../../kernel/service.ts'
 import type { ObjectHooks } from '../../kernel/standard/standard-objects.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Instant } from '../../base/identifiers.ts'
+import { Lazy } from '../../base/lazy.ts'
 import { signalSource } from '../../base/signal.ts'
 import { decode, encode } from '../../base/codec/codec.ts'
 import { type Parcel, parcel } from '../../base/parcels.ts'
@@ -27,6 +28,7 @@ import { JobPool } from './jobs/job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
 import { ProgramTable } from './programs/program-table.ts'
 import type { ProgramSpec, RunningProgram } from './programs/running-program.ts'
+import type { WorkingFolders } from './programs/system-folder.ts'
 import { SentPools } from './jobs/sent-pools.ts'
 
 /** The options of `system.offerRun`. */
@@ -57,6 +59,10 @@ export interface RunServerOptions {
   /** Makes the calls of one user process. Left out: user processes are refused. */
   openRelay?(): Promise<{ readonly answer: Relay; close(): void }>
   readonly acceptsCode?: boolean | undefined
+  /** Whether a caller on this host may start a program that is stored in the system. */
+  acceptsStored?(host: string | undefined): boolean
+  /** Left out in a simulation. */
+  readonly openFolders?: (() => Promise<WorkingFolders>) | undefined
   readonly threadsMax: number
   /** Free memory of the machine. Called at most once a second. */
   freeMegabytes(): number
@@ -82,6 +88,12 @@ export class RunServer {
   readonly #programs: ProgramTable
   readonly #closers: (() => Promise<void> | void)[] = []
   readonly #closed = signalSource()
+  readonly #folders = new Lazy(async () => {
+    const folders = await this.#options.openFolders?.()
+    if (folders === undefined) throw new CardumenError('process-failed', 'A simulated program has no working folder.')
+    this.#closers.unshift(() => folders.close())
+    return folders
+  })
   #capability: Capability | undefined
   #cachedLoad: { readonly at: Instant; readonly bytes: Uint8Array } | undefined
   #processFor: (object: number) => Capability = () => this.capability
@@ -100,7 +112,12 @@ export class RunServer {
     this.#pool = new JobPool(options.workers, member.clock, poolOptions)
     this.#sent = new SentPools(member.clock, poolOptions)
     this.#pinned = new SentPools(member.clock, poolOptions)
-    this.#programs = new ProgramTable(options.processes, member.clock)
+    const { processes } = options
+    const start: Processes['start'] = (spec, events) =>
+      spec.systemFolder === undefined
+        ? processes.start(spec, events)
+        : this.#folders.get().then((folders) => folders.start(processes, spec, events))
+    this.#programs = new ProgramTable({ start }, member.clock)
   }
 
   /** Serves until it is closed. */
@@ -172,6 +189,17 @@ export class RunServer {
     const load = (): Parcel =>
       parcel(this.#pool.unfinished + this.#sent.count('unfinished'), jobLabel.load, this.#loadBytes())
     const desk = { pool: this.#pool, sent: this.#sent, clock: this.#member.clock, load }
+    const findExecutable: Handlers<RunOperations>['findExecutable'] = async (query) => {
+      const { obstacle, arch, cores, load: average } = await this.#findExecutable(query)
+      const { freeMegabytes, processes } = this.#load()
+      return { obstacle, arch, cores, load: average, freeMegabytes, processes }
+    }
+    const exec: Handlers<RunOperations>['exec'] = async ({ query, terms, ...spec }, context) => {
+      const { url, obstacle = '', workingFolder } = await this.#findExecutable(query)
+      if (url === undefined) throw new CardumenError('process-failed', obstacle)
+      const folders = { workingFolder, systemFolder: query.systemFolder }
+      return this.#startProgram({ ...spec, ...folders, module: url, executable: terms, detached: false }, context)
+    }
     return {
       call: (input, context) => runOne(desk, input, context),
       callMany: (input, context) => new JobBatch(desk, input, context),
@@ -183,16 +211,11 @@ export class RunServer {
       startSuspended: (spec, context) =>
         this.#startProgram({ ...this.#onThisHost(spec), startsSuspended: true }, context),
       receive: (bundle) => this.#sent.ticketFor(bundle.digest, () => this.#openForJobs(bundle)),
-      findExecutable: async (query) => {
-        const { obstacle, arch, cores, load: average } = await this.#findExecutable(query)
-        const { freeMegabytes, processes } = this.#load()
-        return { obstacle, arch, cores, load: average, freeMegabytes, processes }
-      },
-      exec: async ({ query, terms, ...spec }, context) => {
-        const { url, obstacle = '', workingFolder } = await this.#findExecutable(query)
-        if (url === undefined) throw new CardumenError('process-failed', obstacle)
-        return this.#startProgram({ ...spec, module: url, workingFolder, executable: terms, detached: false }, context)
-      },
+      startAttached: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
+      findExecutable,
+      findAttached: findExecutable,
+      exec,
+      execAttached: exec,
       processes: () =>
         this.#programs
           .entries()
@@ -211,7 +234,8 @@ export class RunServer {
       closeOutput: ({ stream }, context) => programOf(context).closeOutput(stream),
       signal: ({ name }, context) => programOf(context).signal(name),
       setPriority: ({ priority }, context) => programOf(context).setPriority(priority),
-      wait: (_, context) => programOf(context).wait(),
+      resize: (size, context) => programOf(context).resize(size),
+      wait: (_, context) => programOf(context).outcome(),
       release: (_, context) => this.#programs.release(context.object),
     }
   }
@@ -313,16 +337,20 @@ export class RunServer {
   }
 
   async #startProgram(
-    spec: Omit<ProgramSpec, 'owner'> & Pick<ProgramInput, 'capabilities' | 'bundle'>,
+    spec: Omit<ProgramSpec, 'owner'> & Pick<ProgramInput, 'capabilities' | 'bundle' | 'systemFolder'>,
     context: CallContext,
     onEnded?: () => void,
   ): Promise<ListedProcess> {
     const { capabilities, ...rest } = spec
+    const { program: stored, host } = spec.systemFolder ?? {}
+    const isForeign = stored !== undefined && host !== this.#options.project?.host
+    if (isForeign && this.#options.acceptsStored?.(host) !== true)
+      throw cannotSend(`${this.#member.id} refuses code from other hosts.`)
     // Always set, even if empty: otherwise the program would inherit this member's capabilities.
     const env = { ...spec.env, [capabilitiesVariable]: capabilitiesText(capabilitySet(capabilities)) }
     const opened = spec.bundle && (await this.#options.openBundle?.(spec.bundle))
     try {
-      const given = { ...rest, env, owner: context.caller }
+      const given = { ...rest, env, owner: context.caller, ...(isForeign && { isForeign }) }
       const { number, program } = await this.#programs.start({ ...given, ...opened?.program(given) }, context.signal)
       if (opened !== undefined) void program.wait().then(() => opened.close())
       if (onEnded !== undefined) void program.wait().then(onEnded)
@@ -367,10 +395,13 @@ export class RunServer {
     if (processes.findExecutable === undefined)
       throw new CardumenError('process-failed', 'A simulated member has no executables.')
     const here = (location: string | undefined): string | undefined => location && project?.pathOf(location)
-    const folder = here(query.places?.workingFolder) ?? query.workingFolder ?? '.'
+    const folder = query.systemFolder ? '/' : (here(query.places?.workingFolder) ?? query.workingFolder ?? '.')
     const workingFolder = folder.startsWith('/') ? folder : `${project?.folder ?? '.'}/${folder}`
     const file = here(query.places?.file) ?? query.file
-    return { ...(await processes.findExecutable({ file, workingFolder, searchPath: query.searchPath })), workingFolder }
+    const offer = await processes.findExecutable({ file, workingFolder, searchPath: query.searchPath })
+    // A stored program is examined when it starts.
+    const stored = query.systemFolder?.program
+    return { ...offer, workingFolder, ...(stored !== undefined && { url: encodeURI(stored), obstacle: undefined }) }
   }
 
   #listed(number: number, program: RunningProgram): ListedProcess {

@@ -22,7 +22,8 @@ import {
   pathCharactersMax,
 } from '../interface.ts'
 import type { RunService } from '../jobs/job-channel.ts'
-import type { ExecOptions, RemoteProgram } from './remote-program.ts'
+import { checkedSize, type ExecOptions, type RemoteProgram } from './remote-program.ts'
+import { folderStartTimeoutMs } from './system-folder.ts'
 import { memoryMegabytesUseful, type JobServer } from '../jobs/job-servers.ts'
 
 const answerTimeoutMs = 30_000
@@ -46,9 +47,13 @@ export async function exec(
 ): Promise<RemoteProgram> {
   check(file, options)
   const { args = [], env = {}, workingFolder, priority = 'normal', timeoutMs, memoryMegabytesMax } = options
+  const terminal = options.terminal === undefined ? undefined : checkedSize(options.terminal)
+  const folder = await client.folderFor(file.includes('/') ? file : undefined, options)
+  const isAttached = folder !== undefined || terminal !== undefined
   const queryFor = ({ host }: Candidate): Parameters<RunService['findExecutable']>[0] => ({
     file,
     workingFolder,
+    ...(folder && { systemFolder: client.stamped(folder) }),
     searchPath: env['PATH'],
     places:
       project?.host === undefined || project.host === host
@@ -56,16 +61,19 @@ export async function exec(
         : { file: project.locationOf(file), workingFolder: workingFolder && project.locationOf(workingFolder) },
   })
   const rest = { args, env, capabilities: { ...capabilitySet(options.capabilities) } }
-  const terms = { priority, timeoutMs, memoryMegabytesMax }
+  const terms = { priority, timeoutMs, memoryMegabytesMax, ...(terminal && { terminal }) }
   const candidates = await candidatesOf(client, member, options.on)
-  await askAll(candidates, queryFor, options, member)
+  await askAll(candidates, queryFor, { ...options, isAttached }, member)
   for (;;) {
     if (options.signal?.aborted === true) throw new CardumenError('cancelled', `The start of ${file} was cancelled.`)
     const best = mostSuitable(candidates)
     if (best === undefined) throw unavailable(file, candidates)
     try {
       const request = { ...rest, terms, query: queryFor(best) }
-      const start = (callOptions: { timeoutMs: number }) => best.site.run.exec(request, callOptions)
+      const start = (callOptions: { timeoutMs: number }) =>
+        isAttached
+          ? best.site.run.execAttached(request, { timeoutMs: folderStartTimeoutMs })
+          : best.site.run.exec(request, callOptions)
       return await client.startOn(best.site, file, start, { ...options, isExecutable: true })
     } catch (error) {
       const isUnstarted = isCardumenError(error) && (error.executed === 'no' || error.code === 'process-failed')
@@ -96,20 +104,23 @@ async function candidatesOf(client: RunClient, member: Member, on: string | unde
 async function askAll(
   candidates: readonly Candidate[],
   queryFor: (candidate: Candidate) => Parameters<RunService['findExecutable']>[0],
-  { arch, signal }: ExecOptions,
+  { arch, signal, isAttached }: ExecOptions & { readonly isAttached: boolean },
   { clock }: Member,
 ): Promise<void> {
   const callOptions = { timeoutMs: answerTimeoutMs, ...(signal !== undefined && { signal }) }
   const ask = async (candidate: Candidate): Promise<void> => {
     try {
-      const offer = await candidate.site.run.findExecutable(queryFor(candidate), callOptions)
+      const offer = await candidate.site.run[isAttached ? 'findAttached' : 'findExecutable'](
+        queryFor(candidate),
+        callOptions,
+      )
       const isWanted = arch === undefined || offer.arch === (nodeArchitectures[arch] ?? arch)
       candidate.obstacle = isWanted ? offer.obstacle : `its architecture is ${offer.arch}, not ${arch}`
       candidate.offer = offer
     } catch (error) {
       if (!isCardumenError(error)) throw error
-      candidate.obstacle =
-        error.code === 'operation-unknown' ? 'its release of Cardumen cannot run executables' : error.message
+      const lack = isAttached ? 'has neither terminals nor working folders in the system' : 'cannot run executables'
+      candidate.obstacle = error.code === 'operation-unknown' ? `its release of Cardumen ${lack}` : error.message
     }
   }
   let cancel: (() => void) | undefined

@@ -6,12 +6,13 @@
  * program never waits for a reader that does not exist. The standard output of an executable is a true pipe instead: it
  * loses nothing, and a reader that leaves early closes it.
  */
-import { checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
+import { checkCount, checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
 import {
   executablePriorities,
   type ExecutablePriority,
   type ExitStatus,
   type SignalName,
+  type TerminalSize,
 } from '../../../platform/processes.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
@@ -23,7 +24,7 @@ import type { Signal } from '../../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../../base/text.ts'
 import { type Asker, retryCall } from '../../../store/retry.ts'
 import type { BundleReference } from '../bundles/interface.ts'
-import { inputBytesMax, type Process } from '../interface.ts'
+import { inputBytesMax, type Process, terminalSideMax } from '../interface.ts'
 
 export type ProcessClient = Client<(typeof Process)['operations']>
 /** What is known about a remote program, with its exit once it has ended. */
@@ -50,7 +51,12 @@ export interface ProgramOptions {
   readonly capabilities?: Readonly<Record<string, Capability>>
   /** Written to the program's input, which then ends. Left out: the input stays open for `write`. */
   readonly stdin?: ProgramInput
+  /** A local path. If it lies in a mount of the system, the program gets that folder on any host. */
   readonly workingFolder?: string
+  /** A folder of `system.files` to work in, instead of `workingFolder`. A relative program is a file in it. */
+  readonly systemFolder?: string | undefined
+  /** The folder of the system, above the working folder, that a host without FUSE copies. Default: the working folder. */
+  readonly copyFolder?: string | undefined
   /** Run on this member. Default: the one that suits best. */
   readonly on?: string
   /**
@@ -74,11 +80,19 @@ export interface ProgramOptions {
 }
 
 /** A misspelt kind must not start a system process. @throws CardumenError `option-invalid` */
-export function checkKind({ kind = 'system', workingFolder, sendCode }: ProgramOptions): void {
+export function checkKind({ kind = 'system', workingFolder, systemFolder, sendCode }: ProgramOptions): void {
   checkOneOf('kind', kind, ['system', 'user'])
-  if (kind === 'system' || (workingFolder === undefined && sendCode !== false)) return
+  if (kind === 'system' || ((workingFolder ?? systemFolder) === undefined && sendCode !== false)) return
   const message = 'A user process runs in a copy of its module, so leave out workingFolder and sendCode.'
   throw new CardumenError('option-invalid', message)
+}
+
+/** @throws CardumenError `option-invalid` */
+export function checkedSize(size: TerminalSize | null): TerminalSize {
+  const { columns = 0, rows = 0 } = size ?? {}
+  checkCount('The columns of a terminal', columns, 1, terminalSideMax)
+  checkCount('The rows of a terminal', rows, 1, terminalSideMax)
+  return { columns, rows }
 }
 
 /** `isExecutable`: its standard streams behave as in a pipeline. */
@@ -204,7 +218,7 @@ export class RemoteProgram {
   /**
    * The exit status. Rejects if it can no longer be known: the program's member died (`member-died`,
    * `address-unknown`), this member left, or the process was removed from the table (`process-unknown`). Keeps waiting
-   * while the program's member is only unreachable.
+   * while the program's member is only unreachable. Rejects with `changes-lost` if its files could not be stored.
    */
   declare readonly exit: Promise<ExitStatus>
   readonly #exit: Promise<ExitStatus>
@@ -262,6 +276,11 @@ export class RemoteProgram {
 
   endInput(): Promise<void> {
     return this.#process.endInput(undefined)
+  }
+
+  /** Changes the size of its terminal, which sends it SIGWINCH. Does nothing if it has none. */
+  async resize(size: TerminalSize): Promise<void> {
+    await this.#process.resize(checkedSize(size))
   }
 
   /** Suspends the program; it keeps its memory and uses no processor time. */
@@ -369,8 +388,10 @@ export interface ExecOptions
   readonly on?: string | undefined
   /** Run on a host with this architecture, as Node or `uname -m` names it. */
   readonly arch?: string | undefined
-  /** Default: the project's folder, from which a relative path also starts. */
+  /** Default: the project's folder, from which a relative path also starts; in a mount of the system, the current folder. */
   readonly workingFolder?: string | undefined
+  /** Gives it a terminal of this size. All its output then arrives in `stdout`. */
+  readonly terminal?: TerminalSize | undefined
   /** Its share of the processors when they are busy. Default `normal`. */
   readonly priority?: ExecutablePriority | undefined
   /** After this time it gets SIGTERM, and two seconds later SIGKILL. */

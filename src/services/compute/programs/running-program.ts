@@ -12,6 +12,7 @@ import type {
   ProcessEvents,
   ProcessSpec,
   SignalName,
+  TerminalSize,
 } from '../../../platform/processes.ts'
 import { assert } from '../../../base/assert.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
@@ -43,6 +44,7 @@ export class RunningProgram implements ProcessEvents {
   #priority: ExecutablePriority | undefined
   #isRead = false
   #status: ExitStatus | undefined
+  #failure: Error | undefined
   /** Resolved at every event, for callers that wait for output, for room in the input, or for the end. */
   #change = Promise.withResolvers<void>()
   #hasInputRoom = true
@@ -107,7 +109,8 @@ export class RunningProgram implements ProcessEvents {
     this.#changed()
   }
 
-  onExit(status: ExitStatus): void {
+  onExit(status: ExitStatus, failure?: Error): void {
+    this.#failure = failure
     this.#status = status
     this.#changed()
     this.#onEnded()
@@ -160,6 +163,17 @@ export class RunningProgram implements ProcessEvents {
     if (this.#status !== undefined || priority === this.priority) return
     this.#started().setPriority?.(priority)
     this.#priority = priority
+  }
+
+  resize(size: TerminalSize): void {
+    if (this.#status === undefined) this.#started().resize?.(size)
+  }
+
+  /** Like `wait`, for the caller. @throws CardumenError `changes-lost`. */
+  async outcome(): Promise<ExitStatus> {
+    while (this.#status === undefined) await this.#change.promise
+    if (this.#failure !== undefined) throw this.#failure
+    return this.#status
   }
 
   async wait(): Promise<ExitStatus> {

@@ -1,0 +1,86 @@
+/** The private mounts of a run server. Programs with the same root directory share one, and so its caches. */
+import process from 'node:process'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { MountNamespace } from '../../platform/processes.ts'
+import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
+import { Mount, type MountOptions } from '../mount/mount.ts'
+
+/** How long a mount or a copy is kept for the next program. */
+export const viewIdleMs = 30_000
+/** Each mount is a process. Programs with further roots get copies. */
+const mountsMax = 8
+
+/** The system's files as one program sees them. */
+export interface FilesView {
+  /** The local folder that stands for the root. */
+  readonly base: string
+  readonly namespace?: MountNamespace
+  /** @param isComplete - whether the program has ended by itself. @throws CardumenError `changes-lost`. */
+  release(isComplete: boolean): Promise<void>
+}
+
+interface Shared {
+  /** Undefined if this host cannot mount. That is remembered for as long as a mount would be. */
+  readonly mount: Promise<Mount | undefined>
+  users: number
+  idleTimer?: NodeJS.Timeout
+}
+
+export class SharedMounts {
+  readonly #options: MountOptions
+  readonly #mounts = new Map<string, Shared>()
+
+  constructor(options: MountOptions) {
+    this.#options = options
+  }
+
+  /** Resolves to undefined if the program needs a copy. @param searchPath - the program's own PATH, given its `base`. */
+  async use(root: Capability, path: string, searchPath: (base: string) => string): Promise<FilesView | undefined> {
+    const key = Capability.toText(root)
+    if (process.env['CARDUMEN_FUSE'] === 'no' || (!this.#mounts.has(key) && this.#mounts.size >= mountsMax))
+      return undefined
+    const shared = this.#mounts.get(key) ?? this.#open(key, root)
+    shared.users++
+    clearTimeout(shared.idleTimer)
+    const leave = (): void => {
+      if (--shared.users === 0) shared.idleTimer = setTimeout(() => this.#drop(key, shared), viewIdleMs).unref()
+    }
+    const mount = await shared.mount
+    if (mount === undefined) {
+      leave()
+      return undefined
+    }
+    const release = async (isComplete: boolean): Promise<void> => {
+      leave()
+      if (isComplete && this.#mounts.get(key) !== shared)
+        throw new CardumenError('changes-lost', "The program's mount ended while it ran.", { executed: 'yes' })
+    }
+    const { file, args } = mount.commandLine('/bin/sh', settingPath(searchPath(mount.folder)), { path })
+    // The tools that enter the mount are in the member's PATH, which need not be the program's.
+    const launcher = ['/bin/sh', ...settingPath(process.env['PATH'] ?? ''), file, ...args]
+    return { base: mount.folder, namespace: { launcher, root: `/proc/${mount.pid}/root` }, release }
+  }
+
+  close(): void {
+    for (const [key, shared] of this.#mounts) this.#drop(key, shared)
+  }
+
+  #open(key: string, root: Capability): Shared {
+    const env = { ...this.#options.env, [capabilitiesVariable]: capabilitiesText({ root }) }
+    const shared = { mount: Mount.private({ ...this.#options, env }).catch(() => undefined), users: 0 }
+    void shared.mount.then((mount) => mount?.ended.then(() => this.#drop(key, shared)))
+    this.#mounts.set(key, shared)
+    return shared
+  }
+
+  #drop(key: string, shared: Shared): void {
+    if (this.#mounts.get(key) !== shared) return
+    this.#mounts.delete(key)
+    void shared.mount.then((mount) => mount?.close())
+  }
+}
+
+function settingPath(searchPath: string): string[] {
+  return ['-c', 'export PATH="$0"; exec "$@"', searchPath]
+}

@@ -1,0 +1,160 @@
+/** Programs that work in a folder of the system, on a host that copies it and on one that mounts it. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import process from 'node:process'
+import { after, before, describe, it } from 'node:test'
+import type { ExecOptions, RemoteProgram, System } from '../../src/cardumen.ts'
+import { FolderCopy } from '../../src/node/working-folders/folder-copy.ts'
+import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { slow } from '../support/effort.ts'
+import { eventually } from '../support/eventually.ts'
+import { slowWithFuse } from '../support/fuse.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+
+for (const way of ['copy', 'mount'] as const)
+  describe(`a working folder in a ${way}`, way === 'copy' ? slow : slowWithFuse, () => {
+    let sandbox: Sandbox
+    let system: System
+    let folders = 0
+    before(async () => {
+      process.env['CARDUMEN_FUSE'] = way === 'copy' ? 'no' : ''
+      sandbox = new Sandbox()
+      system = await sandbox.member('m1')
+    })
+    after(() => sandbox[Symbol.asyncDispose]())
+
+    async function folderWith(texts: Readonly<Record<string, string>>): Promise<string> {
+      const folder = `/work/é ${++folders}`
+      await system.files.mkdir(folder, { parents: true })
+      for (const [name, text] of Object.entries(texts))
+        await system.files.put(`${folder}/${name}`, text, { parents: true, isExecutable: text.startsWith('#!') })
+      return folder
+    }
+
+    async function textsIn(folder: string): Promise<Record<string, string>> {
+      const texts: Record<string, string> = {}
+      for await (const { path, kind, capability } of system.files.walk(folder))
+        texts[path] = kind === 'file' ? await system.files.text(capability) : kind
+      return texts
+    }
+
+    function start(systemFolder: string, line: string, options?: ExecOptions): Promise<RemoteProgram> {
+      return system.exec('sh', { args: ['-ec', line], systemFolder, ...options })
+    }
+
+    async function outputOf(starting: Promise<RemoteProgram> | RemoteProgram): Promise<string> {
+      const program = await starting
+      await program.endInput()
+      const [stdout, stderr, { code }] = await Promise.all([program.stdout.text(), program.stderr.text(), program.exit])
+      assert.equal(code, 0, stderr)
+      return stdout
+    }
+
+    it('has every kind of change stored when the program has ended', async () => {
+      const folder = await folderWith({ a: 'b\na\n', old: '1', 'gone/x': '', 'shrinks/x': '', grows: '', same: 's' })
+      const same = await system.files.stat(`${folder}/same`)
+      const line = `sort a > sorted; echo c >> a; mv old new; chmod +x new; rm -r gone shrinks grows; echo > shrinks
+        mkdir grows empty; echo > grows/x; ln -s /nowhere link; touch -d @1000 sorted; stat -fc %T .`
+      assert.equal((await outputOf(start(folder, line))).startsWith('fuse'), way === 'mount')
+      assert.deepEqual(await textsIn(folder), {
+        ...{ a: 'b\na\nc\n', sorted: 'a\nb\n', new: '1', shrinks: '\n', same: 's' },
+        ...{ grows: 'folder', 'grows/x': '\n', empty: 'folder', link: '/nowhere' },
+      })
+      assert.equal((await system.files.stat(`${folder}/same`)).version, same.version)
+      assert.equal(await outputOf(start(folder, 'test -x new; readlink link; stat -c %Y sorted')), '/nowhere\n1000\n')
+    })
+
+    it('shows the next program what others have changed since', async () => {
+      const folder = await folderWith({ a: '1', b: '2' })
+      assert.equal(await outputOf(start(folder, 'test ! -e c; cat *')), '12')
+      await system.files.put(`${folder}/a`, '33')
+      await system.files.move(`${folder}/b`, `${folder}/c`)
+      assert.equal(await outputOf(start(folder, 'test ! -e b; test -e c; stat -c %s a; cat *')), '2\n332')
+    })
+
+    it('keeps the changes of programs that run side by side', async () => {
+      const folder = await folderWith({ a: '', b: '' })
+      const lineOf = (name: string): string => `cat; mkdir -p out; echo ${name} | tee ${name} out/${name}`
+      const programs = await Promise.all(['a', 'b'].map((name) => start(folder, lineOf(name))))
+      await Promise.all(programs.map(outputOf))
+      assert.deepEqual(await textsIn(folder), { a: 'a\n', b: 'b\n', out: 'folder', 'out/a': 'a\n', 'out/b': 'b\n' })
+    })
+
+    it('starts stored executables and modules', async () => {
+      const folder = await folderWith({
+        tool: '#!/bin/sh\ncat word',
+        'in/word': 'hello',
+        'in/word.mts': `import { readFileSync } from 'node:fs'\nexport const word: string = readFileSync('word', 'utf8')`,
+        'in/main.mts': `import { join } from 'cardumen'\nimport { word } from './word.mts'\nconsole.log(word, typeof join)`,
+      })
+      const systemFolder = `${folder}/in`
+      assert.equal(await outputOf(system.exec('../tool', { systemFolder })), 'hello')
+      assert.equal((await sandbox.run(['run', '--in', systemFolder, 'main.mts'])).stdout, 'hello function\n')
+      assert.equal(await outputOf(start(systemFolder, '../tool', { copyFolder: folder })), 'hello')
+    })
+
+    it('says what keeps a program from starting', async () => {
+      const systemFolder = await folderWith({ text: '' })
+      for (const [file, options, message] of [
+        ['./text', {}, /text is not executable/],
+        ['./none', {}, /none does not exist/],
+        ['true', { systemFolder: '/none' }, /cannot start in the system's folder \/none/],
+        ['true', { systemFolder: `${systemFolder}/text` }, /not a folder/],
+        ['true', { systemFolder: 'work' }, /begins with "\/"/],
+        ['true', { workingFolder: '/' }, /not both/],
+        ['true', { capabilities: {} }, /needs a root directory/],
+      ] as const)
+        await assert.rejects(system.exec(file, { systemFolder, ...options }), message)
+      await assert.rejects(system.run('a.js', { systemFolder, kind: 'user' }), { code: 'option-invalid' })
+    })
+
+    it("shows only the program's own root", async () => {
+      const { capability: root } = await system.files.stat(await folderWith({ mine: '' }))
+      assert.equal(await outputOf(start('/..', 'ls -I system', { capabilities: { root } })), 'mine\n')
+    })
+
+    if (way === 'mount') {
+      it('reports a mount that has died, and makes a new one for the next program', async () => {
+        const folder = await folderWith({ a: '' })
+        const program = await start(folder, 'echo >&2; cat')
+        await program.stderr[Symbol.asyncIterator]().next()
+        const servers = system.members().filter(({ tags }) => tags['command'] === 'mount')
+        for (const { pid } of servers) process.kill(pid, 'SIGKILL')
+        await eventually(async () => assert.equal(await outputOf(start(folder, 'ls')), 'a\n'))
+        await assert.rejects(outputOf(program), { code: 'changes-lost' })
+      })
+      return
+    }
+
+    it('overwrites nothing that another program has changed meanwhile', async () => {
+      for (const line of ['echo >> log', 'rm log', 'echo > new']) {
+        const folder = await folderWith({ log: '' })
+        const program = await start(folder, `cat; touch target; ${line}`)
+        for (const name of ['log', 'new']) await system.files.put(`${folder}/${name}`, 'other')
+        await assert.rejects(outputOf(program), { code: 'changes-lost', message: /Another program/ })
+        assert.deepEqual(await textsIn(folder), { log: 'other', new: 'other' })
+      }
+    })
+
+    it('stores the files of a program that fails, but not of one that is killed', async () => {
+      const folder = await folderWith({})
+      await (await start(folder, 'touch log; exit 1')).exit
+      const killed = await start(folder, 'touch half; pwd; kill $$')
+      const local = (await killed.stdout.text()).trim()
+      assert.deepEqual(await textsIn(folder), { log: '' })
+      await until(() => !existsSync(local), 'the copy is removed')
+    })
+
+    it("gives new files the time of the caller's clock", async () => {
+      const folder = await folderWith({})
+      using local = temporaryFolder()
+      const copy = new FolderCopy(system.files, local.path)
+      const [beforeMs, offsetMs] = [Date.now(), 3_600_000]
+      await copy.fill(folder)
+      await sandbox.shell('touch new; touch -d @5 old', { workingFolder: local.path + folder })
+      await copy.store(offsetMs)
+      assert.ok((await system.files.stat(`${folder}/new`)).modifiedMs >= beforeMs + offsetMs)
+      assert.equal((await system.files.stat(`${folder}/old`)).modifiedMs, 5_000)
+    })
+  })
