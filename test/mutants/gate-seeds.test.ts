@@ -6,7 +6,7 @@ import { productScenarios } from '../../src/scenarios/registry.ts'
 import { nodeSurroundings } from '../../src/simulator/node/surroundings.ts'
 import { runSeeds } from '../../src/simulator/search/seeds.ts'
 import { slow } from '../support/effort.ts'
-import { gateSeedsOf } from './gate-seeds.ts'
+import { gateSeedsOf, rareSeeds } from './gate-seeds.ts'
 import { mutants } from './mutants.ts'
 
 for (const name of new Set([
@@ -14,7 +14,10 @@ for (const name of new Set([
   ...mutants.flatMap(({ scenarios }) => scenarios),
 ]))
   it(`the claims of "${name}" hold with ${gateSeedsOf(name)} seeds`, slow, async () => {
-    const { failure } = await runSeeds(scenarioNamed(name), { first: 1, count: gateSeedsOf(name) }, nodeSurroundings())
-    const replay = `run it again with: npm run cardumen -- simulate ${name} --seed ${failure?.plan.seed}`
-    assert.deepEqual(failure?.report.violations ?? [], [], replay)
+    const rare = rareSeeds[name]?.map((first) => ({ first, count: 1 })) ?? []
+    for (const seeds of [{ first: 1, count: gateSeedsOf(name) }, ...rare]) {
+      const { failure } = await runSeeds(scenarioNamed(name), seeds, nodeSurroundings())
+      const replay = `run it again with: npm run cardumen -- simulate ${name} --seed ${failure?.plan.seed}`
+      assert.deepEqual(failure?.report.violations ?? [], [], replay)
+    }
   })

@@ -10,6 +10,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   calls: 50,
   controls: 12,
   directory: 12,
+  'directory-watch': 7,
   durable: 45,
   files: 20,
   leaders: 8,
@@ -28,9 +29,12 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   segments: 20,
   'token-ring': 40,
   topics: 8,
-  transactions: 12,
+  transactions: 13,
   workers: 33,
 }
+
+/** Single later seeds, each for a bug that few seeds find. */
+export const rareSeeds: Readonly<Record<string, readonly number[]>> = { durable: [75], locks: [325] }
 
 export function gateSeedsOf(scenario: string): number {
   return seedsByScenario[scenario] ?? seedsUsual

@@ -109,6 +109,8 @@ const segmentBugs: typeof bugs = [
     file: 'src/services/durable/runs/state/segments.ts',
     find: 'places.has(placeOf(run)) && ',
     replace: '',
+    survives:
+      'A cancellation first recalls the segment, unless its worker is blocked; src/services/durable/runs/state/segments.test.ts finds it.',
   },
   {
     name: 'segments-end-unnoticed',

@@ -13,7 +13,7 @@ import { root } from '../../scripts/tools.ts'
 import { ProgressBar } from '../../src/cli/shell/progress-bar.ts'
 import { type Column, tableOf } from '../../src/cli/shell/table.ts'
 import type { Finding } from './finding.ts'
-import { gateSeedsOf } from './gate-seeds.ts'
+import { gateSeedsOf, rareSeeds } from './gate-seeds.ts'
 import type { Mutant } from './mutant.ts'
 import { mutants } from './mutants.ts'
 import { PlantedTree } from './planted-tree.ts'
@@ -84,8 +84,19 @@ async function runMutants(options: Options): Promise<number> {
   return complaints.length === 0 ? 0 : 1
 }
 
+async function searchGate(
+  tree: PlantedTree,
+  mutant: Mutant | undefined,
+  scenario: string,
+  count: number,
+): Promise<Finding | undefined> {
+  let finding = await tree.search(mutant, scenario, 1, count)
+  for (const seed of rareSeeds[scenario] ?? []) finding ??= await tree.search(mutant, scenario, seed, seed)
+  return finding
+}
+
 async function tryUnchanged(tree: PlantedTree, scenario: string, { seedsOf }: Options): Promise<Row> {
-  const finding = await tree.search(undefined, scenario, 1, seedsOf(scenario))
+  const finding = await searchGate(tree, undefined, scenario, seedsOf(scenario))
   if (finding === undefined) return { mutant: null, scenario }
   return { mutant: null, scenario, finding, complaint: unsoundText(scenario, finding) }
 }
@@ -93,7 +104,7 @@ async function tryUnchanged(tree: PlantedTree, scenario: string, { seedsOf }: Op
 async function tryMutant(tree: PlantedTree, mutant: Mutant, { seedsOf }: Options): Promise<Row> {
   const { name, scenarios, survives } = mutant
   for (const scenario of scenarios) {
-    const finding = await tree.search(mutant, scenario, 1, seedsOf(scenario))
+    const finding = await searchGate(tree, mutant, scenario, seedsOf(scenario))
     if (finding === undefined) continue
     const row = { mutant: name, scenario, finding }
     return survives === undefined ? row : { ...row, complaint: `${name} is found now: remove its "survives".` }
@@ -106,7 +117,7 @@ async function tryMutant(tree: PlantedTree, mutant: Mutant, { seedsOf }: Options
     const unplanted = await tree.search(undefined, scenario, finding.seed, finding.seed)
     const complaint =
       unplanted === undefined
-        ? `${name} needs ${finding.seed} seeds of ${scenario}: raise the number in test/mutants/gate-seeds.ts.`
+        ? `${name} needs ${finding.seed} seeds of ${scenario}: raise the number, or add a rare seed, in test/mutants/gate-seeds.ts.`
         : unsoundText(scenario, unplanted)
     return { mutant: name, scenario, finding, complaint }
   }

@@ -15,7 +15,7 @@ import { readRun, runKeyOf } from './rows.ts'
 import { batchKeyOf, queuePrefixOf, runOfJobKey } from './queue-rows.ts'
 import { unfinishedJobs } from '../../queues/client.ts'
 import { countOfJobs, readBatch, runsUnder } from '../../queues/rows.ts'
-import { mergingOf } from './segments.ts'
+import { mergingOf, unpackedJobsOf } from './segments.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 const keyOf = (item: number): string => `job-${String(item).padStart(3, '0')}`
@@ -364,3 +364,15 @@ describe('a large backlog of a function that has been quick', slow, () => {
         assert.deepEqual(ms === 1 ? order : order.toSorted((left, right) => left - right), items)
       }))
 })
+
+it('a worker that still has a segment goes on without the job that was cancelled since', () =>
+  play({}, async ({ engine, add }) => {
+    const [first, ...others] = await add(range(10))
+    const segment = await readRun(engine, (await readRun(engine, first?.key ?? ''))?.segment ?? '')
+    await first?.cancel()
+    const left = await unpackedJobsOf(engine, segment ?? assert.fail('The jobs have no segment.'))
+    assert.deepEqual(
+      left.map(({ key }) => key),
+      others.map(({ key }) => key),
+    )
+  }))
