@@ -203,7 +203,8 @@ describe('a semaphore', () => {
     playOnHosts((world) =>
       world.on('m1', async (system) => {
         const invalid = { code: 'option-invalid' }
-        for (const total of [0, 1.5, undefined]) assert.throws(() => system.semaphore('/pool', total as never), invalid)
+        for (const total of [-1, 1.5, undefined])
+          assert.throws(() => system.semaphore('/pool', total as never), invalid)
         assert.throws(() => system.semaphore('pool', 1), invalid)
         const pool = system.semaphore('/pool', 3)
         for (const options of [{ count: 4 }, { count: 0 }, { timeoutMs: -1 }, { timeoutMs: '5' }, { signal: {} }])
