@@ -574,6 +574,14 @@ describe('the capability of a file', () => {
       assertSame(Buffer.concat(await all(file.read({ offset: 1, sizeBytes: 2 }))), toUtf8('er'))
     }))
 
+  it('cannot be put through a directory that has been removed', () =>
+    play(async ({ files, others }) => {
+      await files.mkdir('/d')
+      const inside = files.at(await files.stat('/d'))
+      await others.remove('/d')
+      await assert.rejects(inside.put('/a', 'x'), { code: 'object-unknown' })
+    }))
+
   it('comes through a directory with only the rights of that directory', () =>
     play(async ({ files, system }) => {
       await files.put('/d/a', 'x', { parents: true })

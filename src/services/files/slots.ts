@@ -145,6 +145,9 @@ export class Slots {
       if (doubts.length > (isUnchanged ? doubtsMax : 0)) throw doubts[0] ?? failure
       // The row exists, but is hidden from the caller.
       if (isUnchanged && failure.code === 'name-exists') throw doubts[0] ?? failure
+      // The folder is gone, but the path still leads to it, as when it is the root.
+      if (failure.code === 'object-unknown' && isSameObject(slot.folder.capability, folder.capability))
+        throw doubts[0] ?? failure
       await this.#checkFree(slot, expected)
     }
   }
