@@ -6,7 +6,7 @@ import { systemFiles } from '../admin/system-files.ts'
 import { redacted, visible } from '../base/safe-text.ts'
 import { messageOf } from '../base/thrown.ts'
 import { FileSystem } from '../node/mount/file-system.ts'
-import { isAbandoned, unmount } from '../node/mount/mount.ts'
+import { isAbandoned, unmount, type Unstored } from '../node/mount/mount.ts'
 import { join } from '../node/join.ts'
 import { commandTag } from '../admin/members.ts'
 import { onInterruption } from './shell/interruption.ts'
@@ -21,7 +21,12 @@ for (const stream of [process.stdin, process.stdout, process.stderr]) stream.on(
 void stopped.then(() => setTimeout(() => process.exit(), leavingMsMax))
 
 try {
-  await using system = await join({ tags: { [commandTag]: 'mount' } })
+  // A mount that ended after its machine had slept would leave an empty local folder for programs to write to.
+  await using system = await join({
+    tags: { [commandTag]: 'mount' },
+    rejoin: true,
+    logger: { warn: onFailure, error: onFailure },
+  })
   await system.directory.sequence()
   {
     const options = {
@@ -29,6 +34,7 @@ try {
       localFolder: writableOrTemporary(system.stateFolder),
       status: systemFiles(system),
       onFailure,
+      onUnstored,
     }
     await using files = new FileSystem(system, options)
     process.stdout.write('ready\n')
@@ -44,6 +50,11 @@ process.exit()
 
 function onFailure(error: unknown): void {
   process.stderr.write(`${visible(redacted(messageOf(error)))}\n`)
+}
+
+function onUnstored(path: string, error: unknown): void {
+  const text = visible(redacted(`The changes to ${path} could not be stored. ${messageOf(error)}`))
+  process.stdout.write(`${JSON.stringify({ path, text } satisfies Unstored)}\n`)
 }
 
 /** The temporary folder comes second, since it may be in memory. */

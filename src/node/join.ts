@@ -281,9 +281,9 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
       if (jobThread === undefined && process.execArgv.some((argument) => argument.startsWith('--env-file')))
         void import('./daemons/environment-warning.ts').then(({ warnOfOtherVariables }) => warnOfOtherVariables(system))
     }
-    // A command reports its own end, and the member of a thread is replaced at its next use.
+    // By default a command reports its own end, and the member of a thread is replaced at its next use.
     const rejoining =
-      options.tags?.['command'] !== undefined
+      options.tags?.['command'] !== undefined && options.rejoin !== true
         ? undefined
         : rejoiningOf({
             log,

@@ -114,6 +114,16 @@ for (const way of ['copy', 'mount'] as const)
       assert.equal(await outputOf(start('/..', 'ls -I system', { capabilities: { root } })), 'mine\n')
     })
 
+    it('reports a file that was not stored, even if the program ignores that, and spares other folders', async () => {
+      const folder = await folderWith({ 'out/log': '' })
+      const program = await start(folder, 'exec 3>>out/log; echo >&2; read line || true; echo lost >&3')
+      const other = await start(await folderWith({}), 'cat')
+      await program.stderr[Symbol.asyncIterator]().next()
+      await system.files.remove(`${folder}/out`, { recursive: true })
+      await assert.rejects(outputOf(program), { code: 'changes-lost' })
+      await outputOf(other)
+    })
+
     if (way === 'mount') {
       it('reports a mount that has died, and makes a new one for the next program', async () => {
         const folder = await folderWith({ a: '' })

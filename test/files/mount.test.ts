@@ -4,6 +4,7 @@ import { execFile, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { appendFile, readdir, readFile, rename, writeFile } from 'node:fs/promises'
+import { constants } from 'node:os'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -15,6 +16,7 @@ import { onlyIf, slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { type TemporaryFolder, temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
 
 const command = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 const canMount = (): boolean =>
@@ -205,6 +207,38 @@ describe('a mount', slow.skip === false ? onlyIf(canMount(), 'with FUSE and the 
     fs.writeSync(file, 'lost')
     await system.files.mkdir('/taken')
     assert.throws(() => fs.closeSync(file), { code: 'EISDIR' })
+  })
+
+  it('names each file whose changes are lost', async () => {
+    const paths: string[] = []
+    await using own = await Mount.at(`${scratch.path}/losing`, { home, onUnstored: ({ path }) => paths.push(path) })
+    fs.mkdirSync(`${own.folder}/removed`)
+    const orphan = fs.openSync(`${own.folder}/removed/file`, 'w')
+    await system.files.remove('/removed')
+    assert.throws(() => fs.closeSync(orphan), { errno: -constants.errno.ESTALE })
+    const open = fs.openSync(`${own.folder}/unclosed`, 'w')
+    await own.close()
+    assert.throws(() => fs.closeSync(open), { code: 'ENOTCONN' })
+    assert.deepEqual(paths, ['/removed/file', '/unclosed'])
+  })
+
+  it('continues with its open files after it was taken for dead', async () => {
+    const { folder, pid } = await mount('paused')
+    const isMember = (): boolean => system.members().some((member) => member.pid === pid)
+    fs.writeFileSync(`${folder}/replaced`, 'old')
+    await using file = await fs.promises.open(`${folder}/pending`, 'w')
+    await file.write('kept')
+    await until(isMember)
+    process.kill(pid as number, 'SIGSTOP')
+    try {
+      await until(() => !isMember())
+      await system.files.put('/replaced', 'new')
+    } finally {
+      process.kill(pid as number, 'SIGCONT')
+    }
+    await eventually(async () => assert.equal(await readFile(`${folder}/replaced`, 'utf8'), 'new'))
+    await file.sync()
+    assert.equal(text(`${a}/pending`), 'kept')
   })
 
   it('shows /system read-only, unless the root has that name', async () => {

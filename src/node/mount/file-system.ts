@@ -9,8 +9,8 @@ import type { System } from '../../services/system.ts'
 import { type Answer, Device, type Request, writeBytesMax } from './device.ts'
 import { Refusal } from './errno.ts'
 import { changing, Folders, isWritable, type Listed, modeOf, type StatusFolders } from './folders.ts'
-import { type FileInode, type FolderInode, type Inode, Inodes } from './inodes.ts'
-import { inTurn, OpenFiles } from './open-files.ts'
+import { type FileInode, type FolderInode, type Inode, Inodes, pathOf } from './inodes.ts'
+import { inTurn, OpenFiles, type OpenFilesOptions } from './open-files.ts'
 
 const { O_APPEND, O_RDWR, O_TRUNC, O_WRONLY, S_IFMT, S_IFREG, S_IXUSR } = constants
 
@@ -58,11 +58,9 @@ const nameBytesMax = 255
 const linkBytesMax = 4_095
 const owner = [process.getuid?.() ?? 0, process.getgid?.() ?? 0]
 
-export interface FileSystemOptions {
+export interface FileSystemOptions extends OpenFilesOptions {
   /** The open /dev/fuse of a folder that is mounted already. */
   readonly descriptor: number
-  /** Where large files wait while they are changed. */
-  readonly localFolder: string
   readonly status: StatusFolders
   readonly onFailure: (error: unknown) => void
 }
@@ -81,7 +79,7 @@ export class FileSystem implements AsyncDisposable {
   constructor(system: System, options: FileSystemOptions) {
     this.#options = options
     this.#inodes = new Inodes(system, (id) => this.#device.dropAttributes(id))
-    this.#files = new OpenFiles(system.files, this.#inodes, options.localFolder)
+    this.#files = new OpenFiles(system.files, this.#inodes, options)
     this.#folders = new Folders(this.#inodes, this.#files, options.status)
     this.#device = new Device(options.descriptor, {
       onRequest: (request) => this.#onRequest(request),
@@ -97,6 +95,8 @@ export class FileSystem implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#device.close()
+    for (const file of this.#inodes.dirtyFiles())
+      this.#options.onUnstored(pathOf(file), new Error('It was still open when the mount ended.'))
     await this.#inodes.close()
   }
 

@@ -105,6 +105,13 @@ export class Inodes {
     return this.#lease.close()
   }
 
+  /** The named files whose changes are not stored yet. */
+  dirtyFiles(): Iterable<Inode> {
+    return this.#byId
+      .values()
+      .filter((each) => each.kind === 'file' && each.isDirty === true && each.parent !== undefined)
+  }
+
   get(id: number): Inode {
     const inode = this.#byId.get(id)
     if (inode === undefined) throw new Refusal('ESTALE')
@@ -301,6 +308,11 @@ export function move(inode: Inode, parent: FolderInode | undefined, name = inode
 /** The next look-up of its name makes a new inode. */
 export function detach(inode: Inode): void {
   if (inode.parent?.children.get(inode.name) === inode) inode.parent.children.delete(inode.name)
+}
+
+/** The path by which this mount last found it. */
+export function pathOf({ parent, name }: Inode): string {
+  return parent === undefined ? '' : `${pathOf(parent)}/${name}`
 }
 
 export function identityOf(capability: Capability): string {

@@ -45,8 +45,9 @@ shift 3 && exec "$@"`
 export interface MountOptions extends SystemLocation {
   /** Added to the environment of the server. */
   readonly env?: Readonly<Record<string, string>>
-  /** Told why a program got an I/O error. */
+  /** Told why a program got an I/O error, and of each file that could not be stored. */
   readonly onFailure?: (text: string) => void
+  readonly onUnstored?: (unstored: Unstored) => void
 }
 
 /** Where a command runs. A result of `systemFolderOf` gives it the paths that the caller has, also on another host. */
@@ -57,6 +58,12 @@ export interface MountView {
   readonly mountedPath?: string
   /** Where `mountedPath` appears. If that cannot be created or is not empty, the mount's own folder is used. */
   readonly mountPoint?: string
+}
+
+/** After its first line, the server prints one of these as JSON for each file that it could not store. */
+export interface Unstored {
+  readonly path: string
+  readonly text: string
 }
 
 export class Mount implements AsyncDisposable {
@@ -117,6 +124,12 @@ export class Mount implements AsyncDisposable {
     const lines: string[] = []
     let onLine = (line: string): unknown => lines.push(line)
     createInterface(server.stderr).on('line', (line) => onLine(line))
+    createInterface(server.stdout).on('line', (line) => {
+      const unstored = attempt(() => JSON.parse(line) as Unstored | null)
+      if (unstored?.path === undefined) return
+      options.onFailure?.(unstored.text)
+      options.onUnstored?.(unstored)
+    })
     server.on('error', (error) => onLine(error.message))
     server.stdin.on('error', () => undefined)
     this.ended = new Promise((resolve) => server.on('close', (code) => resolve(code === 0)))

@@ -9,7 +9,7 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Files, PutOptions } from '../../services/files/interface.ts'
 import { BlockCache } from './block-cache.ts'
 import { Refusal } from './errno.ts'
-import { detach, type FileInode, type FolderInode, type Inode, type Inodes, isSameFile } from './inodes.ts'
+import { detach, type FileInode, type FolderInode, type Inode, type Inodes, isSameFile, pathOf } from './inodes.ts'
 import { WorkingCopy } from './working-copy.ts'
 
 const appendAttemptsMax = 256
@@ -22,21 +22,28 @@ export interface FileChanges {
   readonly isExecutable?: boolean | undefined
 }
 
+export interface OpenFilesOptions {
+  /** Where large files wait while they are changed. */
+  readonly localFolder: string
+  /** Called before the program gets the error, which most shells ignore. */
+  readonly onUnstored: (path: string, error: unknown) => void
+}
+
 export class OpenFiles {
   /** When a transfer last advanced. A large file may take any time. */
   progressAtMs = 0
   readonly #files: Files
   readonly #inodes: Inodes
-  readonly #localFolder: string
+  readonly #options: OpenFilesOptions
   readonly #blocks: BlockCache
   #garbageBytes = 0
   /** The least memory in buffers since the last full collection. */
   #liveBytes = Infinity
 
-  constructor(files: Files, inodes: Inodes, localFolder: string) {
+  constructor(files: Files, inodes: Inodes, options: OpenFilesOptions) {
     this.#files = files
     this.#inodes = inodes
-    this.#localFolder = localFolder
+    this.#options = options
     this.#blocks = new BlockCache(files)
   }
 
@@ -98,9 +105,14 @@ export class OpenFiles {
     if (file.isDirty !== true || parent === undefined) return
     const copy = await this.#copyOf(file)
     const options = { modifiedMs, isExecutable, copies: file.stored?.copies, onProgress: () => this.#onProgress() }
-    file.hasFailed = true
-    if (appendedFrom !== undefined) await this.#append(file, parent, copy, appendedFrom, options)
-    else file.stored = await this.#inodes.change(parent, name, () => parent.files.put(name, copy.asSource(), options))
+    try {
+      if (appendedFrom !== undefined) await this.#append(file, parent, copy, appendedFrom, options)
+      else file.stored = await this.#inodes.change(parent, name, () => parent.files.put(name, copy.asSource(), options))
+    } catch (error) {
+      if (file.hasFailed !== true) this.#options.onUnstored(pathOf(file), error)
+      file.hasFailed = true
+      throw error
+    }
     file.hasFailed = false
     file.isDirty = false
     // The name may lead to a version that came from elsewhere while this one was open.
@@ -164,7 +176,7 @@ export class OpenFiles {
 
   async #copyOf(file: FileInode, sizeBytes = file.stored?.sizeBytes ?? 0): Promise<WorkingCopy> {
     if (file.copy !== undefined) return file.copy
-    const copy = new WorkingCopy(this.#localFolder)
+    const copy = new WorkingCopy(this.#options.localFolder)
     try {
       if (file.stored !== undefined && sizeBytes > 0)
         for await (const piece of this.#files.stream(file.stored.capability, { sizeBytes })) {

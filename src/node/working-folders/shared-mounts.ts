@@ -4,7 +4,8 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { MountNamespace } from '../../platform/processes.ts'
 import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
-import { Mount, type MountOptions } from '../mount/mount.ts'
+import { Mount, type MountOptions, type Unstored } from '../mount/mount.ts'
+import { isWithin } from './folder-copy.ts'
 
 /** How long a mount or a copy is kept for the next program. */
 export const viewIdleMs = 30_000
@@ -20,10 +21,16 @@ export interface FilesView {
   release(isComplete: boolean): Promise<void>
 }
 
+/** A running program. A mount cannot tell who wrote a file, so a loss counts for all that work in a folder above it. */
+interface User {
+  readonly folder: string
+  loss?: string
+}
+
 interface Shared {
   /** Undefined if this host cannot mount. That is remembered for as long as a mount would be. */
   readonly mount: Promise<Mount | undefined>
-  users: number
+  readonly users: Set<User>
   idleTimer?: NodeJS.Timeout
 }
 
@@ -41,10 +48,12 @@ export class SharedMounts {
     if (process.env['CARDUMEN_FUSE'] === 'no' || (!this.#mounts.has(key) && this.#mounts.size >= mountsMax))
       return undefined
     const shared = this.#mounts.get(key) ?? this.#open(key, root)
-    shared.users++
+    const user: User = { folder: path }
+    shared.users.add(user)
     clearTimeout(shared.idleTimer)
     const leave = (): void => {
-      if (--shared.users === 0) shared.idleTimer = setTimeout(() => this.#drop(key, shared), viewIdleMs).unref()
+      shared.users.delete(user)
+      if (shared.users.size === 0) shared.idleTimer = setTimeout(() => this.#drop(key, shared), viewIdleMs).unref()
     }
     const mount = await shared.mount
     if (mount === undefined) {
@@ -53,8 +62,8 @@ export class SharedMounts {
     }
     const release = async (isComplete: boolean): Promise<void> => {
       leave()
-      if (isComplete && this.#mounts.get(key) !== shared)
-        throw new CardumenError('changes-lost', "The program's mount ended while it ran.", { executed: 'yes' })
+      const loss = this.#mounts.get(key) === shared ? user.loss : "The program's mount ended while it ran."
+      if (isComplete && loss !== undefined) throw new CardumenError('changes-lost', loss, { executed: 'yes' })
     }
     const { file, args } = mount.commandLine('/bin/sh', settingPath(searchPath(mount.folder)), { path })
     // The tools that enter the mount are in the member's PATH, which need not be the program's.
@@ -68,7 +77,11 @@ export class SharedMounts {
 
   #open(key: string, root: Capability): Shared {
     const env = { ...this.#options.env, [capabilitiesVariable]: capabilitiesText({ root }) }
-    const shared = { mount: Mount.private({ ...this.#options, env }).catch(() => undefined), users: 0 }
+    const users = new Set<User>()
+    const onUnstored = ({ path, text }: Unstored): void => {
+      for (const user of users) if (isWithin(path, user.folder)) user.loss ??= text
+    }
+    const shared = { mount: Mount.private({ ...this.#options, env, onUnstored }).catch(() => undefined), users }
     void shared.mount.then((mount) => mount?.ended.then(() => this.#drop(key, shared)))
     this.#mounts.set(key, shared)
     return shared
