@@ -17,32 +17,44 @@ export function outsideRequests<Result>(run: () => Result): Result {
   return outside.runInAsyncScope(run)
 }
 
-/** Makes the current call or job known throughout the asynchronous code of its function. */
-export class AsyncScope<Value> {
-  readonly #storage = new AsyncLocalStorage<Value>()
-  readonly #resource = new AsyncResource('cardumen scope')
+/** AsyncLocalStorage's own `run` copies the context to enter it and again to leave it: a tenth of a small call. */
+export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
+  override run<Result, Args extends readonly unknown[]>(
+    value: Value,
+    work: (...args: Args) => Result,
+    ...args: Args
+  ): Result {
+    return this.runWithin(new AsyncResource('cardumen scope'), value, work, args)
+  }
 
-  /** AsyncLocalStorage's own `run` copies the context to enter it and again to leave it: a tenth of a small call. */
-  run<Args extends readonly unknown[], Result>(value: Value, work: (...args: Args) => Result, ...args: Args): Result {
-    return this.#resource.runInAsyncScope(() => {
-      if (!hasContextFrames) return this.#storage.run(value, work, ...args)
-      this.#storage.enterWith(value)
+  /** Adds the value to the context of the resource. */
+  protected runWithin<Result, Args extends readonly unknown[]>(
+    resource: AsyncResource,
+    value: Value,
+    work: (...args: Args) => Result,
+    args: Args,
+  ): Result {
+    return resource.runInAsyncScope(() => {
+      if (!hasContextFrames) return super.run(value, work, ...args)
+      this.enterWith(value)
       return work(...args)
     })
   }
-
-  current(): Value | undefined {
-    return this.#storage.getStore()
-  }
 }
 
-/** For the same reason, this storage leaves a context by dropping it. */
-export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
-  override run<Result>(value: Value, work: () => Result): Result {
-    if (!hasContextFrames) return super.run(value, work)
-    return new AsyncResource('cardumen scope').runInAsyncScope(() => {
-      this.enterWith(value)
-      return work()
-    })
+/** Makes the current call or job known throughout the asynchronous code of its function, which sees no context of the caller. */
+export class AsyncScope<Value> extends QuickStorage<Value> {
+  readonly #resource = new AsyncResource('cardumen scope')
+
+  override run<Result, Args extends readonly unknown[]>(
+    value: Value,
+    work: (...args: Args) => Result,
+    ...args: Args
+  ): Result {
+    return this.runWithin(this.#resource, value, work, args)
+  }
+
+  current(): Value | undefined {
+    return this.getStore()
   }
 }

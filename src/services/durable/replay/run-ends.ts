@@ -79,7 +79,8 @@ export function failureOf(
     'It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force.'
   const details = { executed: 'yes', cause: record, ...(kind === 'unsound' && { hint }) } as const
   // The frames below the function are the same for all runs, and would be most of the row.
-  if (typeof record.stack === 'string') record.stack = record.stack.replace(/\n +at callDurableFunction .*/s, '')
+  if (typeof record.stack === 'string')
+    record.stack = record.stack.replace(/\n +at callDurableFunction .*(?:\n +at .*)*/g, '')
   const value = encode(withoutStack(() => new CardumenError('handler-failed', message, details)))
   if (kind === 'unsound') return { value, mayBeUndone: true }
   const advice = retryAdviceOf(error, nowMs)

@@ -12,7 +12,7 @@ import { readableRunsAt, runOfStateKey, type RunRow, stateKeyOf } from './rows.t
 import { drawnKeysOf, isSegmentKey } from './segment-keys.ts'
 
 const empty = new Uint8Array(0)
-const noQueue = Uint8Array.of(0)
+const notAnEnd = Uint8Array.of(0)
 
 type Mark = readonly [queue: string, atMs: number, isEnding: boolean, keys: readonly string[] | undefined]
 
@@ -33,13 +33,13 @@ export function queueOf({ job, formerJob }: RunRow): string | undefined {
 export function endMarkOf(row: RunRow, isEnding: boolean): Uint8Array {
   if (!('atMs' in row.state)) return empty
   // A fork reserves its key with a row that only looks cancelled.
-  if (row.isBeingRemoved === true) return noQueue
+  if (row.isBeingRemoved === true) return notAnEnd
   return encodeRow([queueOf(row) ?? '', row.state.atMs, isEnding, row.jobs?.keys] satisfies Mark)
 }
 
 /** What a row of the index by state says of its run. Undefined if only the run's row can tell. */
 export function markedFactsOf(row: Row): { readonly queue?: string; readonly endedAtMs?: number } | undefined {
-  if (row.value.length <= noQueue.length) return row.value.length === 0 ? undefined : {}
+  if (row.value.length <= notAnEnd.length) return row.value.length === 0 ? undefined : {}
   const mark = attempt(() => decodeRow(row) as Mark)
   return mark && { queue: mark[0], ...(stateOf(row.key) !== 'stopped' && { endedAtMs: mark[1] }) }
 }
@@ -51,7 +51,7 @@ export async function endsAmong(engine: Engine, queue: string, rows: readonly Ro
   const derived = new Map(runs.map(({ key, row }) => [stateKeyOf(key, row), endMarkOf(row, true)]))
   return rows.flatMap((row) => {
     const value = derived.get(row.key) ?? row.value
-    const mark = value.length > noQueue.length ? attempt(() => decodeRow({ key: row.key, value }) as Mark) : undefined
+    const mark = value.length > notAnEnd.length ? attempt(() => decodeRow({ key: row.key, value }) as Mark) : undefined
     if (mark?.[0] !== queue) return []
     const [, atMs, isEnding, keys] = mark
     const key = runOfStateKey(row.key)
