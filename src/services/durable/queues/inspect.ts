@@ -117,11 +117,9 @@ export async function readQueueLevels(member: Member): Promise<readonly QueueLev
   const cutIds = new Set<string>()
   const lastId = queues.at(-1)?.id
   if (lastId === undefined) return []
-  for await (const { byId, cutId } of pagesOfQueues(member.engine)) {
+  for await (const { byId, cutId } of pagesOfQueues(member.engine, { last: lastId, count: Infinity })) {
     for (const [id, entries] of byId) rows.set(id, entries)
-    if (cutId === undefined) break
-    cutIds.add(cutId)
-    if (cutId >= lastId) break
+    if (cutId !== undefined) cutIds.add(cutId)
   }
   return await Promise.all(
     queues.map(async ({ id, path }) => {

@@ -135,16 +135,19 @@ export async function* runsUnder(engine: Engine, prefix: string, entriesMax = 1_
 /**
  * Yields the rows of all queues by their ids, with one read for each page. It skips the remaining rows of the queue in which a
  * page ends, `cutId`. So small queues share a read, and a large one takes at most one.
+ * @param ids - it reads the queues after the first of these, up to the last; `count` is about their number.
  */
 export async function* pagesOfQueues(
   engine: Engine,
+  ids: { readonly after?: string | undefined; readonly last?: string | undefined; readonly count: number },
 ): AsyncGenerator<{ readonly byId: ReadonlyMap<string, readonly Entry[]>; readonly cutId: string | undefined }> {
-  for (let range = { after: '', entriesMax: pageRowsMax }; ; ) {
+  const after = ids.after === undefined ? '' : beyond(queuePrefixOf(ids.after))
+  for (let range = { after, entriesMax: Math.min(pageRowsMax, 2 * ids.count) }; ; ) {
     const { entries, more } = await engine.list('queue/', range)
     const byId = Map.groupBy(entries, ({ key }) => key.split('/', 2)[1] ?? '')
     const cutId = more ? [...byId.keys()].at(-1) : undefined
     yield { byId, cutId }
-    if (cutId === undefined) return
+    if (cutId === undefined || (ids.last !== undefined && cutId >= ids.last)) return
     range = { after: beyond(queuePrefixOf(cutId)), entriesMax: Math.min(pageRowsMax, pageRowsPerQueue * byId.size) }
   }
 }

@@ -11,7 +11,7 @@ import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { offerDuty, type Duty } from '../../../store/duty.ts'
 import { retryInBackground } from '../../../store/retry.ts'
-import { type Channels, EarlierMembers, type Runners, seniorAmong, shareOf } from '../runs/client.ts'
+import { type Channels, EarlierMembers, type Runners, shareOf, stretchOf } from '../runs/client.ts'
 import { queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { MergerParts } from './merger.ts'
 import { ownQueue } from './owner.ts'
@@ -137,13 +137,21 @@ export class QueueServer {
     }
   }
 
-  /** One member searches, and owns what it finds. A runner without a channel would look only beside its own queues. */
+  /** Each member searches a stretch of the ids, and owns what it finds. A runner without a channel would look only beside its own queues. */
   async #findStrays(): Promise<Set<string>> {
     const { engine, clock, address } = this.#member
     const found = new Set<string>()
-    if (seniorAmong(this.#runners.all().filter(({ hasChannel }) => hasChannel)) !== address) return found
+    const ids = [...this.#registered].sort()
+    const searchers = this.#runners.all().filter(({ hasChannel }) => hasChannel)
+    // There is one gap before each queue, and one after the last.
+    const [start, end] = stretchOf(address, searchers, ids.length + 1)
+    if (start === end) return found
     let reads = 0
-    for await (const { byId } of pagesOfQueues(engine)) {
+    for await (const { byId } of pagesOfQueues(engine, {
+      after: ids[start - 1],
+      last: ids[end - 1],
+      count: end - start,
+    })) {
       for (const id of byId.keys()) {
         if (this.#registered.has(id)) continue
         found.add(id)

@@ -93,7 +93,7 @@ export { delayedState, noChange, type RunChange, together, updateOf } from './st
 export { enter } from './state/transitions.ts'
 export { afterMemberLoss } from './state/decisions.ts'
 export { repairIndexRows } from './state/index-repair.ts'
-export { dutySetter, seniorAmong, shareOf } from './code/duties.ts'
+export { dutySetter, seniorAmong, shareOf, stretchOf } from './code/duties.ts'
 export {
   flawOf,
   hasEnded,

@@ -5,7 +5,7 @@ import { slow } from '../../../../../test/support/effort.ts'
 import { address, incarnation, memberId } from '../../../../base/identifiers.ts'
 import type { VirtualEngine } from '../../../../simulator/engine/virtual-engine.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
-import { seniorAmong, shareOf } from './duties.ts'
+import { seniorAmong, shareOf, stretchOf } from './duties.ts'
 import type { KnownRunner } from './runners.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -27,6 +27,18 @@ describe('duties', () => {
     const [before, after] = [3, 4].map((count) => takers(range(count).map((number) => runner(number + 1))))
     assert.ok(after?.every((each, index) => each.length === 1 && (each[0] === 3 || each[0] === before?.[index]?.[0])))
     assert.deepEqual(new Set(after?.flat()), new Set(range(4)))
+  })
+
+  it('over a sorted list cover each item once', () => {
+    for (const count of [1, 2, 3, 12])
+      for (const length of range(30)) {
+        const runners = [...range(count).map((number) => runner(number + 1)), runner(99, { wasBlocked: true })]
+        const items = runners.flatMap(({ address }) => range(length).slice(...stretchOf(address, runners, length)))
+        assert.deepEqual(
+          items.sort((one, other) => one - other),
+          range(length),
+        )
+      }
   })
 
   for (const [what, fields] of [

@@ -49,6 +49,14 @@ export function shareOf(member: Address, runners: readonly KnownRunner[]): (duty
   }
 }
 
+/** Divides a sorted list into one stretch for each runner. Returns the indexes at which this member's begins and ends. */
+export function stretchOf(member: Address, runners: readonly KnownRunner[], length: number): readonly [number, number] {
+  const addresses = fittestOf(runners).map(({ address }) => address)
+  if (!addresses.includes(member)) return [0, 0]
+  const rank = addresses.filter((address) => address < member).length
+  return [Math.floor((rank * length) / addresses.length), Math.floor(((rank + 1) * length) / addresses.length)]
+}
+
 /** Returns a function that takes the duties which a member has now. It begins new ones, and aborts those that are gone. */
 export function dutySetter(begin: (duty: string, signal: Signal) => void): (duties: readonly string[]) => void {
   const stoppers = new Map<string, SignalSource>()
