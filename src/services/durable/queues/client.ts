@@ -100,7 +100,7 @@ const finders = new WeakMap<object, Finder>()
 
 export class Queues {
   readonly #parts: Parts
-  /** A resource is looked up again every second, so a queue that was destroyed meanwhile is entered again. */
+  /** Each look-up gives a new object, so a queue that was destroyed meanwhile is entered again. */
   readonly #entered = new WeakSet<Resource>()
   /** The latest declaration of each queue, while it is being stored. */
   readonly #declaring = new Map<ResourceTarget, Declaration>()

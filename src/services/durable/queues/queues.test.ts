@@ -227,6 +227,22 @@ describe('a queue', () => {
     }),
   )
 
+  it('is not looked up for each start, and yet follows its name within a second', (context) =>
+    play({}, async ({ world, system, queue, add }) => {
+      const addLater = () => system.sleep(1_100).then(() => add('a', { delayMs: 60_000 }))
+      await addLater()
+      await addLater()
+      const get = context.mock.method(system.internals.member.engine, 'get')
+      await addLater()
+      assert.deepEqual(
+        get.mock.calls.filter((call) => !call.arguments[0].startsWith('durable/module/')),
+        [],
+      )
+      await world.on('m2', (other) => other.directory.remove(path))
+      await addLater()
+      assert.equal((await queue.describe()).waiting, 1)
+    }))
+
   it('has the limits that were declared last, through whichever object it is used', () =>
     play({ concurrency: 1 }, async ({ system, queue }) => {
       await queue.describe()

@@ -3,7 +3,8 @@
  *
  * The member checks the capability itself, since it also writes the rows of a lock itself. It trusts an answer for a
  * second, so that a lock can be taken again without a message; a revocation or a new mask takes that long to apply.
- * Durable objects are many, so their answers are renewed from memory while nothing on their path has changed.
+ * Durable objects are many, and a start should wait only for its commit. So the answers for objects and queues are renewed
+ * from memory while nothing on their path has changed.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { chunksOf } from '../../../base/chunks.ts'
@@ -202,7 +203,9 @@ export class Resources {
   async #find(target: ResourceTarget, kind: ResourceKind): Promise<Verified> {
     const { clock } = this.#member
     const untilMs = clock.now() + trustedMs
-    const mark = kind === 'object' ? await this.#changes.mark() : undefined
+    // A program that adds one job and ends has no use for the watches.
+    const isRenewed = kind === 'object' || (kind === 'queue' && this.#known.has(target))
+    const mark = isRenewed ? await this.#changes.mark() : undefined
     const way = typeof target === 'string' ? namesToRow(target) : []
     const verified = await (typeof target === 'string'
       ? this.#findOrCreate(target, way, kind)
