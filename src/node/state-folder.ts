@@ -4,6 +4,7 @@
  * The `home` option has priority, then `CARDUMEN_HOME`, then `.cardumen/` beside the nearest package.json, in the working
  * folder or above it (in the working folder itself if there is none). Each system has its own folder inside. A project
  * without state of its own uses `~/.cardumen/` if that is enrolled as a host, and otherwise the root of its workspace.
+ * In a mount of a system's files, that system takes the place of the project's.
  *
  * A system in PostgreSQL needs its folder only for the logs and records of daemons and for unpacked bundles, so it may never
  * be created. It is named after the URL, and is in the temporary folder if the project is read-only.
@@ -19,6 +20,7 @@ import { redacted } from '../base/safe-text.ts'
 import { isPostgresAddress } from '../engines/engine-address.ts'
 import type { Password } from '../engines/shared-password.ts'
 import { currentFolder } from '../os/working-folder.ts'
+import { systemFolderOf } from './mount/mount-table.ts'
 import { workspaceRootOf } from './workspaces.ts'
 
 export const engineVariable = 'CARDUMEN_ENGINE'
@@ -170,10 +172,16 @@ export function networkFileSystem(type: number): string | undefined {
 
 /** `shared` is in the user's home; there is none if a state folder was given. */
 function candidatesOf(options: SystemLocation): { readonly own: string; readonly shared?: string } {
-  const system = options.system ?? (process.env['CARDUMEN_SYSTEM'] || defaultSystem)
-  checkName(system)
   const given = options.home ?? process.env['CARDUMEN_HOME']
-  if (given !== undefined && given !== '') return { own: resolve(given, system) }
+  const mounted = given ? undefined : mountedLocation()
+  const system = options.system ?? (process.env['CARDUMEN_SYSTEM'] || (mounted?.system ?? defaultSystem))
+  checkName(system)
+  if (mounted !== undefined && isPostgresFolder(system))
+    throw new CardumenError('option-invalid', 'The working folder shows the files of a system in PostgreSQL.', {
+      hint: `Set ${engineVariable} as for the mount.`,
+    })
+  const home = given || mounted?.home
+  if (home !== undefined) return { own: resolve(home, system) }
   // In some containers the user has no home.
   const shared = attempt(() => resolve(homedir(), '.cardumen', system))
   const project = projectFolder(process.cwd())
@@ -181,6 +189,11 @@ function candidatesOf(options: SystemLocation): { readonly own: string; readonly
   const root = isHost || hasOwnHome(project) ? undefined : workspaceRootOf(project)
   const own = join(root !== undefined && canHoldState(root) ? root : project, '.cardumen', system)
   return { own, ...(shared !== undefined && { shared }) }
+}
+
+function mountedLocation(): ReturnType<typeof locationAt> | undefined {
+  const mount = systemFolderOf(currentFolder() ?? '/', { isReal: true })
+  return mount && locationAt(mount.stateFolder)
 }
 
 /** An empty `.cardumen` counts, as a new volume does. One with only the logs of systems in PostgreSQL does not. */
@@ -202,8 +215,8 @@ function postgresFolderOf(options: SystemLocation, url: string): string {
     (hosts) => hosts.split(',').toSorted().join(),
   )
   const name = `postgres-${shortHash(identity)}`
-  const given = options.home ?? process.env['CARDUMEN_HOME']
-  if (given !== undefined && given !== '') return resolve(given, name)
+  const given = (options.home ?? process.env['CARDUMEN_HOME']) || mountedLocation()?.home
+  if (given !== undefined) return resolve(given, name)
   const project = projectFolder(currentFolder() ?? '/')
   const home = join(project, '.cardumen')
   if (canHoldState(project)) return join(home, name)

@@ -147,6 +147,18 @@ for (const way of ['copy', 'mount'] as const)
       }
     })
 
+    it('names a file that it cannot store, and stores the others', async () => {
+      await system.files.put('/work/outside', 'kept', { parents: true })
+      for (const [line, message] of [
+        ['echo >> ../outside', /outside exists, but .* only \/work\/é/],
+        [String.raw`touch "$(printf 'caf\351')"`, /caf. is not UTF-8/],
+      ] as const) {
+        const folder = await folderWith({})
+        await assert.rejects(outputOf(start(folder, `touch log; ${line}`)), { code: 'changes-lost', message })
+        assert.deepEqual([await textsIn(folder), await system.files.text('/work/outside')], [{ log: '' }, 'kept'])
+      }
+    })
+
     it('stores the files of a program that fails, but not of one that is killed', async () => {
       const folder = await folderWith({})
       await (await start(folder, 'touch log; exit 1')).exit

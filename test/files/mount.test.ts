@@ -189,6 +189,21 @@ describe('a mount', slow.skip === false ? onlyIf(canMount(), 'with FUSE and the 
     assert.deepEqual([lines.length, new Set(lines).size], [60, 60])
   })
 
+  it('shows the old version while a shell redirects to the file', async () => {
+    const script = `echo old > "$a/out"; { read -r line < "$b/out"; echo "$line, new"; } > "$a/out"; cat "$b/out"
+      : > "$a/out"; cat "$b/out"; /bin/true > "$a/none"; cat "$b/none"`
+    assert.equal(await sh(script), 'old, new\n')
+  })
+
+  it('keeps the mode that another mount has set during an append', async () => {
+    assert.equal(await sh('echo > "$a/run"; { chmod +x "$b/run"; echo echo runs; } >> "$a/run"; "$b/run"'), 'runs\n')
+  })
+
+  it('is the default system of the commands in it', async () => {
+    const script = 'unset CARDUMEN_HOME INIT_CWD; mkdir "$a/in"; cd "$a/in"; echo {} > package.json'
+    assert.equal(await sh(`${script}; "$node" "$main" cat /in/package.json; ls -A`), '{}\npackage.json\n')
+  })
+
   it('lets git clone, commit and check', async () => {
     const output = await sh(`git() { command git -c user.name=ana -c user.email=ana@example.com "$@"; }
       git init -q origin; cp /bin/sh origin; ln -s sh origin/link; git -C origin add .; git -C origin commit -qm one

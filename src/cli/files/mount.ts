@@ -49,6 +49,7 @@ export const shellCommand = defineCommand({
   async run(options, path?: string) {
     const { Mount } = await import('../../node/mount/mount.ts')
     await using mount = await Mount.private({ ...locationOf(options), onFailure: note })
+    void mount.ended.then((wasAsked) => wasAsked || note('The mount has ended. Leave this shell, and start another.'))
     using commands = commandsFolder()
     const shellArgs = options.run === undefined ? [] : ['-c', options.run]
     const { file, args } = mount.commandLine(process.env['SHELL'] || '/bin/sh', shellArgs, {

@@ -19,15 +19,18 @@ export class BlockCache {
     this.#files = files
   }
 
-  async read(file: FileStat, offset: number, sizeBytes: number): Promise<Uint8Array[]> {
+  /** A result that is not a promise is valid only until the caller waits. */
+  read(file: FileStat, offset: number, sizeBytes: number): Uint8Array[] | Promise<Uint8Array[]> {
     const end = Math.min(file.sizeBytes, offset + sizeBytes)
-    const pieces: Uint8Array[] = []
+    const pieces: (Uint8Array | Promise<Uint8Array>)[] = []
     for (let start = offset - (offset % blockBytes); start < end; start += blockBytes) {
       if (start >= offset && this.#kept.has(keyOf(file, start - blockBytes))) this.#readAhead(file, start)
-      const block = this.#kept.get(keyOf(file, start)) ?? (await this.#load(file, start))
-      pieces.push(Buffer.from(block.subarray(Math.max(0, offset - start), end - start)))
+      const partOf = (block: Uint8Array): Uint8Array => block.subarray(Math.max(0, offset - start), end - start)
+      const kept = this.#kept.get(keyOf(file, start))
+      pieces.push(kept === undefined ? this.#load(file, start).then(partOf) : partOf(kept))
     }
-    return pieces
+    if (pieces.every((piece) => piece instanceof Uint8Array)) return pieces
+    return Promise.all(pieces.map(async (piece) => (piece instanceof Uint8Array ? piece.slice() : await piece)))
   }
 
   #readAhead(file: FileStat, start: number): void {

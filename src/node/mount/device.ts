@@ -21,6 +21,8 @@ const dropInodeNotice = 2
 export interface Request {
   readonly opcode: number
   readonly id: number
+  /** The thread that waits for the answer. */
+  readonly pid: number
   /** Valid only until the handler first waits. */
   readonly body: Buffer
 }
@@ -75,11 +77,11 @@ export class Device {
 
   async #onMessage(message: Buffer): Promise<void> {
     const [opcode, unique, id] = [message.readUInt32LE(4), message.readBigUInt64LE(8), message.readUIntLE(16, 6)]
+    const pid = message.readUInt32LE(32)
     let answer: Answer
     try {
-      const result = this.#handlers.onRequest({ opcode, id, body: message.subarray(headerBytes) })
-      if (result instanceof Promise)
-        this.#waiting.set(unique, { pid: message.readUInt32LE(32), sinceMs: performance.now() })
+      const result = this.#handlers.onRequest({ opcode, id, pid, body: message.subarray(headerBytes) })
+      if (result instanceof Promise) this.#waiting.set(unique, { pid, sinceMs: performance.now() })
       answer = result instanceof Promise ? await result : result
     } catch (error) {
       answer = errnoOf(error)

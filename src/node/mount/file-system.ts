@@ -10,7 +10,7 @@ import { type Answer, Device, type Request, writeBytesMax } from './device.ts'
 import { Refusal } from './errno.ts'
 import { changing, Folders, isWritable, type Listed, modeOf, type StatusFolders } from './folders.ts'
 import { type FileInode, type FolderInode, type Inode, Inodes, pathOf } from './inodes.ts'
-import { inTurn, OpenFiles, type OpenFilesOptions } from './open-files.ts'
+import { OpenFiles, type OpenFilesOptions } from './open-files.ts'
 
 const { O_APPEND, O_RDWR, O_TRUNC, O_WRONLY, S_IFMT, S_IFREG, S_IXUSR } = constants
 
@@ -100,7 +100,7 @@ export class FileSystem implements AsyncDisposable {
     await this.#inodes.close()
   }
 
-  #onRequest({ opcode, id, body }: Request): Answer | Promise<Answer> {
+  #onRequest({ opcode, id, pid, body }: Request): Answer | Promise<Answer> {
     const inodes = this.#inodes
     const folders = this.#folders
     switch (opcode) {
@@ -170,7 +170,7 @@ export class FileSystem implements AsyncDisposable {
       case op.fsync: {
         const inode = inodes.get(id)
         if (inode.kind !== 'file' || (opcode === op.flush && longAt(body, 0) !== handles.writer)) return []
-        return done(inTurn(inode, () => this.#files.store(inode)))
+        return done(this.#files.flush(inode, opcode === op.flush ? pid : undefined))
       }
       case op.opendir:
         return [packed([++this.#lastHandle], [0, 0])]

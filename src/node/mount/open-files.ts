@@ -4,6 +4,8 @@
  * Changes go to a working copy, which becomes the next version at `close` or `fsync`. The operations that change one file
  * take turns, so a version is never stored under a name that the file has just lost.
  */
+import { readFile } from 'node:fs/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Files, PutOptions } from '../../services/files/interface.ts'
@@ -13,6 +15,8 @@ import { detach, type FileInode, type FolderInode, type Inode, type Inodes, isSa
 import { WorkingCopy } from './working-copy.ts'
 
 const appendAttemptsMax = 256
+/** The kernel may lock the files of a process in /proc while it closes descriptors for `exec`. */
+const procMsMax = 1_000
 const collectionBytes = 6 * 1_048_576
 const survivorBytesMax = 24 * 1_048_576
 
@@ -47,10 +51,10 @@ export class OpenFiles {
     this.#blocks = new BlockCache(files)
   }
 
-  async read({ copy, stored }: FileInode, offset: number, sizeBytes: number): Promise<Uint8Array[]> {
+  read({ copy, stored }: FileInode, offset: number, sizeBytes: number): ReturnType<BlockCache['read']> {
     this.#onRead(sizeBytes)
     if (copy !== undefined) return [copy.read(offset, sizeBytes)]
-    return stored === undefined ? [] : await this.#blocks.read(stored, offset, sizeBytes)
+    return stored === undefined ? [] : this.#blocks.read(stored, offset, sizeBytes)
   }
 
   /** @param bytes - valid only during the call. */
@@ -83,6 +87,18 @@ export class OpenFiles {
       } finally {
         await this.#dropUnlessOpen(file)
       }
+    })
+  }
+
+  /**
+   * A shell that redirects to a file closes its first descriptor at once. That must not publish an empty version.
+   * @param closingPid - undefined for `fsync`.
+   */
+  flush(file: FileInode, closingPid: number | undefined): Promise<void> {
+    return inTurn(file, async () => {
+      const isEmpty = file.isDirty === true && (file.copy?.sizeBytes ?? 0) === 0
+      if (isEmpty && closingPid !== undefined && (await isOutputOf(closingPid, file))) return
+      await this.store(file)
     })
   }
 
@@ -134,8 +150,10 @@ export class OpenFiles {
       const source = isOwn
         ? copy.asSource()
         : chain(latest ? this.#files.stream(latest.capability) : [], copy.piecesFrom(from))
+      const hasNewMode = file.isExecutable !== (file.stored?.isExecutable === true)
+      const isExecutable = latest?.kind === 'file' && !hasNewMode ? latest.isExecutable : file.isExecutable
       try {
-        const put = () => parent.files.put(name, source, { ...options, expected: latest ?? 'absent' })
+        const put = () => parent.files.put(name, source, { ...options, isExecutable, expected: latest ?? 'absent' })
         const stored = await this.#inodes.change(parent, name, put)
         if (isOwn) file.stored = stored
         else await this.#inodes.recall(file)
@@ -218,6 +236,13 @@ export function inTurn<Result>(inode: Inode | undefined, work: () => Promise<Res
   })
   inode.turn = turn
   return turn
+}
+
+/** Whether the file is the standard output or error of a process. Before Linux 5.14 that cannot be told. */
+async function isOutputOf(pid: number, { number }: FileInode): Promise<boolean> {
+  const reads = [1, 2].map((descriptor) => readFile(`/proc/${pid}/fdinfo/${descriptor}`, 'latin1').catch(() => ''))
+  const texts = await Promise.race([Promise.all(reads), delay(procMsMax, [], { ref: false })])
+  return texts.some((text) => text.includes(`\nino:\t${number}\n`))
 }
 
 function markChanged(file: FileInode, appendedAt: number | undefined): void {

@@ -5,10 +5,11 @@
  * Other programs change the stored folder meanwhile. So only what this one has changed is stored, each file on the
  * condition that it still has the version that was copied.
  */
+import { isUtf8 } from 'node:buffer'
 import { type BigIntStats, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { lutimes, readlink, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { FileChange, Files, FileStat } from '../../services/files/interface.ts'
@@ -16,6 +17,7 @@ import { changesPerInstallMax } from '../../services/naming/directory/interface.
 
 export const copiedNamesMax = 100_000
 export const copiedBytesMax = 8 * 1_073_741_824
+const refusalsShownMax = 5
 const filesAtOnce = 16
 /** The kernel stamps files with a clock that lags by up to a tick. */
 const tickMs = 10
@@ -28,7 +30,10 @@ export class FolderCopy {
   /** The local folder that stands for the system's root. */
   readonly #base: string
   readonly #copied = new Map<string, Copied>()
+  #folder = '/'
   #filledMs = 0
+  /** Why some of the program's files are not stored. The others are stored all the same. */
+  readonly #refusals: string[] = []
 
   constructor(files: Files, base: string) {
     this.#files = files
@@ -53,6 +58,7 @@ export class FolderCopy {
       } else missing.push([path, stat])
     }
     await inBatches(missing, ([path, stat]) => this.#fetch(path, stat))
+    this.#folder = folder
     this.#filledMs = Date.now()
   }
 
@@ -63,6 +69,7 @@ export class FolderCopy {
   async store(clockOffsetMs: number): Promise<void> {
     try {
       await this.#store(clockOffsetMs)
+      if (this.#refusals.length > 0) throw new Error(this.#refusals.slice(0, refusalsShownMax).join(' '))
     } catch (cause) {
       const isClash = isCardumenError(cause, 'name-clash') || isCardumenError(cause, 'name-exists')
       const why = `${isClash ? 'Another program has changed the same file. ' : ''}${messageOf(cause)}`
@@ -89,7 +96,7 @@ export class FolderCopy {
     )
     await this.#install([], first)
     for (const [path, stats] of changed) if (stats.isDirectory()) await this.#files.mkdir(path, { parents: true })
-    await this.#install(writes, last)
+    await this.#install(writes.flat(), last)
   }
 
   async #install(writes: readonly FileChange[], gone: readonly (readonly [string, Copied])[]): Promise<void> {
@@ -109,8 +116,13 @@ export class FolderCopy {
     }
   }
 
-  async #upload(path: string, local: BigIntStats, clockOffsetMs: number): Promise<FileChange> {
+  async #upload(path: string, local: BigIntStats, clockOffsetMs: number): Promise<FileChange[]> {
     const was = this.#copied.get(path)
+    const wasHidden = was === undefined && !isWithin(path, this.#folder)
+    if (wasHidden && (await this.#files.stat(path).catch(recoverWith(undefined, 'name-unknown'))) !== undefined) {
+      this.#refusals.push(`${path} exists, but a host without FUSE shows the program only ${this.#folder}.`)
+      return []
+    }
     const expected = was === 'folder' ? undefined : was?.stat
     const file = this.#base + path
     const isSymbolicLink = local.isSymbolicLink()
@@ -123,9 +135,9 @@ export class FolderCopy {
       modifiedMs: isFromClock ? Math.max(localMs, this.#filledMs) + clockOffsetMs : localMs,
       copies: expected?.copies,
     })
-    return expected === undefined
-      ? { kind: 'enter', path, capability }
-      : { kind: 'replace', path, capability, expected }
+    return [
+      expected === undefined ? { kind: 'enter', path, capability } : { kind: 'replace', path, capability, expected },
+    ]
   }
 
   async #fetch(path: string, stat: FileStat): Promise<void> {
@@ -166,8 +178,12 @@ export class FolderCopy {
 
   /** Each folder comes before its contents. Links are not followed; sockets and pipes are removed. */
   #scan(folder = '', found = new Map<string, BigIntStats>()): ReadonlyMap<string, BigIntStats> {
-    for (const name of readdirSync(this.#base + folder)) {
-      const path = `${folder}/${name}`
+    for (const name of readdirSync(this.#base + folder, 'buffer')) {
+      const path = `${folder}/${name.toString()}`
+      if (!isUtf8(name)) {
+        this.#refusals.push(`The name of ${path} is not UTF-8.`)
+        continue
+      }
       const stats = lstatSync(this.#base + path, { bigint: true })
       if (stats.isFile() || stats.isDirectory() || stats.isSymbolicLink()) found.set(path, stats)
       else rmSync(this.#base + path)

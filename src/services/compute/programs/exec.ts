@@ -162,7 +162,7 @@ function unavailable(file: string, candidates: readonly Candidate[]): CardumenEr
     'executable-unavailable',
     `No host can run "${file}". ${[...reasons].toSorted().join('; ')}.`,
     {
-      hint: 'Install it on a host that has a member, or correct what the message names. Executables are not copied.',
+      hint: 'Correct what the message names. Executables are not copied: a missing one must be installed on a host.',
     },
   )
 }

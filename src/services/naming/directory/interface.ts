@@ -204,6 +204,7 @@ export const LeasingDirectoryService = defineService('directory', {
       lease: wholeNumber(),
       recalls: listOf(objectOf({ directory: wholeNumber(), name }), rowsPerPageMax),
     }),
+    endless: true,
   },
   /** Adds the called directory to the caller's lease. */
   lease: { input: objectOf({ lease: wholeNumber() }) },
