@@ -228,7 +228,7 @@ describe('a queue', () => {
   )
 
   it('is not looked up for each start, and yet follows its name within a second', (context) =>
-    play({}, async ({ world, system, queue, add }) => {
+    play({}, async ({ world, system, add }) => {
       const addLater = () => system.sleep(1_100).then(() => add('a', { delayMs: 60_000 }))
       await addLater()
       await addLater()
@@ -239,8 +239,8 @@ describe('a queue', () => {
         [],
       )
       await world.on('m2', (other) => other.directory.remove(path))
-      await addLater()
-      assert.equal((await queue.describe()).waiting, 1)
+      await world.on('m2', (other) => other.leader(path))
+      await assert.rejects(addLater(), { code: 'wrong-kind' })
     }))
 
   it('has the limits that were declared last, through whichever object it is used', () =>
