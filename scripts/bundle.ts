@@ -53,7 +53,7 @@ const ownUrl = 'import.meta.url'
 const reading: InputOptions = {
   cwd: root,
   platform: 'node',
-  external: /^(?:node:|@noble\/|@opentelemetry\/|commander$|croner$|pg$)/,
+  external: /^(?:node:|@noble\/|@opentelemetry\/|acorn$|commander$|croner$|pg$)/,
   tsconfig: join(root, 'tsconfig.base.json'),
   transform: { target: 'es2024', inject: substitutes },
   checks: { pluginTimings: false },

@@ -75,7 +75,7 @@ export const layers: readonly Layer[] = [
   pure('services', belowServices, [...schema, ...hashes, 'croner']),
   pure('simulator', belowSimulator, [...schema, ...hashes, 'croner']),
   pure('scenarios', [...belowSimulator, 'simulator'], [...schema, ...hashes, 'croner']),
-  pure('lab', [...belowSimulator, 'simulator', 'scenarios'], schema),
+  pure('lab', [...belowSimulator, 'simulator', 'scenarios'], [...schema, 'acorn']),
   onNode('os', ['base', 'platform']),
   onNode('engines', ['base', 'platform', 'os'], ['pg']),
   onNode('node', ['base', 'platform', 'kernel', 'store', 'services', 'os', 'engines'], ['@opentelemetry/api']),

@@ -1,19 +1,17 @@
 /** The grader tells the right solution of every exercise from the wrong ones, from its skeleton and from an empty machine. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { stripTypeScriptTypes as stripTypes } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
-import { pathToFileURL } from 'node:url'
-import { judgeAnswers } from '../../src/lab/course/answers.ts'
 import type { Exercise } from '../../src/lab/course/exercise.ts'
 import { exercises } from '../../src/lab/course/exercises.ts'
 import { type Grade, gradeOf, type Verdict } from '../../src/lab/course/grade.ts'
-import { judgeSchedule } from '../../src/lab/course/schedule.ts'
+import { judge } from '../../src/lab/course/judge.ts'
+import { judgeSolution } from '../../src/lab/course/judge-solution.ts'
 import { skeletonOf } from '../../src/lab/course/skeleton.ts'
 import { judgeInProcess } from '../../src/lab/node/grader-process.ts'
-import { judgeSolution } from '../../src/lab/node/judge-solution.ts'
-import { solutionIn } from '../../src/lab/node/solution.ts'
 import type { AnySolution } from '../../src/lab/problems/problem.ts'
 import { kindOf } from '../../src/simulator/explorer/choices.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
@@ -27,25 +25,12 @@ function written(name: string, text: string): string {
   return join(scratch, name)
 }
 
-async function machineIn(file: string, query: string): Promise<AnySolution> {
-  const solution = solutionIn((await import(pathToFileURL(file).href + query)) as Record<string, unknown>)
-  assert.ok(solution, `${file} exports a machine`)
-  return solution
-}
-
 /** @param isEnough - ends the judging early; what is left then counts as passed. */
 async function graded(exercise: Exercise, file: string, isEnough?: (grade: Grade) => boolean): Promise<Grade> {
   const text = readFileSync(file, 'utf8')
-  if (exercise.kind === 'predict') return gradeOf(exercise, judgeAnswers(exercise, text, 'en'), 'en')
-  if (exercise.kind === 'break') return gradeOf(exercise, judgeSchedule(exercise, text, 'en'), 'en')
-  const copies = [await machineIn(file, ''), await machineIn(file, '?twin')] as const
   const verdicts: Verdict[] = []
   const rest = { checks: gradeOf(exercise, [], 'en').checks.map(({ name }) => name) }
-  for await (const verdict of judgeSolution(exercise, copies, {
-    language: 'en',
-    module: '',
-    secretSeed: undefined,
-  })) {
+  for await (const verdict of judge(exercise, text, 'en', { stripTypes })) {
     verdicts.push(verdict)
     const atBest = gradeOf(exercise, [...verdicts, rest], 'en')
     if (isEnough?.(atBest) === true) return atBest
@@ -68,9 +53,15 @@ it('a run that only a secret seed finds is saved without its seed', async () => 
     },
   }
   const levels = [{ ...level, points: { progress: 1 } }] as const
+  const student: Parameters<typeof judgeSolution>[1] = {
+    solution,
+    copy: () => solution,
+    invoke: (_, call) => call(),
+    endSearch() {},
+  }
   const firstVerdict = async (secretSeed: number | undefined): Promise<Verdict | undefined> => {
     const judging = { language: 'en', module: '', secretSeed } as const
-    return (await judgeSolution({ ...exercise, levels }, [solution, solution], judging).next()).value ?? undefined
+    return (await judgeSolution({ ...exercise, levels }, student, judging).next()).value ?? undefined
   }
   assert.deepEqual(await firstVerdict(undefined), { checks: ['no-faults/progress'] })
   const verdict = await firstVerdict(987_654_321)

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { messageOf } from '../../src/base/thrown.ts'
 import { join as joinSystem } from '../../src/cardumen.ts'
-import { withRules } from '../../src/lab/node/rules.ts'
+import { withRules } from '../../src/lab/protocol/rules.ts'
 import { supervisedScenario } from '../../src/lab/node/searches.ts'
 import { invoke, supervise } from '../../src/lab/node/supervision.ts'
 import { type Algorithm, type LabContext, type LabEffects, protocol } from '../../src/lab.ts'
@@ -152,7 +152,7 @@ describe('supervision', slow, () => {
       checkAlgorithm(algorithm, algorithm.name)
       const variant = variantOf(algorithm)
       const plain = scenarioOf(variant)
-      const checked = supervisedScenario({ ...variant, algorithm: withRules(variant.algorithm, new Set()) })
+      const checked = supervisedScenario({ ...variant, algorithm: withRules(variant.algorithm, new Set(), invoke) })
       const run = [planOf(plain, 3), { macrotask: setImmediate }] as const
       assert.deepEqual(await checked.run(...run), await plain.run(...run))
     })

@@ -8,8 +8,10 @@ import type { Claim } from '../protocol/claim.ts'
 import { parseVariantName, type Variant, variantOf, type VariantOptions } from '../protocol/variant.ts'
 import { algorithms } from '../subjects.ts'
 import { importUserModule, isScenarioFile } from '../../simulator/node/scenario-files.ts'
-import { functionsOf, withRules } from './rules.ts'
-import { loadSolutionAsModule, solutionIn, solutionVariant } from './solution.ts'
+import { functionsOf, withRules } from '../protocol/rules.ts'
+import { solutionIn, solutionVariant } from '../course/solution.ts'
+import { loadSolutionAsModule } from './solution.ts'
+import { invoke } from './supervision.ts'
 
 export interface Definition extends VariantOptions {
   readonly algorithm: AnyAlgorithm
@@ -51,7 +53,7 @@ export function variantFor(definition: Definition): Variant {
     exploration: { ...variant.algorithm.exploration, ...(definition.members !== undefined && { members }) },
     claims: [...variant.algorithm.claims, ...claims],
   }
-  return { ...variant, algorithm: withRules(algorithm, ownFunctions) }
+  return { ...variant, algorithm: withRules(algorithm, ownFunctions, invoke) }
 }
 
 /** Makes a variant again from its name, for a saved trace or another process. */

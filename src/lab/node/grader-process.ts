@@ -13,7 +13,7 @@ import { procFile } from '../../os/process-life.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import type { MachineExercise, Words } from '../course/exercise.ts'
 import { failure, type Verdict } from '../course/grade.ts'
-import type { Judging } from './judge-solution.ts'
+import type { Judging } from '../course/judge-solution.ts'
 
 export interface GraderTask extends Judging {
   readonly exercise: string

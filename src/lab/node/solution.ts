@@ -1,59 +1,13 @@
-/** A student's solution as an algorithm, for the grader and for `cardumen lab`. */
+/** Lets Node import a student's file, for `cardumen lab` and for replays. */
 import { existsSync, realpathSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Level, MachineExercise } from '../course/exercise.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
-import { type AnySolution, underProblem } from '../problems/problem.ts'
-import type { AnyAlgorithm } from '../protocol/algorithm.ts'
-import { type Variant, variantOf, type VariantOptions } from '../protocol/variant.ts'
 
 /** If the file is named after an exercise, Node will load it as an ES module, whatever a package.json near it says. */
 export function loadSolutionAsModule(file: string): void {
   if (exerciseOfFile(resolve(file)) === undefined || !existsSync(file)) return
   const [own, format] = [pathToFileURL(realpathSync(file)).href, file.endsWith('ts') ? 'module-typescript' : 'module']
   nodeModule.registerHooks({ load: (url, context, next) => next(url, url === own ? { ...context, format } : context) })
-}
-
-/** The default export, or the only one, if it is a machine. */
-export function solutionIn(exported: Readonly<Record<string, unknown>>): AnySolution | undefined {
-  const machines = Object.values(exported).filter(isSolution)
-  if (isSolution(exported['default'])) return exported['default']
-  return machines.length === 1 ? machines[0] : undefined
-}
-
-function isSolution(value: unknown): value is AnySolution {
-  const { initial, step } = Object(value) as Partial<AnySolution>
-  return typeof initial === 'function' && typeof step === 'function'
-}
-
-export function algorithmAt(
-  { name, problem }: MachineExercise,
-  solution: AnySolution,
-  level: Level,
-  claimNames: readonly string[],
-): AnyAlgorithm {
-  const claims = problem.claims.filter((claim) => claimNames.includes(claim.name))
-  const exploration = { ...level.assumptions.exploration, ...(level.statesMax > 0 && { statesMax: level.statesMax }) }
-  return underProblem({ ...problem, claims }, solution, { ...level.assumptions, name, exploration })
-}
-
-/** The settings `level` and `claim` are in the variant's name, so that a saved run repeats, but the machine does not see them. */
-export function solutionVariant(exercise: MachineExercise, solution: AnySolution, options: VariantOptions): Variant {
-  const { levels } = exercise
-  const { level: wanted = levels[0].name, claim = 'all' } = { ...options.settings } as Record<string, string>
-  const level = levels.find(({ name }) => name === wanted)
-  const names = levels.map(({ name }) => name)
-  if (level === undefined)
-    throw new CardumenError('option-invalid', `"${exercise.name}" has no level "${wanted}".`, {
-      hint: `Use one of: ${names.join(', ')}.`,
-    })
-  const claims = Object.keys(level.points)
-  const algorithm = algorithmAt(exercise, solution, level, claim === 'all' ? claims : [claim])
-  const settings = { ...algorithm.settings, level: names, claim: ['all', ...claims] }
-  const variant = variantOf({ ...algorithm, settings }, options)
-  const { level: _level, claim: _claim, ...seen } = variant.settings as Record<string, unknown>
-  return { ...variant, settings: seen }
 }

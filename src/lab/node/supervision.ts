@@ -9,41 +9,19 @@
  */
 import process from 'node:process'
 import { createContext, Script } from 'node:vm'
-import { CardumenError } from '../../base/cardumen-error.ts'
-import { fieldOf, headlineOf, isError, isThenable } from '../../base/thrown.ts'
+import type { CardumenError } from '../../base/cardumen-error.ts'
+import { fieldOf, isError } from '../../base/thrown.ts'
 import { installGuards } from '../../simulator/node/guards/guards.ts'
+import {
+  brokenRule,
+  checkedCall,
+  type Invocation,
+  isInvoking,
+  Offence,
+  refuse,
+  takeInvocation,
+} from '../protocol/invocation.ts'
 import { locationOfError, locationOfFunction } from './code-location.ts'
-
-const advice = {
-  ends: 'To wait for something, return and continue at the next input.',
-  'no-throw': 'Handle every input in every state, if only by ignoring it.',
-  'read-only-input': 'Change a copy; only the state is yours.',
-  deterministic: 'Use context.now, context.random and the effects.',
-  'known-members': 'Take names from context.members or input.from.',
-  'plain-data': 'Use only primitives, arrays, plain objects, Map, Set and Uint8Array.',
-  'valid-values': 'The types of cardumen/lab say what is expected.',
-}
-
-/** What a function did wrong. The message continues a sentence about that function. */
-export class Offence extends Error {
-  readonly rule: keyof typeof advice
-  /** An error whose stack shows the line. Without one, the function's first line is reported. */
-  readonly evidence: unknown
-
-  constructor(rule: Offence['rule'], deed: string, evidence?: unknown) {
-    super(deed)
-    this.rule = rule
-    this.evidence = evidence
-  }
-}
-
-export interface Invocation {
-  readonly code: object
-  /** Names the function, with its member and input. */
-  subject(): string
-  /** Kept here too, because the function may catch it. */
-  offence?: Offence
-}
 
 /** Runs a part of the work under a deadline. */
 export type Slice = <Result>(part: () => Result) => Result
@@ -52,8 +30,6 @@ const sliceMsFirst = 1_000
 const liveCallMsMax = 5_000
 
 let hasDeadline = false
-/** Stays set when a deadline ends the call, because no `catch` runs then. */
-let current: Invocation | undefined
 let invocations = 0
 let caller: { readonly script: Script; readonly context: object } | undefined
 
@@ -66,6 +42,7 @@ export function supervise<Result>(work: (slice: Slice) => Result): Result {
       return work((part) => withDeadline(timeoutMs, part))
     } catch (error) {
       if (!isTimeout(error)) throw error
+      const current = takeInvocation()
       if (current !== undefined && invocations === stoppedIn) throw looping(current)
       stoppedIn = invocations
     }
@@ -75,33 +52,8 @@ export function supervise<Result>(work: (slice: Slice) => Result): Result {
 /** @throws CardumenError `rule-broken`. */
 export function invoke<Result>(invocation: Invocation, call: () => Result): Result {
   if (!hasDeadline) return invokeAlone(invocation, call)
-  current = invocation
   invocations++
-  try {
-    const result = call()
-    if (isThenable(result)) {
-      result.then(undefined, () => undefined)
-      throw new Offence('ends', 'returns a promise')
-    }
-    if (invocation.offence !== undefined) throw invocation.offence
-    current = undefined
-    return result
-  } catch (thrown) {
-    current = undefined
-    throw brokenRule(invocation, invocation.offence ?? offenceOf(thrown))
-  }
-}
-
-/** Stops the user's function at the line that it is executing. */
-export function refuse(rule: Offence['rule'], deed: string): never {
-  const offence = new Offence(rule, deed, new Error(deed))
-  if (current !== undefined) current.offence ??= offence
-  throw offence
-}
-
-/** Whether the error comes from changing a frozen object. V8 has no class or code for that. */
-export function isFrozenWrite(thrown: unknown): boolean {
-  return thrown instanceof TypeError && /read only|not extensible|^Cannot delete/.test(thrown.message)
+  return checkedCall(invocation, call, locate)
 }
 
 function invokeAlone<Result>(invocation: Invocation, call: () => Result): Result {
@@ -117,7 +69,7 @@ function withDeadline<Result>(timeout: number, part: () => Result): Result {
   caller ??= { script: new Script('part()'), context: createContext() }
   const { script, context } = caller
   hasDeadline = true
-  current = undefined
+  takeInvocation()
   try {
     // A breakpoint is not a loop.
     const canBeInspected = process.features.inspector && !Object.hasOwn(process, 'permission')
@@ -131,25 +83,17 @@ function withDeadline<Result>(timeout: number, part: () => Result): Result {
 
 /** `guards.run` cannot mark the user's code: stopping a call inside it corrupts Node's stack of asynchronous contexts. */
 function onRealWorld(name: string): void {
-  if (hasDeadline && current !== undefined) refuse('deterministic', `uses ${name}`)
+  if (hasDeadline && isInvoking()) refuse('deterministic', `uses ${name}`)
 }
 
 function isTimeout(error: unknown): boolean {
   return isError(error) && fieldOf(error, 'code') === 'ERR_SCRIPT_EXECUTION_TIMEOUT'
 }
 
-function offenceOf(thrown: unknown): Offence {
-  if (thrown instanceof Offence) return thrown
-  if (isFrozenWrite(thrown)) return new Offence('read-only-input', 'changes its context or other frozen data', thrown)
-  return new Offence('no-throw', `throws ${headlineOf(thrown).replace(/\.$/, '')}`, thrown)
-}
-
 function looping(invocation: Invocation): CardumenError {
-  return brokenRule(invocation, new Offence('ends', 'does not return'))
+  return brokenRule(invocation, new Offence('ends', 'does not return'), locate)
 }
 
-function brokenRule(invocation: Invocation, { rule, message, evidence }: Offence): CardumenError {
-  const location = locationOfError(evidence) ?? locationOfFunction(invocation.code) ?? 'an unknown location'
-  const text = `The rule "${rule}" is broken at ${location}: ${invocation.subject()} ${message}. ${advice[rule]}`
-  return new CardumenError('rule-broken', text, { cause: evidence })
+function locate(evidence: unknown, code: object): string {
+  return locationOfError(evidence) ?? locationOfFunction(code) ?? 'an unknown location'
 }

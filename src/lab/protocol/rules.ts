@@ -2,22 +2,22 @@
  * Wraps the functions of a user's algorithm in checks of the rules for machines, so that every driver reports a mistake in
  * the same words. The lab's own functions stay as they are, at full speed; a test runs them under the same checks.
  */
-import { isDeepStrictEqual } from 'node:util'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isThenable, messageOf, textOf } from '../../base/thrown.ts'
-import type { AnyAlgorithm, LabContext, LabEffects, LabInput, Setup } from '../protocol/algorithm.ts'
-import type { Claim } from '../protocol/claim.ts'
-import { dataText } from '../protocol/data-text.ts'
-import type { Variant } from '../protocol/variant.ts'
+import type { AnyAlgorithm, LabContext, LabEffects, LabInput, Setup } from './algorithm.ts'
+import type { Claim } from './claim.ts'
+import { dataText } from './data-text.ts'
+import type { Variant } from './variant.ts'
+import { dataKey } from '../../simulator/explorer/canonical-text.ts'
 import { clonePlain } from '../../simulator/explorer/plain-data.ts'
-import { invoke, isFrozenWrite, Offence, refuse } from './supervision.ts'
+import { type Invoke, isFrozenWrite, Offence, refuse } from './invocation.ts'
 
 type AnyInput = LabInput<unknown, unknown, unknown, unknown>
 type AnyEffects = LabEffects<unknown, unknown, unknown, unknown>
 type QueuedEffect = (effects: AnyEffects) => void
 type AnyFunction = (...args: readonly unknown[]) => unknown
 /** Checks what a function has returned, and returns what the driver gets. */
-type ResultCheck = (result: unknown) => unknown
+type ResultCheck = (result: unknown, invoke: Invoke) => unknown
 
 const effectsMax = 10_000
 const depthMax = 200
@@ -43,7 +43,11 @@ const resultChecks: Readonly<Record<string, ResultCheck>> = {
 }
 
 /** @param trusted - the functions that need no checks. */
-export function withRules(algorithm: Variant['algorithm'], trusted: ReadonlySet<unknown>): Variant['algorithm'] {
+export function withRules(
+  algorithm: Variant['algorithm'],
+  trusted: ReadonlySet<unknown>,
+  invoke: Invoke,
+): Variant['algorithm'] {
   const { initial, step, start } = algorithm as {
     readonly initial: object
     readonly step: object
@@ -51,7 +55,7 @@ export function withRules(algorithm: Variant['algorithm'], trusted: ReadonlySet<
   }
   const isOwnMachine = [initial, step, start ?? step].some((code) => !trusted.has(code))
   const wrapped = <Holder extends object>(holder: Holder, owner = ''): Holder => {
-    const checked = checkedFunctions(holder, owner, trusted)
+    const checked = checkedFunctions(holder, owner, invoke, trusted)
     return isOwnMachine ? withMisfitsExplained(checked, `${owner} of "${algorithm.name}"`, trusted) : checked
   }
   const checkedClaim = (claim: Claim): Claim => wrapped(claim, ` of the claim "${claim.name}"`)
@@ -60,9 +64,9 @@ export function withRules(algorithm: Variant['algorithm'], trusted: ReadonlySet<
     exploration: wrapped(algorithm.exploration),
     claims: algorithm.claims.map(checkedClaim),
   }
-  if (!trusted.has(step)) checked.step = checkedStep(step, algorithm.step.bind(algorithm))
+  if (!trusted.has(step)) checked.step = checkedStep(invoke, step, algorithm.step.bind(algorithm))
   if (start !== undefined && !trusted.has(start)) {
-    const begin = checkedStep<undefined>(start, (state, _, context, effects) =>
+    const begin = checkedStep<undefined>(invoke, start, (state, _, context, effects) =>
       algorithm.start?.(state, context, effects),
     )
     checked.start = (state, context, effects) => begin(state, undefined, context, effects)
@@ -79,6 +83,7 @@ export function functionsOf(algorithm: Partial<AnyAlgorithm>): unknown[] {
 function checkedFunctions<Holder extends object>(
   holder: Holder,
   owner: string,
+  invoke: Invoke,
   trusted?: ReadonlySet<unknown>,
 ): Holder {
   const fields = Object.entries(holder).map(([name, code]: [string, unknown]) => {
@@ -88,7 +93,7 @@ function checkedFunctions<Holder extends object>(
       const setup = name === 'initial' || name === 'client' ? frozenSetup(args[0] as Setup) : undefined
       return invoke({ code, subject: () => `${name}()${setup ? ` of ${setup.self}` : owner}` }, () => {
         const result = (code as AnyFunction).apply(holder, [...args])
-        return check === undefined || isThenable(result) ? result : check(result)
+        return check === undefined || isThenable(result) ? result : check(result, invoke)
       })
     }
     return [name, checked]
@@ -119,7 +124,7 @@ function withMisfitsExplained<Holder extends object>(holder: Holder, owner: stri
 type Step<Input> = (state: unknown, input: Input, context: LabContext, effects: AnyEffects) => unknown
 
 /** Effects are passed on after the step, because a live driver uses the real world and must never be stopped halfway. */
-function checkedStep<Input extends AnyInput | undefined>(code: object, step: Step<Input>): Step<Input> {
+function checkedStep<Input extends AnyInput | undefined>(invoke: Invoke, code: object, step: Step<Input>): Step<Input> {
   return (state, given, context, effects) => {
     const { self } = frozenSetup(context)
     const subject = (): string => (given ? `step() of ${self}, given ${inputText(given)},` : `start() of ${self}`)
@@ -138,7 +143,7 @@ function checkedStep<Input extends AnyInput | undefined>(code: object, step: Ste
         if (isThenable(result)) return result
         if (isNewState(result, state))
           throw new Offence('valid-values', 'returns a new state instead of changing the one that it was given')
-        if (isDeepStrictEqual(input, clonePlain(given))) return void plain('state', state)
+        if (flawIn(input, 0) === undefined && dataKey(input) === dataKey(given)) return void plain('state', state)
         // A machine may keep its input and change it later, so it is frozen only now, for a second try that shows the line.
         const again = (): unknown => step(before, frozen(clonePlain(given)), context, sink)
         throw new Offence('read-only-input', 'changes its input', frozenWriteIn(again))
@@ -199,7 +204,7 @@ function verdict(text: unknown): unknown {
   return expected(text, text === undefined || typeof text === 'string', 'a sentence on what is wrong, or undefined')
 }
 
-function clientSteps(steps: unknown): unknown {
+function clientSteps(steps: unknown, invoke: Invoke): unknown {
   return (list(steps) as readonly unknown[]).map((step) => {
     const { call, until = '', afterMs = 0, ...rest } = Object(step) as Readonly<Record<string, unknown>>
     const isRight = call !== undefined && ['string', 'function'].includes(typeof until) && Number.isFinite(afterMs)
@@ -208,7 +213,7 @@ function clientSteps(steps: unknown): unknown {
     if (unknown !== undefined)
       throw new Offence('valid-values', `returns a step with "${unknown}", which is not call, until or afterMs`)
     plain('call', call)
-    return checkedFunctions(step as object, ' of a client')
+    return checkedFunctions(step as object, ' of a client', invoke)
   })
 }
 

@@ -1,0 +1,216 @@
+/**
+ * Judges a solution level by level: the explorer first, then the public seeds, then a teacher's secret ones.
+ *
+ * A search ends at the first broken claim, so it is repeated without that claim until the rest hold.
+ *
+ * All members run in one thread, so a variable of the module would let them agree without a message. The searches give each
+ * call a new copy of the module. To name that mistake, a few seeds run again with one copy, which must change nothing.
+ */
+import { messageOf } from '../../base/thrown.ts'
+import type { TraceEvent } from '../../platform/trace.ts'
+import { dataKey } from '../../simulator/explorer/canonical-text.ts'
+import { explore } from '../../simulator/explorer/explore.ts'
+import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../../simulator/scenario.ts'
+import { planOf } from '../../simulator/search/plans.ts'
+import { shrink } from '../../simulator/search/shrink.ts'
+import { encodeTrace, linesMax } from '../../simulator/traces/saved-trace.ts'
+import type { Budget, Language, Level, MachineExercise } from './exercise.ts'
+import { checkName, eventsText, failure, type Flaw, type Verdict } from './grade.ts'
+import type { AnySolution } from '../problems/problem.ts'
+import { modelOf } from '../protocol/model.ts'
+import { functionsOf, withRules } from '../protocol/rules.ts'
+import { scenarioOf } from '../protocol/scenario.ts'
+import { type Variant, variantOf } from '../protocol/variant.ts'
+import { labModelPrefix, scheduleHeader } from '../saved-schedule.ts'
+import { algorithmAt, solutionVariant } from './solution.ts'
+import { outsideVariable, type StudentModule } from './student-module.ts'
+
+export interface Judging {
+  readonly language: Language
+  /** The path from the folder of the replays to the solution. */
+  readonly module: string
+  /** The first of the secret seeds. */
+  readonly secretSeed: number | undefined
+}
+
+type Student = Omit<StudentModule, 'close'>
+
+/** The most events of all public, or all secret, seeds of one level, and of one seed. */
+const levelEventsMax = 500_000
+const seedEventsMax = 50_000
+const budgetSeeds = 5
+const twinSeeds = 3
+const shrinkTrialsMax = 60
+
+/** A world of machines never waits. */
+const surroundings: Surroundings = { macrotask: (run) => run() }
+
+/** A run that cannot end fails all that is left: each further try would cost seconds. */
+export async function* judgeSolution(
+  exercise: MachineExercise,
+  student: Student,
+  judging: Judging,
+): AsyncGenerator<Verdict, void, void> {
+  for (const level of exercise.levels) {
+    const judge = new LevelJudge(exercise, student, level, judging)
+    try {
+      const outside = await judge.outsideVariableFlaw()
+      if (outside !== undefined) return yield failure(exercise, outside)
+      yield* judge.verdicts()
+      if (level === exercise.levels[0] && exercise.budget !== undefined)
+        yield await judge.budgetVerdict(exercise.budget)
+    } catch (error) {
+      const text = messageOf(error).replace(/ in seed \d+/, '')
+      return yield failure(exercise, { text, labOptions: ['--set', `level=${level.name}`, judge.way] })
+    }
+  }
+}
+
+class LevelJudge {
+  way: '--explore' | '--simulate' = '--simulate'
+  readonly #exercise: MachineExercise
+  readonly #student: Student
+  readonly #level: Level
+  readonly #judging: Judging
+  /** The claims that have held so far. */
+  #open: readonly string[]
+
+  constructor(exercise: MachineExercise, student: Student, level: Level, judging: Judging) {
+    this.#exercise = exercise
+    this.#student = student
+    this.#level = level
+    this.#judging = judging
+    this.#open = Object.keys(level.points)
+  }
+
+  async outsideVariableFlaw(): Promise<Flaw | undefined> {
+    const runOf = async (solution: AnySolution, seed: number): Promise<string> => {
+      const scenario = scenarioOf(this.#variant([], solution), seedEventsMax)
+      return eventsText((await this.#traced(scenario, planOf(scenario, seed))).events)
+    }
+    for (let seed = 1; seed <= twinSeeds; seed++)
+      if ((await runOf(this.#student.solution, seed)) !== (await runOf(this.#student.copy(), seed)))
+        return { text: outsideVariable, labOptions: [] }
+    return undefined
+  }
+
+  async *verdicts(): AsyncGenerator<Verdict, void, void> {
+    this.way = '--explore'
+    if (this.#level.statesMax > 0) yield* this.#explore()
+    this.way = '--simulate'
+    yield* this.#simulate(1, false)
+    if (this.#judging.secretSeed !== undefined) yield* this.#simulate(this.#judging.secretSeed, true)
+    this.#student.endSearch()
+    yield { checks: this.#open.map((claim) => checkName(this.#level, claim)) }
+  }
+
+  async budgetVerdict({ members, call, messagesPerCallMax }: Budget): Promise<Verdict> {
+    const scenario = scenarioOf(this.#variant([]), seedEventsMax)
+    for (let seed = 1; seed <= budgetSeeds; seed++) {
+      const { events } = await this.#traced(scenario, planOf(scenario, seed, { members, faults: 'none' }))
+      const work = events.slice(0, events.findLastIndex(hasOutcome) + 1)
+      const messages = work.flatMap(({ effects }) => effects).filter(({ kind }) => kind === 'send').length
+      const calls = events.filter(({ input }) => input.kind === 'call' && input.type === call).length
+      if (messages <= calls * messagesPerCallMax) continue
+      const words = {
+        en: `It sends ${messages} messages for ${calls} calls of "${call}"; the budget is ${messagesPerCallMax} for each.`,
+        es: `Envía ${messages} mensajes para ${calls} llamadas "${call}"; el presupuesto es de ${messagesPerCallMax} por cada una.`,
+      }
+      return { checks: ['budget'], flaw: { text: words[this.#judging.language], trace: eventsText(work) } }
+    }
+    return { checks: ['budget'] }
+  }
+
+  *#explore(): Generator<Verdict, void, void> {
+    while (this.#open.length > 0) {
+      const variant = this.#variant(this.#open)
+      const { counterexample } = explore(modelOf(variant), { nowMs: () => 0 })
+      this.#student.endSearch()
+      if (counterexample === undefined) return
+      const violation = counterexample.violation.replace(/^\S+ threw: /, 'rules: ')
+      const [claim = '', text = ''] = violation.split(/: (.*)/s)
+      const { members, bounds } = modelOf(variant)
+      const settings = { members: members.length, bounds }
+      const header = scheduleHeader(labModelPrefix + this.#nameFor(claim), settings, { ...counterexample, violation })
+      const trace = encodeTrace({ ...header, module: this.#judging.module }, counterexample.events)
+      yield this.#broken(claim, { text, trace })
+    }
+  }
+
+  async *#simulate(first: number, isSecret: boolean): AsyncGenerator<Verdict, void, void> {
+    let eventsLeft = levelEventsMax
+    for (let seed = first; seed < first + this.#level.seeds && this.#open.length > 0; ) {
+      const eventsMax = Math.min(eventsLeft, seedEventsMax)
+      const scenario = scenarioOf(this.#variant(this.#open), eventsMax)
+      const drawn = planOf(scenario, seed)
+      const found = await scenario.run(drawn, surroundings)
+      const [broken] = found.violations
+      if (broken === undefined) {
+        eventsLeft -= found.events
+        seed++
+        continue
+      }
+      this.#student.endSearch()
+      const isCut = found.events > eventsMax
+      const plan = isCut ? drawn : await this.#shrunk(scenario, drawn, found)
+      const { events, report } = await this.#traced(scenario, plan)
+      const [violation = broken] = report.violations
+      const origin = { digest: report.digest, violation, module: this.#judging.module }
+      const header = { kind: 'run', scenario: this.#nameFor(violation.claim), plan, ...origin } as const
+      const trace = isSecret || isCut ? eventsText(events) : encodeTrace(header, events)
+      yield this.#broken(violation.claim, { text: violation.text, trace })
+    }
+  }
+
+  /** A smaller run must stay within the level's assumptions: one crash is a minority of three members, but not of two. */
+  async #shrunk(scenario: Scenario, plan: Plan, report: Report): Promise<Plan> {
+    const members = { ...scenario.members, min: Math.max(scenario.members.min, 3) }
+    const run: Scenario['run'] = async (smaller) => {
+      const admitted = scenario.admit?.(smaller.faults, memberNames(smaller.members))
+      if (dataKey(admitted) !== dataKey(smaller.faults)) return { ...report, violations: [] }
+      return scenario.run(smaller, surroundings)
+    }
+    try {
+      const shrunk = await shrink({ ...scenario, members, run }, plan, report, surroundings, {
+        trialsMax: shrinkTrialsMax,
+      })
+      this.#student.endSearch()
+      return shrunk.plan
+    } catch {
+      // A trial that passes a limit costs no points.
+      return plan
+    }
+  }
+
+  async #traced(scenario: Scenario, plan: Plan): Promise<{ events: readonly TraceEvent[]; report: Report }> {
+    const events: TraceEvent[] = []
+    const report = await scenario.run(plan, { ...surroundings, onTrace: (event) => void events.push(event) })
+    this.#student.endSearch()
+    return { events: events.slice(-linesMax), report }
+  }
+
+  /** What breaks the rules for machines breaks every claim. */
+  #broken(claim: string, flaw: Flaw): Verdict {
+    const lost = this.#open.includes(claim) ? [claim] : this.#open
+    this.#open = this.#open.filter((each) => !lost.includes(each))
+    return { checks: lost.map((each) => checkName(this.#level, each)), flaw }
+  }
+
+  #variant(claims: readonly string[], solution = this.#student.solution): Variant {
+    const variant = variantOf(algorithmAt(this.#exercise, solution, this.#level, claims))
+    const own = functionsOf(solution)
+    const trusted = new Set(functionsOf(variant.algorithm).filter((code) => !own.includes(code)))
+    return { ...variant, algorithm: withRules(variant.algorithm, trusted, this.#student.invoke) }
+  }
+
+  /** A replay checks only the broken claim, because another may break earlier in the same run. */
+  #nameFor(broken: string): string {
+    const settings = { level: this.#level.name, claim: this.#open.includes(broken) ? broken : this.#open[0] }
+    return solutionVariant(this.#exercise, this.#student.solution, { settings }).name
+  }
+}
+
+/** Notes for the trace are outcomes too, whose types end with a colon. */
+function hasOutcome({ effects }: TraceEvent): boolean {
+  return effects.some(({ kind, type }) => kind === 'outcome' && !type.endsWith(':'))
+}
