@@ -86,7 +86,8 @@ describe('a student', () => {
 
   it('repeats the run of a seed in a project that npm init has made CommonJS', slow, () => {
     handIn('project/package.json', '{ "type": "commonjs" }')
-    handIn('project/write-store.ts', 'export default { initial: () => ({}), step() {} }')
+    const machine = 'export default { initial: () => ({}), idle() {}, step() { this.idle() } } as Solution'
+    handIn('project/write-store.ts', `import { Solution } from 'cardumen/lab'\n${machine}`)
     const replay = replayOf(graded('project').get('project'))
     assert.match(cardumen(replay.slice(0, -1)).text, /seed 1:[^]*broken +progress[^]*the same run as the saved one/)
   })
@@ -109,23 +110,28 @@ describe('a student', () => {
 describe('a teacher', slow, () => {
   it('gets names as text in every format', () => {
     handIn("names/=1+1 & 'b'/predict-hops.txt", solution('predict-hops/right.txt'))
-    handIn('names/absent/notes.txt', '')
+    handIn('names/absent/.keep', '')
+    handIn('names/c/a;=1.txt', '')
     handIn('names/c/break-lock.txt', '\u001B[31m<b>')
     const reportAs = (format: string): string => cardumen(['grade', 'names', '--format', format]).text
-    assert.equal(reportAs('csv'), `student,total,break-lock,predict-hops\n"'=1+1 & 'b'",6,,6\n"absent",0,,\n"c",0,0,\n`)
+    assert.deepEqual(reportAs('csv').trimEnd().split('\n'), [
+      'student,total,break-lock,predict-hops,maximum,remark',
+      `"'=1+1 & 'b'",6,,6,16,""`,
+      '"absent",0,,,16,"Nothing handed in."',
+      `"c",0,0,,16,"Not graded, as a link or because the name or extension fits no exercise: a;'=1.txt."`,
+    ])
     assert.match(reportAs('junit'), /classname="=1\+1 &amp; [^]*&lt;b&gt;/)
     assert.ok(!reportAs('text').includes('\u001B'))
   })
 
-  it('gets accents that a spreadsheet reads, and a note on each file that does not count', () => {
-    const right = solution('predict-hops/right.txt')
-    for (const file of ['Iñaki/predict_hops.txt', 'Iñaki/README.md', 'ana_predict-hops.txt'])
-      handIn(`odd/${file}`, right)
-    handIn('odd/eva_predict-hops.txt', '')
-    handIn('odd/leo/break-lock.txt', '')
-    const { text, notes } = cardumen(['grade', 'odd', '--format', 'csv'])
-    assert.equal(text, '\uFEFFstudent,total,break-lock,predict-hops\n"odd",6,,6\n"Iñaki",0,,\n"leo",0,0,\n')
-    assert.match(notes, /^odd has 2 files for predict-hops.*\nNot graded.*: odd.Iñaki.predict_hops\.txt\n$/)
+  it('gets accents that a spreadsheet reads, and no number for what cannot be graded', () => {
+    handIn('odd/Iñaki/predict_hops.txt', solution('predict-hops/right.txt'))
+    handIn('odd/eva/predict-hops.txt', '{\\rtf1 a = 1}')
+    const { code, text, notes } = cardumen(['grade', 'odd', '--format', 'csv'])
+    assert.match(text, /^\uFEFFstudent.*\n"Iñaki",6,6,6,"Taken as .*\n"eva",not graded,not graded,6,".*not plain text.*\n$/)
+    assert.deepEqual([code, notes], [2, 'Iñaki: Taken as predict-hops: predict_hops.txt.\n'])
+    assert.match(cardumen(['grade', 'odd/eva']).text, /hops\.txt +not graded\n +It is not plain text/)
+    assert.match(cardumen(['grade', 'odd/eva', '--format', 'junit']).text, /<error message="It is not plain/)
   })
 
   it('grades a class in which each broken solution loses only its own points', () => {
@@ -135,8 +141,6 @@ describe('a teacher', slow, () => {
       loads: ['for (;;) console.log("more")\nexport {}', /does not return/],
       throws: [machine('throw new Error("no")'), /throws Error: no/],
       exits: [machine('process.exit(0)'), /process\.exit/],
-      // On a slow computer the loop is stopped before the heap is full.
-      eats: [machine('for (const all = []; ; ) all.push(new Array(1e6).fill(1))'), /too much memory|does not return/],
       mistyped: ['type A = 1\n\nconst = 3', /^The file cannot be loaded, at line 3: SyntaxError/],
       commonjs: ['export {}\nmodule.exports = {}', /^The file cannot be loaded, at line 2: ReferenceError/],
       awaits: ['await 1', /cannot use "await"$/],
@@ -147,7 +151,9 @@ describe('a teacher', slow, () => {
     // A variable that changes no run is harmless, and so is printing.
     const counting = solution('write-exclusion/right.ts').replace('const alive', 'console.log(steps++)\n$&')
     handIn('class/right/Write-Exclusion.TS', `\uFEFFlet steps = 0\n${counting}`.replaceAll('\n', '\r\n'))
+    handIn('class/eats/write-exclusion.ts', machine('for (const all = []; ; ) all.push(new Array(1e6).fill(1))'))
     const grades = graded('class')
+    assert.partialDeepStrictEqual(grades.get('eats'), { points: null, notGraded: 'The solution uses too much memory.' })
     for (const [name, [, why]] of Object.entries(broken)) {
       assert.equal(grades.get(name)?.points, 0, name)
       assert.match(grades.get(name)?.checks[0]?.why ?? '', why)

@@ -71,8 +71,6 @@ it('a run that only a secret seed finds is saved without its seed', async () => 
 })
 
 it('a process that fails before it has read the solution gives an error, not a grade', slow, async () => {
-  const exercise = exercises.find((each) => 'levels' in each)
-  assert.ok(exercise)
   const task = {
     exercise: 'none',
     file: 'a.ts',
@@ -81,7 +79,7 @@ it('a process that fails before it has read the solution gives an error, not a g
     module: '',
     secretSeed: undefined,
   } as const
-  await assert.rejects(judgeInProcess(exercise, task), /ended before it read a\.ts/)
+  await assert.rejects(judgeInProcess(task), /ended before it read a\.ts/)
 })
 
 it('the course has thirty exercises', () => assert.equal(new Set(exercises.map(({ name }) => name)).size, 30))

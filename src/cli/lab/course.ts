@@ -21,9 +21,9 @@ export const gradeCommand = defineCommand({
   name: 'grade',
   summary: 'grade solutions to the exercises of the course',
   description:
-    'Grades a file, the folder of a student, or a folder with one folder for each student. The name of a file says which exercise it solves. Saves the runs that lose points.',
+    'Grades a file, the folder of a student, or a class: a folder or zip with one folder for each student, or the download of a course platform. The name of a file says which exercise it solves. Saves the runs that lose points.',
   inputs: [
-    argument('<file>', 'a solution, or a folder'),
+    argument('<file>', 'a solution, a folder or a zip'),
     option('--format <name>', 'of the report').choices(['text', 'json', 'junit', 'csv']).default('text'),
     option('--secret <text>', 'also run seeds that follow from this text; no report shows them'),
     option('--replays <folder>', 'where to save the runs').default('cardumen-replays'),
@@ -33,7 +33,7 @@ export const gradeCommand = defineCommand({
     ['cardumen grade break-lock.txt', 'grade one solution'],
     ['cardumen grade class --format csv', 'grade a class, for a spreadsheet'],
   ],
-  exitCodes: '0 full points, 1 points were lost, 2 wrong usage or nothing to grade.',
+  exitCodes: '0 full points, 1 points were lost, 2 wrong usage, or something could not be graded.',
   async run(options, path: string) {
     const format = options.json === true ? 'json' : options.format
     return (await import('./grade.ts')).grade(path, { ...options, format })

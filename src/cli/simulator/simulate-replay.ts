@@ -26,6 +26,8 @@ import { perfettoTrace } from '../../simulator/traces/perfetto.ts'
 import { decodeTrace, type SavedTrace, traceBytesMax } from '../../simulator/traces/saved-trace.ts'
 import { shivizLog } from '../../simulator/traces/shiviz.ts'
 import type { RunHeader, ScheduleHeader, TraceHeader } from '../../simulator/traces/trace-lines.ts'
+import { verdictInSpanish } from '../../lab/spanish/verdicts.ts'
+import { languageOf } from '../shell/language.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { note, print, printUnredacted, styled } from '../shell/terminal.ts'
 import { readText } from '../../admin/text-file.ts'
@@ -94,7 +96,7 @@ async function stepThrough({ header, events }: SavedTrace): Promise<number> {
     left--
   }
   const violation = header?.violation
-  if (violation !== undefined) print(`${styled('red', 'broken')}  ${violation.claim}: ${violation.text}`)
+  if (violation !== undefined) print(brokenLine(`${violation.claim}: ${violation.text}`))
   return exitCode.ok
 }
 
@@ -165,7 +167,7 @@ async function labScenario(header: RunHeader, word: string, error: unknown): Pro
 
 function tellRun(header: RunHeader, report: Report, isSame: boolean): void {
   print(`${titleOf(header)}: ${virtualTimeText(report.virtualMs)}, ${report.events} events`)
-  for (const { claim, text } of report.violations) print(`${styled('red', 'broken')}  ${claim}: ${text}`)
+  for (const { claim, text } of report.violations) print(brokenLine(`${claim}: ${text}`))
   if (report.violations.length === 0) print(`${styled('green', 'holds')}`)
   if (isSame) return print(`the same run as the saved one (digest ${report.digest})`)
   print(
@@ -181,8 +183,15 @@ function runSchedule(header: ScheduleHeader, steps: Iterable<ReplayStep>): numbe
     broken = step.violation ?? broken
   }
   print(`${titleOf(header)}: ${count} steps`)
-  print(broken === undefined ? styled('green', 'holds') : `${styled('red', 'broken')}  ${broken}`)
+  print(broken === undefined ? styled('green', 'holds') : brokenLine(broken))
   return broken === undefined ? exitCode.ok : exitCode.failed
+}
+
+/** A student comes here from a grade, and reads the same verdict in the same language. */
+function brokenLine(text: string): string {
+  const [, claims = '', sentence = ''] = /^((?:[\w-]+: )*)(.*)/s.exec(text) ?? []
+  const told = languageOf(process.env) === 'es' ? verdictInSpanish(sentence) : sentence
+  return `${styled('red', told === sentence ? 'broken' : 'se rompe')}  ${claims}${told}`
 }
 
 function titleOf(header: TraceHeader | undefined): string {

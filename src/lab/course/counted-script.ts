@@ -22,7 +22,7 @@ export interface CountedScript {
 }
 
 export function importRefused(from: string): string {
-  return `it imports "${from}", but a solution may only have "import type"`
+  return `the file imports "${from}", but a solution may only have "import type"`
 }
 
 /** @throws an error with `loc.line`. */
@@ -91,6 +91,22 @@ export function countedScript(source: string): CountedScript {
     exported.push(`default: ${probeName}Default`)
     return `;const ${probeName}Default = (${text});`
   }
+}
+
+/** Once types are stripped, a type that was imported without `type` is an unused name, which its module does not export. */
+export function withoutUnusedImports(source: string): string {
+  const { body } = parse(source, { ecmaVersion: 'latest', sourceType: 'module' })
+  const namesIn = (node: AnyNode): string[] =>
+    node.type === 'Identifier' ? [node.name] : childrenOf(node).flatMap(namesIn)
+  const used = new Set(body.filter(({ type }) => type !== 'ImportDeclaration').flatMap(namesIn))
+  let text = source
+  for (const node of body) {
+    if (node.type !== 'ImportDeclaration' || node.specifiers.some(({ local }) => used.has(local.name))) continue
+    const statement = source.slice(node.start, node.end)
+    if (statement.includes('{'))
+      text = `${text.slice(0, node.start)};${statement.slice(1).replace(/./g, ' ')}${text.slice(node.end)}`
+  }
+  return text
 }
 
 function childrenOf(node: AnyNode): AnyNode[] {

@@ -3,6 +3,8 @@ import type { Exercise, Language, Level, MachineExercise, Words } from './exerci
 
 export interface Flaw {
   readonly text: string
+  /** What a machine has broken: a check, `LEVEL/rules`, or `file` if it does not load. */
+  readonly cause?: string
   /** The text of a saved trace that shows it. */
   readonly trace?: string
   /** For a run that could not be saved: the options with which `cardumen lab FILE` repeats it. */

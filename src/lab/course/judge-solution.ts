@@ -10,6 +10,7 @@ import { messageOf } from '../../base/thrown.ts'
 import type { TraceEvent } from '../../platform/trace.ts'
 import { dataKey } from '../../simulator/explorer/canonical-text.ts'
 import { explore } from '../../simulator/explorer/explore.ts'
+import { replay } from '../../simulator/explorer/replay.ts'
 import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../../simulator/scenario.ts'
 import { planOf } from '../../simulator/search/plans.ts'
 import { shrink } from '../../simulator/search/shrink.ts'
@@ -40,12 +41,14 @@ const levelEventsMax = 500_000
 const seedEventsMax = 50_000
 const budgetSeeds = 5
 const twinSeeds = 3
+/** A longer counterexample is easier to follow in its replay. */
+const toldStepsMax = 24
 const shrinkTrialsMax = 60
 
 /** A world of machines never waits. */
 const surroundings: Surroundings = { macrotask: (run) => run() }
 
-/** A run that cannot end fails all that is left: each further try would cost seconds. */
+/** A loop, or a run that cannot end, fails all that is left: each further try would cost seconds. */
 export async function* judgeSolution(
   exercise: MachineExercise,
   student: Student,
@@ -53,15 +56,19 @@ export async function* judgeSolution(
 ): AsyncGenerator<Verdict, void, void> {
   for (const level of exercise.levels) {
     const judge = new LevelJudge(exercise, student, level, judging)
+    const cause = checkName(level, 'rules')
     try {
       const outside = await judge.outsideVariableFlaw()
-      if (outside !== undefined) return yield failure(exercise, outside)
-      yield* judge.verdicts()
+      if (outside !== undefined) return yield failure(exercise, { ...outside, cause })
+      for await (const verdict of judge.verdicts()) {
+        if (verdict.flaw !== undefined && isEndless(verdict.flaw)) return yield failure(exercise, verdict.flaw)
+        yield verdict
+      }
       if (level === exercise.levels[0] && exercise.budget !== undefined)
         yield await judge.budgetVerdict(exercise.budget)
     } catch (error) {
       const text = messageOf(error).replace(/ in seed \d+/, '')
-      return yield failure(exercise, { text, labOptions: ['--set', `level=${level.name}`, judge.way] })
+      return yield failure(exercise, { text, cause, labOptions: ['--set', `level=${level.name}`, judge.way] })
     }
   }
 }
@@ -133,7 +140,9 @@ class LevelJudge {
       const settings = { members: members.length, bounds }
       const header = scheduleHeader(labModelPrefix + this.#nameFor(claim), settings, { ...counterexample, violation })
       const trace = encodeTrace({ ...header, module: this.#judging.module }, counterexample.events)
-      yield this.#broken(claim, { text, trace })
+      const { choices } = counterexample
+      const steps = choices.length > toldStepsMax ? [] : [...replay(modelOf(variant), choices)]
+      yield this.#broken(claim, { text: [text, ...steps.map((step) => step.text)].join('\n  '), trace })
     }
   }
 
@@ -152,7 +161,7 @@ class LevelJudge {
       }
       this.#student.endSearch()
       const isCut = found.events > eventsMax
-      const plan = isCut ? drawn : await this.#shrunk(scenario, drawn, found)
+      const plan = isCut || isEndless(broken) ? drawn : await this.#shrunk(scenario, drawn, found)
       const { events, report } = await this.#traced(scenario, plan)
       const [violation = broken] = report.violations
       const origin = { digest: report.digest, violation, module: this.#judging.module }
@@ -192,8 +201,9 @@ class LevelJudge {
   /** What breaks the rules for machines breaks every claim. */
   #broken(claim: string, flaw: Flaw): Verdict {
     const lost = this.#open.includes(claim) ? [claim] : this.#open
+    const cause = checkName(this.#level, this.#open.includes(claim) ? claim : 'rules')
     this.#open = this.#open.filter((each) => !lost.includes(each))
-    return { checks: lost.map((each) => checkName(this.#level, each)), flaw }
+    return { checks: lost.map((each) => checkName(this.#level, each)), flaw: { ...flaw, cause } }
   }
 
   #variant(claims: readonly string[], solution = this.#student.solution): Variant {
@@ -208,6 +218,10 @@ class LevelJudge {
     const settings = { level: this.#level.name, claim: this.#open.includes(broken) ? broken : this.#open[0] }
     return solutionVariant(this.#exercise, this.#student.solution, { settings }).name
   }
+}
+
+function isEndless({ text }: Pick<Flaw, 'text'>): boolean {
+  return text.startsWith('The rule "ends"')
 }
 
 /** Notes for the trace are outcomes too, whose types end with a colon. */

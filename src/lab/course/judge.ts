@@ -29,10 +29,19 @@ export async function* judge(
   language: Language,
   host: JudgeHost,
 ): AsyncGenerator<Verdict, void, void> {
-  for await (const verdict of verdictsOn(exercise, text, language, host)) {
+  for await (const verdict of verdictsOn(exercise, cleaned(text), language, host)) {
     const { flaw } = verdict
     yield flaw && language === 'es' ? { ...verdict, flaw: { ...flaw, text: verdictInSpanish(flaw.text) } } : verdict
   }
+}
+
+/** Removes what editors and copying add unseen. */
+function cleaned(text: string): string {
+  return text
+    .replace(/\r*\n|\r/g, '\n')
+    .replace(/\p{Zs}/gu, ' ')
+    .replace(/\p{Cf}/gu, '')
+    .replaceAll('\u001A', '')
 }
 
 async function* verdictsOn(
@@ -51,7 +60,7 @@ async function* verdictsOn(
     }
   } catch (error) {
     const hint = error instanceof CardumenError && error.hint !== undefined ? `\n${error.hint}` : ''
-    yield failure(exercise, { text: messageOf(error) + hint })
+    yield failure(exercise, { text: messageOf(error) + hint, cause: 'file' })
   } finally {
     student?.close()
   }

@@ -17,6 +17,16 @@ function isSolution(value: unknown): value is AnySolution {
   return typeof initial === 'function' && typeof step === 'function'
 }
 
+/** Calls the functions as methods, so that `this` is the student's object. */
+export function forwardingTo({ start, describe }: AnySolution, machine: () => AnySolution): AnySolution {
+  return {
+    initial: (...args) => machine().initial(...args),
+    step: (...args) => machine().step(...args),
+    ...(start && { start: (...args) => machine().start?.(...args) }),
+    ...(describe && { describe: (...args) => machine().describe?.(...args) as string }),
+  }
+}
+
 export function algorithmAt(
   { name, problem }: MachineExercise,
   solution: AnySolution,

@@ -4,7 +4,7 @@ import type { AnySolution } from '../problems/problem.ts'
 import { checkedCall, type Invoke, Offence, refuse } from '../protocol/invocation.ts'
 import { BuiltIns, globalsOfSolution } from './built-ins.ts'
 import { countedScript, importRefused, type Probe, probeName } from './counted-script.ts'
-import { solutionIn } from './solution.ts'
+import { forwardingTo, solutionIn } from './solution.ts'
 
 /** A step is a call of a function or a turn of a loop. */
 const callStepsMax = 1_000_000
@@ -33,7 +33,7 @@ export class StudentModule {
   /** @throws an error for the student. */
   constructor(text: string, stripTypes: (text: string) => string) {
     try {
-      this.#evaluate = this.#compiled(stripTypes(text.replace(/\r\n?/g, '\n')))
+      this.#evaluate = this.#compiled(stripTypes(text))
     } catch (thrown) {
       throw notLoaded(thrown)
     }
@@ -111,7 +111,8 @@ export class StudentModule {
     return {
       step: (line) => {
         if (this.#callSteps === 0) this.#firstLine = line
-        if (++this.#callSteps > callStepsMax || ++this.#searchSteps > searchStepsMax) refuse('ends', 'does not return')
+        if (++this.#callSteps > callStepsMax || ++this.#searchSteps > searchStepsMax)
+          refuse('ends', `does not return within ${callStepsMax} steps`)
       },
       written: (target) => {
         if (!this.#builtIns.has(target)) return target
@@ -126,15 +127,6 @@ export class StudentModule {
         }
       },
     }
-  }
-}
-
-function forwardingTo({ start, describe }: AnySolution, machine: () => AnySolution): AnySolution {
-  return {
-    initial: (...args) => machine().initial(...args),
-    step: (...args) => machine().step(...args),
-    ...(start && { start: (...args) => machine().start?.(...args) }),
-    ...(describe && { describe: (...args) => machine().describe?.(...args) as string }),
   }
 }
 

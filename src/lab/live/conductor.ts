@@ -39,6 +39,8 @@ const workMsMax = 2_000
 const quietMsDefault = 15_000
 const startMsMax = 120_000
 const pollMs = 25
+/** A poll that is this late shows that the process was paused. */
+const pauseMsMin = 2_000
 
 /** @throws CardumenError `option-invalid`, `cancelled`, `process-failed`, `disk-failed`. */
 export async function conduct(system: System, variant: Variant, options: ConductOptions): Promise<JudgedRun> {
@@ -70,6 +72,7 @@ class ConductedRun implements AsyncDisposable {
   readonly #probed = new Set<Address>()
   /** The life that is to be killed, until it has crashed. */
   #victim: Address | undefined
+  #resumedMs = Number.NEGATIVE_INFINITY
   #startedMs = 0
   #lastDueMs = 0
   #failure: Error | undefined
@@ -108,7 +111,7 @@ class ConductedRun implements AsyncDisposable {
     if (kill !== undefined) await this.#kill(kill, served.capability)
     const calmAtMs = Math.max(this.#workMs, this.#nowMs + this.#workMs / 2)
     const isOverdue = (): boolean =>
-      this.#nowMs > Math.max(calmAtMs, this.#lastDueMs, this.#referee.progressAtMs) + quietMs
+      this.#hasWaited(quietMs, Math.max(calmAtMs, this.#lastDueMs, this.#referee.progressAtMs))
     const seemsOver = (): boolean => this.#nowMs >= calmAtMs && (this.#referee.isSettled() || isOverdue())
     if (await this.#until(seemsOver)) await this.#probe()
     await this.#until(() => {
@@ -130,6 +133,11 @@ class ConductedRun implements AsyncDisposable {
     return this.#system.clock.now() - this.#startedMs
   }
 
+  /** A wait begins again after a pause, in which the members may not have run either. */
+  #hasWaited(waitMs: number, sinceMs: number): boolean {
+    return this.#nowMs > Math.max(sinceMs, this.#resumedMs - this.#startedMs) + waitMs
+  }
+
   /** Returns false if a claim broke first. */
   async #until(isSo: () => boolean): Promise<boolean> {
     const { signal } = this.#options
@@ -141,16 +149,18 @@ class ConductedRun implements AsyncDisposable {
       if (this.#referee.violation !== undefined) return false
       if (this.#failure !== undefined) throw this.#failure
       if (isSo()) return true
+      const beforeMs = this.#nowMs
       await this.#system.sleep(pollMs)
+      if (this.#nowMs - beforeMs > pauseMsMin) this.#resumedMs = this.#system.clock.now()
     }
   }
 
   /** Waits until no life is missing. */
   async #untilAll(what: string, missingLives: () => readonly Address[]): Promise<void> {
-    const deadlineMs = this.#nowMs + startMsMax
+    const sinceMs = this.#nowMs
     await this.#until(() => {
       const missing = missingLives().map(memberOf)
-      if (missing.length === 0 || this.#nowMs < deadlineMs) return missing.length === 0
+      if (missing.length === 0 || !this.#hasWaited(startMsMax, sinceMs)) return missing.length === 0
       throw new CardumenError('process-failed', `${missing.join(', ')} did not ${what} within ${startMsMax} ms.`)
     })
   }
@@ -205,8 +215,8 @@ class ConductedRun implements AsyncDisposable {
     this.#start(second)
     this.#detect('peer up', second)
     this.#referee.observe({ kind: 'restarted', member, atMs: this.#nowMs, records: entered.records })
-    const deadlineMs = this.#nowMs + startMsMax
-    await this.#until(() => this.#referee.sees(member) || this.#nowMs > deadlineMs)
+    const sinceMs = this.#nowMs
+    await this.#until(() => this.#referee.sees(member) || this.#hasWaited(startMsMax, sinceMs))
   }
 
   /** This is the moment of the crash: the victim's later steps have no effect, although its process still runs. */

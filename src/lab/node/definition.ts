@@ -9,7 +9,7 @@ import { parseVariantName, type Variant, variantOf, type VariantOptions } from '
 import { algorithms } from '../subjects.ts'
 import { importUserModule, isScenarioFile } from '../../simulator/node/scenario-files.ts'
 import { functionsOf, withRules } from '../protocol/rules.ts'
-import { solutionIn, solutionVariant } from '../course/solution.ts'
+import { forwardingTo, solutionIn, solutionVariant } from '../course/solution.ts'
 import { loadSolutionAsModule } from './solution.ts'
 import { invoke } from './supervision.ts'
 
@@ -85,7 +85,10 @@ async function definedIn(file: string): Promise<Definition> {
   if (exercise === undefined || !('levels' in exercise)) return exportedBy(file, exported)
   const solution = solutionIn(exported)
   if (solution === undefined || 'claims' in solution || 'client' in solution) return exportedBy(file, exported)
-  const vary = (options: VariantOptions): Variant => solutionVariant(exercise, solution, options)
+  // Forwarding hides the line where a function begins, so only a machine with methods of its own gets it.
+  const hasMore = Object.keys(solution).some((key) => !['initial', 'start', 'step', 'describe'].includes(key))
+  const machine = hasMore ? forwardingTo(solution, () => solution) : solution
+  const vary = (options: VariantOptions): Variant => solutionVariant(exercise, machine, options)
   return { algorithm: vary({}).algorithm, vary }
 }
 

@@ -1,13 +1,13 @@
 /** The process in which one solution is judged. It reads its task from stdin, and writes a line of JSON for each verdict. */
 import assert from 'node:assert/strict'
 import { writeSync } from 'node:fs'
-import * as nodeModule from 'node:module'
 import process from 'node:process'
 import { json } from 'node:stream/consumers'
 import { exercises } from '../course/exercises.ts'
 import type { Verdict } from '../course/grade.ts'
 import { judge } from '../course/judge.ts'
 import type { GraderTask } from './grader-process.ts'
+import { stripTypes } from './solution.ts'
 
 /** A solution may print to stdout and stderr, which lead nowhere. */
 const verdictsDescriptor = 3
@@ -15,9 +15,9 @@ const verdictsDescriptor = 3
 const task = (await json(process.stdin)) as GraderTask
 const exercise = exercises.find(({ name }) => name === task.exercise)
 assert.ok(exercise !== undefined && 'levels' in exercise)
-// From here on, an early end is the fault of the solution.
+// Shows that the grader itself works.
 tell({ checks: [] })
-const host = { ...task, stripTypes: nodeModule.stripTypeScriptTypes }
+const host = { ...task, stripTypes }
 for await (const verdict of judge(exercise, task.source, task.language, host)) tell(verdict)
 process.exit(0)
 

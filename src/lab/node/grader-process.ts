@@ -11,8 +11,8 @@ import { attempt } from '../../base/thrown.ts'
 import { ownPaths } from '../../node/bundles/own-package.ts'
 import { procFile } from '../../os/process-life.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
-import type { MachineExercise, Words } from '../course/exercise.ts'
-import { failure, type Verdict } from '../course/grade.ts'
+import type { Words } from '../course/exercise.ts'
+import type { Verdict } from '../course/grade.ts'
 import type { Judging } from '../course/judge-solution.ts'
 
 export interface GraderTask extends Judging {
@@ -25,15 +25,19 @@ export interface GraderTask extends Judging {
 const heapMegabytesMax = 512
 /** Includes buffers, which are outside the heap. It is known only where /proc exists. */
 const residentMegabytesMax = 1_024
-/** A last resort, far above what the counts of a level allow a machine with ordinary steps. */
-const silenceMsMax = 60_000
+/** A last resort for what steps do not count, such as a regular expression: the processor time between two verdicts. */
+const silenceCpuMsMax = 120_000
+const pollMs = 50
 const verdictCharactersMax = 100_000_000
 const tooLarge: Words = { en: 'The solution uses too much memory.', es: 'La solución usa demasiada memoria.' }
 const tooSlow: Words = { en: 'The solution is too slow.', es: 'La solución es demasiado lenta.' }
-const ended: Words = { en: 'The solution has ended its process.', es: 'La solución terminó su proceso.' }
+const ended: Words = { en: 'Its process was ended from outside.', es: 'Su proceso fue terminado desde fuera.' }
 
-/** @throws if the process does not start, which is not the fault of the solution. */
-export async function judgeInProcess(exercise: MachineExercise, task: GraderTask): Promise<Verdict[]> {
+/**
+ * Returns the verdicts, or why there is no grade: these limits depend on the computer, so they never cost points.
+ * @throws if the process does not start, which is not the fault of the solution.
+ */
+export async function judgeInProcess(task: GraderTask): Promise<Verdict[] | Words> {
   const child = spawn(
     process.execPath,
     [
@@ -51,30 +55,43 @@ export async function judgeInProcess(exercise: MachineExercise, task: GraderTask
     stopped ??= why
     child.kill('SIGKILL')
   }
-  using silence = setTimeout(stop, silenceMsMax, tooSlow)
-  using _memory = setInterval(() => {
+  let [usedMs, heardAtMs] = [0, 0]
+  using _watch = setInterval(() => {
+    // Without /proc the polls are counted, which a pause stops too.
+    usedMs = cpuMsOf(child.pid ?? 0) ?? usedMs + pollMs
+    if (usedMs - heardAtMs > silenceCpuMsMax) stop(tooSlow)
     const kilobytes = Number(/^VmRSS:\s*(\d+)/m.exec(procFile(child.pid ?? 0, 'status') ?? '')?.[1])
     if (kilobytes > residentMegabytesMax * 1_024) stop(tooLarge)
-  }, 50)
+  }, pollMs)
   const decoder = new TextDecoder()
   child.stdio[3]?.on('data', (chunk: Buffer) => {
-    silence.refresh()
+    heardAtMs = usedMs
     if (output.length > verdictCharactersMax) stop(tooLarge)
     else output += decoder.decode(chunk, { stream: true })
   })
   // A process that ends before it has read its task is reported below.
   child.stdin?.on('error', () => undefined).end(JSON.stringify(task))
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
-  if (output === '') throw new Error(`The grader's process ended before it read ${task.file} (${signal ?? code}).`)
+  if (output === '' && signal === null)
+    throw new Error(`The grader's process ended before it read ${task.file} (${code}).`)
   // V8 aborts when its heap is full.
-  const why = stopped ?? (signal !== null || code === 134 ? tooLarge : ended)
-  const verdicts = output.split('\n').map((line) => attempt((): unknown => JSON.parse(line)))
-  return [...verdicts.filter(isVerdict), failure(exercise, { text: why[task.language] })]
+  if (code !== 0 || stopped)
+    return stopped ?? (signal === 'SIGABRT' || signal === 'SIGTRAP' || code === 134 ? tooLarge : ended)
+  return output
+    .split('\n')
+    .map((line) => attempt((): unknown => JSON.parse(line)))
+    .filter(isVerdict)
+}
+
+/** Linux counts in hundredths of a second. */
+function cpuMsOf(pid: number): number | undefined {
+  const fields = procFile(pid, 'stat')?.split(') ').at(-1)?.split(' ')
+  return fields && (Number(fields[11]) + Number(fields[12])) * 10
 }
 
 function isVerdict(value: unknown): value is Verdict {
   const { checks, flaw = { text: '' } } = Object(value) as Partial<Verdict>
-  const { text, trace = '', labOptions = [] } = Object(flaw) as Record<string, unknown>
+  const { text, trace = '', cause = '', labOptions = [] } = Object(flaw) as Record<string, unknown>
   if (!Array.isArray(checks) || !Array.isArray(labOptions)) return false
-  return [text, trace, ...(labOptions as unknown[])].every((each) => typeof each === 'string')
+  return [text, trace, cause, ...(labOptions as unknown[])].every((each) => typeof each === 'string')
 }

@@ -4,12 +4,12 @@
  *
  * Only a `vm` deadline can stop a loop, and each deadline starts a thread. So a simulation has one for each seed and an
  * exploration one for each slice. Both are deterministic: work that misses its deadline is repeated with twice the time, and
- * it loops if it stops in the same call again. A slow computer thus causes no false alarm. Live steps cannot be repeated,
- * so each gets a long deadline of its own.
+ * it loops if it stops in the same call again, after a second of processor time in that call. A slow or paused computer
+ * thus causes no false alarm. Live steps cannot be repeated, so each gets a long deadline of its own.
  */
 import process from 'node:process'
 import { createContext, Script } from 'node:vm'
-import type { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { fieldOf, isError } from '../../base/thrown.ts'
 import { installGuards } from '../../simulator/node/guards/guards.ts'
 import {
@@ -28,23 +28,34 @@ export type Slice = <Result>(part: () => Result) => Result
 
 const sliceMsFirst = 1_000
 const liveCallMsMax = 5_000
+const loopCpuMsMin = 1_000
+/** A call that blocks uses no processor. It is given up when it has missed this many deadlines in a row. */
+const stopsMax = 6
+
+/** Taken before the guards replace it. */
+const cpuUsage = process.cpuUsage.bind(process)
 
 let hasDeadline = false
 let invocations = 0
+/** The call in which the last try stopped, and the processor time at which this try began it. */
+const suspect = { number: 0, sinceCpuMs: 0 }
 let caller: { readonly script: Script; readonly context: object } | undefined
 
 /** Runs deterministic work that calls `invoke`, perhaps several times. @throws CardumenError `rule-broken`. */
 export function supervise<Result>(work: (slice: Slice) => Result): Result {
   using _guards = installGuards(onRealWorld)
-  for (let timeoutMs = sliceMsFirst, stoppedIn = 0; ; timeoutMs *= 2) {
+  suspect.number = 0
+  for (let timeoutMs = sliceMsFirst, stops = 0; ; timeoutMs *= 2) {
     invocations = 0
     try {
       return work((part) => withDeadline(timeoutMs, part))
     } catch (error) {
       if (!isTimeout(error)) throw error
       const current = takeInvocation()
-      if (current !== undefined && invocations === stoppedIn) throw looping(current)
-      stoppedIn = invocations
+      stops = invocations === suspect.number ? stops + 1 : 1
+      const isLoop = stops >= stopsMax || (stops > 1 && cpuMs() - suspect.sinceCpuMs >= loopCpuMsMin)
+      if (current !== undefined && isLoop) throw looping(current)
+      suspect.number = invocations
     }
   }
 }
@@ -52,16 +63,22 @@ export function supervise<Result>(work: (slice: Slice) => Result): Result {
 /** @throws CardumenError `rule-broken`. */
 export function invoke<Result>(invocation: Invocation, call: () => Result): Result {
   if (!hasDeadline) return invokeAlone(invocation, call)
-  invocations++
+  if (++invocations === suspect.number) suspect.sinceCpuMs = cpuMs()
   return checkedCall(invocation, call, locate)
 }
 
 function invokeAlone<Result>(invocation: Invocation, call: () => Result): Result {
   using _guards = installGuards(onRealWorld)
+  const sinceCpuMs = cpuMs()
   try {
     return withDeadline(liveCallMsMax, () => invoke(invocation, call))
   } catch (error) {
-    throw isTimeout(error) ? looping(invocation) : error
+    if (!isTimeout(error)) throw error
+    if (cpuMs() - sinceCpuMs >= loopCpuMsMin / 4) throw looping(invocation)
+    throw new CardumenError(
+      'process-failed',
+      `${invocation.subject()} got no processor for ${liveCallMsMax} ms, so this run proves nothing. Run it again.`,
+    )
   }
 }
 
@@ -84,6 +101,11 @@ function withDeadline<Result>(timeout: number, part: () => Result): Result {
 /** `guards.run` cannot mark the user's code: stopping a call inside it corrupts Node's stack of asynchronous contexts. */
 function onRealWorld(name: string): void {
   if (hasDeadline && isInvoking()) refuse('deterministic', `uses ${name}`)
+}
+
+function cpuMs(): number {
+  const { user, system } = cpuUsage()
+  return (user + system) / 1_000
 }
 
 function isTimeout(error: unknown): boolean {

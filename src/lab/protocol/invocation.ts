@@ -2,6 +2,8 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { headlineOf, isThenable } from '../../base/thrown.ts'
 
+const headlineLengthMax = 240
+
 const advice = {
   ends: 'To wait for something, return and continue at the next input.',
   'no-throw': 'Handle every input in every state, if only by ignoring it.',
@@ -88,7 +90,11 @@ export function isFrozenWrite(thrown: unknown): boolean {
 function offenceOf(thrown: unknown): Offence {
   if (thrown instanceof Offence) return thrown
   if (isFrozenWrite(thrown)) return new Offence('read-only-input', 'changes its context or other frozen data', thrown)
-  return new Offence('no-throw', `throws ${headlineOf(thrown).replace(/\.$/, '')}`, thrown)
+  return new Offence(
+    'no-throw',
+    `throws ${headlineOf(thrown).replaceAll('\n', ' ').slice(0, headlineLengthMax).replace(/\.$/, '')}`,
+    thrown,
+  )
 }
 
 export function brokenRule(

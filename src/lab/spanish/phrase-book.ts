@@ -2,7 +2,8 @@
  * Translates the lab's finished sentences, so that machines and claims stay in one language.
  *
  * Each line of a book is `english => spanish`. A `#` stands for one word or number, which is kept. A `*` stands for any
- * text, which is looked up in turn. Both sides have them in the same order. A text that no line fits stays as it is.
+ * text, which is looked up in turn. Both sides have them in the same order. A `~` stands for text that is left out.
+ * A text that no line fits stays as it is.
  */
 
 /** Longer lines are data, and would make the patterns slow. */
@@ -17,7 +18,8 @@ export function phraseBook(lines: string): (text: string) => string {
       const source = english
         .replace(/[.+?^$()|[\]{}\\]/g, '\\$&')
         .replace(/[#*]/g, (mark) => (mark === '#' ? '(\\S+)' : '(.+?)'))
-      return { pattern: new RegExp(`^${source}$`), spanish, weight: english.replace(/[#*]/g, '').length }
+        .replaceAll('~', '.+')
+      return { pattern: new RegExp(`^${source}$`), spanish, weight: english.replace(/[#*~]/g, '').length }
     })
     // The phrase with the most words of its own fits best.
     .sort((left, right) => right.weight - left.weight)

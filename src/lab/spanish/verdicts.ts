@@ -1,4 +1,5 @@
 /** The lab's verdicts in Spanish: the steps of a run, and what its claims find wrong. Names and data stay as they are. */
+import { graderPhrases } from './grader.ts'
 import { phraseBook } from './phrase-book.ts'
 
 const steps = `
@@ -136,4 +137,4 @@ It read a value that a write before it had replaced. (* of process #) => Leyó u
 #: * => #: *`
 
 /** For a step, a claim's sentence, or `claim: sentence`. */
-export const verdictInSpanish = phraseBook(steps + claims)
+export const verdictInSpanish = phraseBook(steps + claims + graderPhrases)

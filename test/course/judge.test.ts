@@ -1,0 +1,99 @@
+/** What the judge says about a student's text, in both languages. */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { tokenizer } from 'acorn'
+import { exercises } from '../../src/lab/course/exercises.ts'
+import type { Flaw } from '../../src/lab/course/grade.ts'
+import { judge } from '../../src/lab/course/judge.ts'
+import { StudentModule } from '../../src/lab/course/student-module.ts'
+import { stripTypes } from '../../src/lab/node/solution.ts'
+import { verdictInSpanish } from '../../src/lab/spanish/verdicts.ts'
+import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
+import { slow } from '../support/effort.ts'
+
+const english = /(?<![\w."-])(?:the|is|are|was|has|of|and|but|not|never|from|to|for|which|given|cannot|line|it|with)(?= )/i
+const machine = (step: string): string => `export default { initial: () => ({}),\nstep(state, input, context, fx) { ${step} } }`
+
+async function firstFlaw(text: string, statesMax = 50): Promise<Flaw> {
+  const exercise = exercises.find(({ name }) => name === 'write-exclusion')
+  assert.ok(exercise?.kind === 'write')
+  const levels = [{ ...exercise.levels[0], statesMax }] as const
+  for await (const { flaw } of judge({ ...exercise, levels }, text, 'en', { stripTypes })) if (flaw) return flaw
+  return assert.fail('It has no flaw.')
+}
+
+describe('a mistake is filed under its cause, and told wholly in Spanish too:', slow, () => {
+  const inSteps: Readonly<Record<string, RegExp>> = {
+    'for (;;) try { while (true); } catch {}': /line 2: .* does not return within/,
+    'const f = (n) => n && f(n - 1) + f(n - 1); f(99)': /does not return/,
+    'fx.note(globalThis.n = (globalThis.n ?? 0) + 1)': /outside its state/,
+    'fx.note(this.n = (this.n ?? 0) + 1)': /outside its state/,
+    'Math.holder = 1; delete Math.holder': /built-in/,
+    'Object.assign(JSON.parse, { holder: 1 })': /built-in/,
+    'fx.send(self, 1)': /line 2: .*self is not defined/,
+    'state.a.b': /Cannot read/,
+    'state.a.b = 1': /Cannot set/,
+    'const { a } = state.b': /Cannot destructure/,
+    'state.a()': /not a function/,
+    'state.a = () => 1': /line 2: .*a function/,
+    'input.call.a = 1': /changes its input/,
+    'context.others.pop()': /changes its context/,
+    'fx.send("m0", 1)': /the members are/,
+    'fx.setTimer("a")': /sets a timer/,
+    'fx.outcome(null)': /does not fit/,
+    'new Date()': /uses new Date/,
+    'if (input.kind === "message") Math.random(); fx.send(context.others, { kind: "A", n: 1 })': /Math\.random/,
+  }
+  const inFiles: Readonly<Record<string, RegExp>> = {
+    '\rconst = 1': /line 2: SyntaxError/,
+    'import { a } from "b"\na()': /line 2: .*imports "b"/,
+    'await 1': /"await"/,
+    'Array.prototype.holder = 1': /built-in/,
+    'while (true);': /the module does not return/,
+    'export default 1': /default export/,
+  }
+  for (const [code, why] of Object.entries({ ...inSteps, ...inFiles }))
+    it(JSON.stringify(code), async () => {
+      const { text, cause = '' } = await firstFlaw(code in inSteps ? machine(code) : code)
+      assert.match(text, why)
+      assert.match(cause, code in inSteps ? /\/rules$/ : /^file$/)
+      assert.doesNotMatch(verdictInSpanish(text), english)
+      assert.ok(!('holder' in JSON.parse || 'holder' in []))
+    })
+})
+
+it('counting steps does not change what a module means', () => {
+  const text = `import { Solution } from 'cardumen/lab'
+    enum Kind { A = 2 }
+    const pair = (a = 1, { b = 2 } = {}) => ({ a, b }), seen = []
+    outer: for (const n of [1, 2]) for (;;) { seen.push(n); continue outer }
+    do seen.push(/while (x)/.source); while (false)
+    export class Box { #n = 0; get n() { return this.#n += 1 } }
+    export function step() {}
+    const one: Solution = { step, initial: () => [pair(), seen, new Box().n, typeof window, Kind.A] }
+    export { one as default } // no end of line`
+  const state = new StudentModule(text, stripTypes).solution.initial(undefined as never, undefined as never)
+  assert.deepEqual(state, [{ a: 1, b: 2 }, [1, 2, 'while (x)'], 1, 'undefined', 2])
+})
+
+it('the run of a seed is shrunk', async () => {
+  const { header } = decodeTrace((await firstFlaw(machine(''), 0)).trace ?? '')
+  assert.partialDeepStrictEqual(header, { plan: { members: 3, durationMs: 100 } })
+})
+
+it('every sentence of a problem is in the Spanish phrase book', () => {
+  const lab = join(import.meta.dirname, '../../src/lab')
+  const book = readFileSync(join(lab, 'spanish/verdicts.ts'), 'utf8')
+  const missing = readdirSync(join(lab, 'problems'))
+    .filter((file) => /(?<!\.test)\.ts$/.test(file))
+    .flatMap((file) => {
+      const code = stripTypes(readFileSync(join(lab, 'problems', file), 'utf8'))
+      return [...tokenizer(code, { ecmaVersion: 'latest' })]
+        .filter(({ type, start }) => /^(?:string|template)$/.test(type.label) && !/about:\s*$/.test(code.slice(0, start)))
+        .map(({ start, end }) => code.slice(start, end).replace(/^'|'$/g, ''))
+    })
+    .filter((words) => words.includes(' ') && !book.includes(words))
+  assert.deepEqual(missing, [])
+})
