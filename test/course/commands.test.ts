@@ -81,7 +81,10 @@ describe('a student', () => {
   it('reads in Spanish which claim broke, with a replay that is named after it', slow, () => {
     cardumen(['learn', 'start', 'write-exclusion'])
     const { text } = cardumen(['grade', 'write-exclusion.ts'], 'es_MX.UTF-8')
-    assert.match(text, /nunca llega una respuesta para m1.*\n.*no-faults\.progress\.trace\.jsonl/)
+    assert.match(
+      text,
+      /nunca llega una respuesta para m1.*\n(?:.* recibe la llamada enter\n)+.*no-faults\.progress\.trace\.jsonl/,
+    )
   })
 
   it('repeats the run of a seed in a project that npm init has made CommonJS', slow, () => {
@@ -128,7 +131,10 @@ describe('a teacher', slow, () => {
     handIn('odd/Iñaki/predict_hops.txt', solution('predict-hops/right.txt'))
     handIn('odd/eva/predict-hops.txt', '{\\rtf1 a = 1}')
     const { code, text, notes } = cardumen(['grade', 'odd', '--format', 'csv'])
-    assert.match(text, /^\uFEFFstudent.*\n"Iñaki",6,6,6,"Taken as .*\n"eva",not graded,not graded,6,".*not plain text.*\n$/)
+    assert.match(
+      text,
+      /^\uFEFFstudent.*\n"Iñaki",6,6,6,"Taken as .*\n"eva",not graded,not graded,6,".*not plain text.*\n$/,
+    )
     assert.deepEqual([code, notes], [2, 'Iñaki: Taken as predict-hops: predict_hops.txt.\n'])
     assert.match(cardumen(['grade', 'odd/eva']).text, /hops\.txt +not graded\n +It is not plain text/)
     assert.match(cardumen(['grade', 'odd/eva', '--format', 'junit']).text, /<error message="It is not plain/)

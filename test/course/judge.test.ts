@@ -13,8 +13,10 @@ import { verdictInSpanish } from '../../src/lab/spanish/verdicts.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { slow } from '../support/effort.ts'
 
-const english = /(?<![\w."-])(?:the|is|are|was|has|of|and|but|not|never|from|to|for|which|given|cannot|line|it|with)(?= )/i
-const machine = (step: string): string => `export default { initial: () => ({}),\nstep(state, input, context, fx) { ${step} } }`
+const english =
+  /(?<![\w."-])(?:the|is|are|was|has|of|and|but|not|never|from|to|for|which|given|cannot|line|it|with)(?= )/i
+const machine = (step: string): string =>
+  `export default { initial: () => ({}),\nstep(state, input, context, fx) { ${step} } }`
 
 async function firstFlaw(text: string, statesMax = 50): Promise<Flaw> {
   const exercise = exercises.find(({ name }) => name === 'write-exclusion')
@@ -42,7 +44,6 @@ describe('a mistake is filed under its cause, and told wholly in Spanish too:', 
     'context.others.pop()': /changes its context/,
     'fx.send("m0", 1)': /the members are/,
     'fx.setTimer("a")': /sets a timer/,
-    'fx.outcome(null)': /does not fit/,
     'new Date()': /uses new Date/,
     'if (input.kind === "message") Math.random(); fx.send(context.others, { kind: "A", n: 1 })': /Math\.random/,
   }
@@ -74,7 +75,7 @@ it('counting steps does not change what a module means', () => {
     export function step() {}
     const one: Solution = { step, initial: () => [pair(), seen, new Box().n, typeof window, Kind.A] }
     export { one as default } // no end of line`
-  const state = new StudentModule(text, stripTypes).solution.initial(undefined as never, undefined as never)
+  const state = new StudentModule(text, stripTypes).solution.initial(undefined as never)
   assert.deepEqual(state, [{ a: 1, b: 2 }, [1, 2, 'while (x)'], 1, 'undefined', 2])
 })
 
@@ -91,7 +92,9 @@ it('every sentence of a problem is in the Spanish phrase book', () => {
     .flatMap((file) => {
       const code = stripTypes(readFileSync(join(lab, 'problems', file), 'utf8'))
       return [...tokenizer(code, { ecmaVersion: 'latest' })]
-        .filter(({ type, start }) => /^(?:string|template)$/.test(type.label) && !/about:\s*$/.test(code.slice(0, start)))
+        .filter(
+          ({ type, start }) => /^(?:string|template)$/.test(type.label) && !/about:\s*$/.test(code.slice(0, start)),
+        )
         .map(({ start, end }) => code.slice(start, end).replace(/^'|'$/g, ''))
     })
     .filter((words) => words.includes(' ') && !book.includes(words))

@@ -63,7 +63,13 @@ const layouts: Readonly<Record<string, readonly [Files, ...rows: string[]]>> = {
     'write-store(1).ts: write-store',
   ],
   'misnamed files': [
-    { 'a/Break Lock': '', 'b/task.ts': '// write-store: A', 'c/WriteStore.ts.txt': 'export {}', 'd/a.ts': '', 'e.zip': '' },
+    {
+      'a/Break Lock': '',
+      'b/task.ts': '// write-store: A',
+      'c/WriteStore.ts.txt': 'export {}',
+      'd/a.ts': '',
+      'e.zip': '',
+    },
     'a: break-lock',
     'b: write-store',
     'c: write-store',
@@ -82,12 +88,17 @@ for (const [name, [files, ...rows]] of Object.entries(layouts))
 
 test('no name in a zip leads out of it', () => {
   const [ana] = found({ 'ana.zip': zipOf(named('../../break-lock.txt', String.raw`/..\write-store.ts`)) })
-  assert.deepEqual(ana?.submissions.map(({ parts }) => parts.join('/')), ['ana.zip/break-lock.txt', 'ana.zip/write-store.ts'])
+  assert.deepEqual(
+    ana?.submissions.map(({ parts }) => parts.join('/')),
+    ['ana.zip/break-lock.txt', 'ana.zip/write-store.ts'],
+  )
 })
 
 test('a zip is not inflated beyond its limits, whatever it declares', () => {
   const large = { 'break-lock.txt': Buffer.alloc(5_000_000, 'a') }
-  const texts = found({ 'a.zip': zipOf(large), 'b.zip': zipOf(large, 10) }).flatMap(({ submissions }) => submissions.map(({ text }) => text?.()))
+  const texts = found({ 'a.zip': zipOf(large), 'b.zip': zipOf(large, 10) }).flatMap(({ submissions }) =>
+    submissions.map(({ text }) => text?.()),
+  )
   assert.deepEqual(texts, [undefined, undefined])
   assert.deepEqual(found({ 'a.zip': zipOf({ 'b.zip': zipOf({ 'c.zip': zipOf(large) }) }) }).map(rowOf), ['class: ?'])
 })
