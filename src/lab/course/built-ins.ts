@@ -22,8 +22,7 @@ export function globalsOfSolution(): Record<string, unknown> {
     Math: Object.assign(Object.create(Math) as object, methods('Math', 'random')),
     Date: new Proxy(Date, {
       apply: refusing('Date()'),
-      construct: (real, args) =>
-        args.length === 0 ? refusing('new Date()')() : (Reflect.construct(real, args) as Date),
+      construct: (real, args) => (args.length === 0 ? refusing('new Date')() : (Reflect.construct(real, args) as Date)),
       get: (real, key): unknown => (key === 'now' ? refusing('Date.now') : Reflect.get(real, key)),
     }),
     performance: methods('performance', 'now'),
