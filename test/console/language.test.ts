@@ -25,7 +25,7 @@ const strays: Readonly<Record<string, string>> = {
   máquina: 'anfitri(?:ón|ones)|ordenador(?:es)?|computadoras?',
   propietario: 'dueñ[oa]s?',
   ejecución: 'corridas?',
-  fallo: 'fallas',
+  falla: 'fallos?',
   tema: 'tópicos?',
   vaciar: 'drena(?:r|je|d[oa]s?|ndo)',
   añadir: 'agregar',

@@ -38,7 +38,13 @@ describe('the pages for students', () => {
   it('are twelve lessons with the same five parts, and one or two playgrounds', () => {
     assert.equal(english.length, 12)
     for (const text of english.map(read)) {
-      assert.deepEqual(text.match(/(?<=^## ).+/gm), ['Predict', 'Play', 'Break', 'Write', 'See it in production'])
+      assert.deepEqual(text.match(/(?<=^## )(?!Quiz).+/gm), [
+        'Predict',
+        'Play',
+        'Break',
+        'Write',
+        'See it in production',
+      ])
       assert.ok([1, 2].includes(text.split('```sh playground').length - 1))
     }
   })

@@ -66,7 +66,7 @@ const t = words(
     available: 'Disponible',
     predicted: 'Previsto',
     outages: 'Caídas',
-    mtbf: 'Entre fallos',
+    mtbf: 'Entre fallas',
     mttr: 'Reparación',
     copyFailures: 'Copias fallidas',
     arrival: 'Llegadas',

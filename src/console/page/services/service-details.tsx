@@ -12,7 +12,7 @@ type Summary = ResultOf<'services'>[number]
 
 export const serviceWords = words(
   { ready: 'Copies ready', failures: 'Failures', reason: 'Reason' },
-  { ready: 'Copias listas', failures: 'Fallos', reason: 'Motivo' },
+  { ready: 'Copias listas', failures: 'Fallas', reason: 'Motivo' },
 )
 
 const t = words(
@@ -51,12 +51,12 @@ const t = words(
       failed: 'fallido',
     },
     copyStates: { starting: 'arrancando', ready: 'lista', stopping: 'deteniéndose' },
-    roles: { next: 'arrancando', current: 'actual', previous: 'anterior', fallback: 'vuelve tras un fallo' },
+    roles: { next: 'arrancando', current: 'actual', previous: 'anterior', fallback: 'vuelve tras una falla' },
     absent: 'Ningún servicio mantenido tiene la ruta',
     close: 'Cerrar',
     probation: 'Periodo de prueba restante',
     nextStart: 'Próximo arranque en',
-    lastFailure: 'Último fallo',
+    lastFailure: 'Última falla',
     where: (version: number, host: string) => `versión ${version} en ${host}`,
     after: 'Arranca después de',
     hosts: 'Solo en',

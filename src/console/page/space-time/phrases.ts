@@ -42,7 +42,7 @@ const t = words(
     receives: (what: string, from: string) => `recibe de ${from}: ${what}`,
     sends: (what: string, to: string) => `envía a ${to}: ${what}`,
     answers: (operation: string) => (operation === '' ? 'responde' : `responde a ${operation}`),
-    fault: 'fallo:',
+    fault: 'falla:',
     ends: 'termina',
     again: 'de nuevo',
     fates: { lost: 'perdido', pending: 'no ha llegado', unseen: 'receptor sin registrar', received: '' },

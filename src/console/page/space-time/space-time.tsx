@@ -75,8 +75,8 @@ const t = words(
     broken: 'La violación se detecta tras este paso:',
     position: (step: string, steps: string) => `Paso ${step} de ${steps}`,
     counts: (members: number, steps: number, messages: number, faults: number) =>
-      `${counted(members, 'miembro')}, ${counted(steps, 'paso')}, ${counted(messages, 'mensaje')}, ${counted(faults, 'fallo')}.`,
-    marks: ['paso', 'temporizador', 'evento del entorno', 'fallo', 'resultado', 'mensaje que no ha llegado'],
+      `${counted(members, 'miembro')}, ${counted(steps, 'paso')}, ${counted(messages, 'mensaje')}, ${counted(faults, 'falla')}.`,
+    marks: ['paso', 'temporizador', 'evento del entorno', 'falla', 'resultado', 'mensaje que no ha llegado'],
   },
 )
 const marks = ['●', '○', '▪', '✖', '⇒', '⇢']

@@ -106,7 +106,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     'Siguen solas cuando hay código que les sirve. Si la causa es otra, reinténtelas o cancélelas.',
   ],
   'steps-failing': (each) => [
-    `Con fallos repetidos: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
+    `Con fallas repetidas: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
     'Corrija la causa. Se reintentan solas, o puede ejecutarlas ahora.',
   ],
   'steps-slow': (each) => [
@@ -134,7 +134,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     'Inicie o corrija su consumidor. Si ya no hace falta, elimínela.',
   ],
   'messages-failed': (each) => [
-    `Con fallo: ${many(each, 'mensaje')} de ${each.subject} para ${each.example}`,
+    `Con falla: ${many(each, 'mensaje')} de ${each.subject} para ${each.example}`,
     'Corrija el consumidor y reinténtelos, o descártelos.',
   ],
   'programs-waiting': (each) => [
@@ -142,7 +142,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     'Cada programa necesita su propio miembro. Inicie más miembros.',
   ],
   'tuples-failed': (each) => [
-    `Con fallo: ${many(each, 'tupla')} de ${each.subject}`,
+    `Con falla: ${many(each, 'tupla')} de ${each.subject}`,
     'Corrija el trabajador y reinténtelas, o descártelas.',
   ],
   'tuples-held': (each) => [
@@ -158,7 +158,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     'Envíelos de nuevo si aún hacen falta, y quítelos de la lista.',
   ],
   'runs-failed': (each) => [
-    `Con fallo: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
+    `Con falla: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
     'Corrija la causa y reinténtelas, o elimínelas.',
   ],
 }
