@@ -60,6 +60,7 @@ export function Board({ view, onMove }: { readonly view: View; readonly onMove: 
         <SpaceTime
           {...{ events, lanes, violation }}
           selected={chosen !== undefined && events.includes(chosen) ? chosen : after}
+          countsSteps
           label={t.picture}
           onSelect={setChosen}
         />

@@ -148,7 +148,7 @@ export const t = words(
     departures: {
       loss: 'un enlace confiable perdió un mensaje',
       duplicate: 'un enlace confiable repitió un mensaje',
-      order: 'un mensaje rebasó a otro en un enlace FIFO',
+      order: 'un mensaje adelantó a otro en un enlace FIFO',
       timer: 'un temporizador venció con un mensaje en tránsito',
       call: 'un temporizador venció cuando aún faltaba hacer una llamada',
       crash: 'cayó un miembro que se supone que no cae',

@@ -4,7 +4,7 @@ import type { TraceEvent } from '../../../platform/trace.ts'
 import { hostTimeMsMin, worldName } from '../../../simulator/traces/space-time.ts'
 import { words } from '../language.ts'
 import { fit, type Fitted, neededWidth, shortened, widthOf } from './fit-text.ts'
-import { labelOf, momentText, noteOf, type Phrase, sentence } from './phrases.ts'
+import { labelOf, lamportTimeOf, momentText, noteOf, type Phrase, sentence } from './phrases.ts'
 import { type Arrow, isFault, type Layout, type MarkedViolation, type Row } from './rows.ts'
 
 export interface Viewport {
@@ -17,6 +17,8 @@ export interface Viewport {
 /** The horizontal measures, in pixels. The gutter holds the two times, and does not scroll. */
 export interface Columns {
   readonly isNarrow: boolean
+  readonly countsSteps: boolean
+  readonly hasLamport: boolean
   readonly timeEnd: number
   readonly gutter: number
   readonly laneWidth: number
@@ -41,23 +43,27 @@ const trackGap = 5
 const textGap = 17
 const narrowWidth = 560
 
-const t = words({ time: 'time' }, { time: 'hora' })
+const t = words({ time: 'time', step: 'step' }, { time: 'hora', step: 'paso' })
 
-export function columnsOf({ lanes, rows }: Layout, width: number): Columns {
+export function columnsOf({ lanes, rows }: Layout, width: number, countsSteps = false): Columns {
   const isNarrow = width < narrowWidth
-  const lamport = rows.reduce((most, { event }) => Math.max(most, event.lamport), 0)
+  const lamport = rows.reduce((most, { event }) => Math.max(most, lamportTimeOf(event) ?? -1), -1)
+  const hasLamport = lamport >= 0
   const digitsWidth = (text: string): number => Math.ceil(widthOf(text.replaceAll(/\d/g, '0')))
-  const timeEnd = 6 + Math.max(24, digitsWidth(momentText(rows.at(-1)?.event.atMs ?? 0, isNarrow)))
-  const gutter = timeEnd + 14 + Math.max(digitsWidth(String(lamport)), isNarrow ? 0 : widthOf('Lamport'))
+  const timeEnd =
+    6 + Math.max(24, digitsWidth(countsSteps ? t.step : momentText(rows.at(-1)?.event.atMs ?? 0, isNarrow)))
+  const lamportWidth = 8 + Math.max(digitsWidth(String(lamport)), isNarrow ? 0 : widthOf('Lamport'))
+  const gutter = timeEnd + 6 + (hasLamport ? lamportWidth : 0)
   const longest = lanes.reduce((most, name) => (name.length > most.length ? name : most), '')
   const laneWidthMin = Math.min(Math.max(44, widthOf(longest, 'outcome') + 12), isNarrow ? 80 : 140)
-  return { isNarrow, timeEnd, gutter, laneWidth: Math.max(laneWidthMin, (width - gutter) / Math.max(1, lanes.length)) }
+  const laneWidth = Math.max(laneWidthMin, (width - gutter) / Math.max(1, lanes.length))
+  return { isNarrow, countsSteps, hasLamport, timeEnd, gutter, laneWidth }
 }
 
 export function Drawing(props: Props): JSX.Element {
   const { layout, columns, viewport, selected, member } = props
   const { width, height } = viewport
-  const { gutter, laneWidth, timeEnd, isNarrow } = columns
+  const { gutter, laneWidth, timeEnd, isNarrow, countsSteps, hasLamport } = columns
   const first = Math.max(0, Math.floor(viewport.top / rowHeight))
   const rows = layout.rows.slice(first, first + Math.ceil(height / rowHeight) + 1)
   const lanes = layout.lanes
@@ -105,9 +111,9 @@ export function Drawing(props: Props): JSX.Element {
         ({ kind, event }, index) =>
           kind === 'step' && (
             <text key={index} class={event === selected ? 'times current' : 'times'} y={topOf(index) + lineOffset + 3}>
-              <tspan x={timeEnd}>{momentText(event.atMs, isNarrow)}</tspan>
+              <tspan x={timeEnd}>{countsSteps ? event.atMs : momentText(event.atMs, isNarrow)}</tspan>
               <tspan x={gutter - 6} class="lamport">
-                {event.machine === worldName ? '' : event.lamport}
+                {lamportTimeOf(event)}
               </tspan>
             </text>
           ),
@@ -115,8 +121,8 @@ export function Drawing(props: Props): JSX.Element {
       <rect class="margin" x={0} y={0} width={width} height={headHeight} />
       <path class="rule" d={`M0 ${headHeight}H${width}M${gutter} 0V${height}`} />
       <text class="times" y={20}>
-        <tspan x={timeEnd}>{isRealTime ? t.time : 'ms'}</tspan>
-        <tspan x={gutter - 6}>{isNarrow ? 'L' : 'Lamport'}</tspan>
+        <tspan x={timeEnd}>{countsSteps ? t.step : isRealTime ? t.time : 'ms'}</tspan>
+        {hasLamport && <tspan x={gutter - 6}>{isNarrow ? 'L' : 'Lamport'}</tspan>}
       </text>
       {lanes.map(({ name, x }) => (
         <text key={name} class={name === member ? 'name current' : 'name'} x={x} y={20}>

@@ -24,6 +24,7 @@ const t = words(
     ends: 'ends',
     again: 'again',
     fates: { lost: 'lost', pending: 'has not arrived', unseen: 'receiver not recorded', received: '' },
+    terms: {} as Readonly<Record<string, string>>,
   },
   {
     inputs: {
@@ -46,6 +47,33 @@ const t = words(
     ends: 'termina',
     again: 'de nuevo',
     fates: { lost: 'perdido', pending: 'no ha llegado', unseen: 'receptor sin registrar', received: '' },
+    terms: {
+      'life starts': 'inicio',
+      'peer down': 'aviso de caída',
+      'peer up': 'aviso de regreso',
+      recovered: 'reinicio',
+      note: 'nota',
+      reached: 'alcanza',
+      read: 'lee',
+      exchange: 'intercambia',
+      start: 'inicio',
+      restart: 'reinicio',
+      crash: 'caída',
+      pause: 'pausa',
+      slow: 'lentitud',
+      loss: 'pérdida',
+      duplicate: 'duplicación',
+      reorder: 'desorden',
+      delay: 'retraso',
+      bandwidth: 'ancho de banda',
+      break: 'corte',
+      partition: 'partición',
+      'clock-offset': 'desfase del reloj',
+      'clock-drift': 'deriva del reloj',
+      'clock-jump': 'salto del reloj',
+      'disk-full': 'disco lleno',
+      'sync-failure': 'error del disco',
+    },
   },
 )
 
@@ -94,6 +122,14 @@ export function effectText(effect: TraceEffect): string {
   return sentence(t.effects[effect.kind], ...partsOf(effect))
 }
 
+/**
+ * A step of the lab shows its machine's state, with any clock that the machine keeps. The trace's own clock, which also
+ * counts each message sent, would contradict that one.
+ */
+export function lamportTimeOf({ machine, state, lamport }: TraceEvent): number | undefined {
+  return machine === worldName || state !== undefined ? undefined : lamport
+}
+
 /** Virtual milliseconds, or the time of day of a real host. */
 export function momentText(atMs: number, isBrief = false): string {
   if (atMs < hostTimeMsMin) return fixed(atMs, isBrief ? 1 : 3)
@@ -111,7 +147,13 @@ function causeOf(
     return typeof to === 'string' ? [t.answers(to), ''] : [t.answers(''), partsOf(input, omitted)[1]]
   }
   const [name, detail] = partsOf(input, omitted)
-  return [`${t.inputs[input.kind]} ${name}`, detail]
+  const isNotice = input.kind === 'recovered' || /^(?:life starts|peer down|peer up)\b/.test(name)
+  return [isNotice ? translated(name) : `${t.inputs[input.kind]} ${name}`, detail]
+}
+
+/** For a text that begins with a term of the simulator. The names that a program has chosen are never translated. */
+function translated(text: string): string {
+  return text.replace(/^(?:life |peer )?[\w-]+/, (term) => (Object.hasOwn(t.terms, term) && t.terms[term]) || term)
 }
 
 /** A row leaves out what the protocol of calls needs only for itself. The details of the step have it. */
@@ -124,7 +166,7 @@ function partsOf(
   omitted: readonly string[] = [],
 ): readonly [name: string, detail: string] {
   const whole = content.kind === 'outcome' ? remarkText(content) : accessText(content)
-  if (whole !== undefined) return [whole, '']
+  if (whole !== undefined) return [translated(whole), '']
   const name = shownType(content)
   const fields = Object.entries(content.detail)
     .filter(([field]) => !omitted.includes(field) && (field !== 'operation' || name === content.type))
@@ -145,7 +187,7 @@ function worldPartsOf(event: TraceEvent): readonly [name: string, detail: string
   const { type, detail } = event.input
   if ('text' in detail && typeof detail.text === 'string') return [`${type}: ${detail.text}`, '']
   const fields = Object.entries(detail).filter(([name]) => !['on', 'isOn', 'atMs'].includes(name))
-  return [isLifted(event) ? `${type} ${t.ends}` : type, briefDetail(Object.fromEntries(fields), lengthMax)]
+  return [translated(isLifted(event) ? `${type} ${t.ends}` : type), briefDetail(Object.fromEntries(fields), lengthMax)]
 }
 
 function phrases(...parts: readonly (readonly [string, Phrase['tone']])[]): readonly Phrase[] {

@@ -30,6 +30,8 @@ export interface SpaceTimeProps {
   /** The members, for a trace that grows step by step. Default: those that have taken part. */
   readonly lanes?: readonly string[] | undefined
   readonly violation?: MarkedViolation | undefined
+  /** In a run of the explorer no time passes, and `atMs` numbers the steps. */
+  readonly countsSteps?: boolean | undefined
   /** The name of the picture for screen readers. */
   readonly label: string
   onSelect(event: TraceEvent): void
@@ -82,7 +84,7 @@ const t = words(
 const marks = ['●', '○', '▪', '✖', '⇒', '⇢']
 
 export function SpaceTime(props: SpaceTimeProps): JSX.Element {
-  const { isLive = false, selected, member, violation } = props
+  const { isLive = false, selected, member, violation, countsSteps } = props
   const [held, setHeld] = useState<readonly TraceEvent[]>()
   const [filter, setFilter] = useState<Filter>({})
   const isFollowing = isLive && held === undefined
@@ -106,7 +108,7 @@ export function SpaceTime(props: SpaceTimeProps): JSX.Element {
 
   const scroller = useRef<HTMLDivElement>(null)
   const [seen, setSeen] = useState<Viewport>({ left: 0, top: 0, width: 0, height: 0 })
-  const columns = useMemo(() => columnsOf(layout, seen.width), [layout, seen.width])
+  const columns = useMemo(() => columnsOf(layout, seen.width, countsSteps), [layout, seen.width, countsSteps])
   const fullHeight = headHeight + layout.rows.length * rowHeight + 6
   const topMax = Math.max(0, fullHeight - seen.height)
   const viewport = { ...seen, top: isFollowing ? topMax : Math.min(seen.top, topMax) }
@@ -255,6 +257,7 @@ export function SpaceTime(props: SpaceTimeProps): JSX.Element {
           <StepDetails
             picture={picture}
             event={selected}
+            countsSteps={countsSteps}
             eventIndex={layout.rows[selectedRow]?.eventIndex ?? -1}
             onFollow={(event) => {
               scroller.current?.focus({ preventScroll: true })

@@ -4,13 +4,14 @@ import type { TraceEvent, TraceField } from '../../../platform/trace.ts'
 import { hostTimeMsMin, nameOf, type SpaceTime, worldName } from '../../../simulator/traces/space-time.ts'
 import { number, words } from '../language.ts'
 import { Button, Text } from '../parts.tsx'
-import { effectText, fateTexts, inputText, momentText } from './phrases.ts'
+import { effectText, fateTexts, inputText, lamportTimeOf, momentText } from './phrases.ts'
 
 const effectsShownMax = 50
 
 const t = words(
   {
     lamport: 'Lamport time',
+    step: 'step',
     state: 'State:',
     all: 'All members',
     sending: 'Go to the sending',
@@ -19,6 +20,7 @@ const t = words(
   },
   {
     lamport: 'tiempo de Lamport',
+    step: 'paso',
     state: 'Estado:',
     all: 'Todos los miembros',
     sending: 'Ir al envío',
@@ -31,10 +33,12 @@ export function StepDetails(props: {
   readonly picture: SpaceTime
   readonly event: TraceEvent
   readonly eventIndex: number
+  readonly countsSteps?: boolean | undefined
   onFollow(event: TraceEvent): void
 }): JSX.Element {
   const { picture, event, eventIndex } = props
   const isWorld = event.machine === worldName
+  const moment = `${momentText(event.atMs)}${event.atMs < hostTimeMsMin ? ' ms' : ''}`
   const link = (to: number | undefined, text: string): JSX.Element | undefined => {
     const target = picture.events[to ?? -1]
     return target && <Button onClick={() => props.onFollow(target)}>{text}</Button>
@@ -44,8 +48,9 @@ export function StepDetails(props: {
       <p>
         <b>{isWorld ? (nameOf(event) === worldName ? t.all : nameOf(event)) : event.member}</b>
         <span class="quiet">
-          {` · ${momentText(event.atMs)}${event.atMs < hostTimeMsMin ? ' ms' : ''}`}
-          {!isWorld && <Text>{` · ${t.lamport} ${event.lamport} · ${event.machine}`}</Text>}
+          {` · ${props.countsSteps === true ? `${t.step} ${event.atMs}` : moment}`}
+          {lamportTimeOf(event) !== undefined && ` · ${t.lamport} ${event.lamport}`}
+          {!isWorld && <Text>{` · ${event.machine}`}</Text>}
         </span>
       </p>
       <ul>
