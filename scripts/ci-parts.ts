@@ -146,7 +146,7 @@ export const parts: Readonly<Record<string, Part>> = {
     tests: ['test/platforms/oldest-node'],
   },
   windows: { about: "the short suite on Windows' Node, under Wine", stages: [script('test:windows')] },
-  site: { about: 'the site, and its playground in Chromium', stages: [script('docs', '--check')] },
+  site: { about: 'the site, and its course in Chromium and Firefox', stages: [script('docs', '--check')] },
   'planted-bugs': { about: "whether the gate's seeds find every planted bug", stages: [script('mutants')] },
 }
 

@@ -1,10 +1,12 @@
 /**
  * Bundles the playground, apart from VitePress and with relative paths only:
  *
- *     en.html, es.html, main.js, main.css    what a frame shows
+ *     en.html, en/main.js, main.css          what a lesson's frame shows; "es" has its own page and scripts
  *     lab-worker.js, algorithms/NAME.js      the explorer, and one algorithm at a time
- *     editor.js, algorithms/NAME.txt         for editing: the editor, and the file of the algorithm
- *     sandbox.js, sandbox-worker.js          for running edited code
+ *     en/editor.js, algorithms/NAME.txt      for editing: the editor, and the file of the algorithm
+ *     en/sandbox.js, sandbox-worker.js       for running edited code
+ *     exercise.en.html, en/exercise/         what an exercise's frame shows, and NAME.json for each exercise
+ *     grader-worker.js                       for grading
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -13,8 +15,12 @@ import { build, type BuildOptions, type Plugin } from 'rolldown'
 import { isTest } from '../scripts/layers.ts'
 import { sourceFiles } from '../scripts/source-files.ts'
 import { root } from '../scripts/tools.ts'
+import type { Language } from '../src/lab/course/exercise.ts'
+import { exercises } from '../src/lab/course/exercises.ts'
 import type { AnyAlgorithm } from '../src/lab/protocol/algorithm.ts'
 import { algorithms } from '../src/lab/subjects.ts'
+import { sheetOf } from './exercise-pages.ts'
+import { frameTitles } from './playground-frame.ts'
 
 export interface LabExport {
   readonly path: string
@@ -34,8 +40,6 @@ const polyfill = 'Error.isError ??= (value) => value instanceof Error;'
 export async function buildPlayground(output: string): Promise<void> {
   mkdirSync(join(output, 'algorithms'), { recursive: true })
   const write = (name: string, text: string): void => writeFileSync(join(output, name), text)
-  write('en.html', pageIn('en', 'Playground'))
-  write('es.html', pageIn('es', 'Simulador interactivo'))
   write('main.css', styleSheets.map((path) => compact(readFileSync(join(root, path), 'utf8'))).join(''))
   write(
     'algorithms.txt',
@@ -63,7 +67,21 @@ export async function buildPlayground(output: string): Promise<void> {
       `originals.set('${algorithm.name}', { algorithm: algorithm${at}, imports: { ${fields.join()} } })`,
     )
   }
-  await bundle(join(folder, 'main.tsx'), { dir: output, chunkFileNames: '[name].js' })
+  for (const language of ['en', 'es'] as const) {
+    const { playground, exercise } = frameTitles[language]
+    write(`${language}.html`, pageIn(language, playground, 'main.js'))
+    write(`exercise.${language}.html`, pageIn(language, exercise, 'exercise/exercise-main.js'))
+    // In one bundle, the two would share chunks, and a lesson would load what only an exercise needs.
+    for (const [entry, dir] of Object.entries({ 'main.tsx': '', 'exercise-main.tsx': 'exercise' }))
+      await bundle(
+        join(folder, entry),
+        { dir: join(output, language, dir), chunkFileNames: '[name].js' },
+        onlyIn(language),
+      )
+    for (const each of exercises)
+      write(`${language}/exercise/${each.name}.json`, JSON.stringify(sheetOf(each, language)))
+  }
+  await bundle(join(folder, 'grader-worker.ts'), { dir: output, format: 'iife', intro: polyfill })
   await bundle(join(folder, 'lab-worker.ts'), { dir: output, intro: polyfill })
   const all = generated('virtual:originals', originals.join('\n'))
   await bundle(join(folder, 'sandbox-worker.ts'), { dir: output, format: 'iife', intro: polyfill }, all)
@@ -113,7 +131,7 @@ async function bundle(input: string, output: BuildOptions['output'], ...plugins:
     preserveEntrySignatures: 'allow-extension',
     moduleTypes: { '.css': 'empty' },
     plugins: [consolePreact, ...plugins],
-    checks: { pluginTimings: false },
+    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
     onLog(level, log, handle) {
       // This is how an import of Node's modules shows.
       handle(log.code === 'UNRESOLVED_IMPORT' ? 'error' : level, log)
@@ -133,6 +151,26 @@ const consolePreact: Plugin = {
   },
 }
 
+/** Replaces each constant `words(english, spanish)` by one of the two, so that a page loads only its own language. */
+function onlyIn(language: Language): Plugin {
+  return {
+    name: 'one-language',
+    transform: {
+      filter: { id: /\.tsx?$/, code: '= words(' },
+      handler(code, id) {
+        const values = this.parse(code, { lang: id.endsWith('x') ? 'tsx' : 'ts' })
+          .body.map((node) => (node.type === 'ExportNamedDeclaration' ? node.declaration : node))
+          .flatMap((node) => (node?.type === 'VariableDeclaration' ? node.declarations : []))
+        return values.reduceRight((text, { init }) => {
+          if (init?.type !== 'CallExpression' || !code.startsWith('words(', init.start)) return text
+          const { start, end } = init.arguments[language === 'en' ? 0 : 1] ?? init
+          return text.slice(0, init.start) + code.slice(start, end) + text.slice(init.end)
+        }, code)
+      },
+    },
+  }
+}
+
 function generated(name: string, code: string): Plugin {
   const filter = { id: new RegExp(`^${name}$`) }
   return { name, resolveId: { filter, handler: () => name }, load: { filter, handler: () => code } }
@@ -142,7 +180,7 @@ function compact(css: string): string {
   return css.replace(/\/\*[^]*?\*\//g, '').replace(/\s+/g, ' ')
 }
 
-function pageIn(language: string, title: string): string {
+function pageIn(language: Language, title: string, script: string): string {
   return `<!doctype html>
 <html lang="${language}">
 <meta charset="utf-8">
@@ -150,7 +188,7 @@ function pageIn(language: string, title: string): string {
 <title>${title}</title>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="main.css">
-<script type="module" src="main.js"></script>
+<script type="module" src="${language}/${script}"></script>
 </html>
 `
 }

@@ -8,6 +8,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { sourceFiles } from '../scripts/source-files.ts'
 import { root } from '../scripts/tools.ts'
+import { withExercises } from './exercise-pages.ts'
 import { entriesOf, maintainersHeading, type Section } from './navigation.ts'
 
 export interface Page {
@@ -65,7 +66,7 @@ export function collectPages(navigation: readonly Section[]): { pages: readonly 
     pages.push({ route, text, isForUsers: forUsers.has(path) })
   }
   if (dead.length > 0) throw new Error(`These links lead nowhere:\n${dead.join('\n')}`)
-  return { pages, images }
+  return { pages: withExercises(pages), images }
 }
 
 /** The route of a file or folder of the repository. */

@@ -6,6 +6,11 @@ import { variantOf } from '../src/lab/protocol/variant.ts'
 import { algorithms } from '../src/lab/subjects.ts'
 import { escaped } from '../src/simulator/traces/plain-text.ts'
 
+export const frameTitles = {
+  en: { playground: 'Playground', exercise: 'Editor and grader' },
+  es: { playground: 'Simulador interactivo', exercise: 'Editor y calificador' },
+}
+
 /**
  * @param route - that of the page.
  * @param number - counts the playgrounds of the page from 1.
@@ -15,7 +20,7 @@ export function playgroundFrame(command: string, route: string, number: number):
   const query = new URLSearchParams({ playground: String(number), ...runOf(command) })
   const language = route.endsWith('.es.md') ? 'es' : 'en'
   const path = posix.relative(posix.dirname(route), `playground/${language}.html`)
-  const title = `${language === 'es' ? 'Simulador interactivo' : 'Playground'} ${number}`
+  const title = `${frameTitles[language].playground} ${number}`
   return `<iframe class="playground" title="${title}" src="${escaped(`${path}?${query}`)}"></iframe>`
 }
 

@@ -10,6 +10,9 @@ import axe from 'axe-core'
 import type { BrowserContextOptions, FrameLocator, Page } from 'playwright-core'
 import { sourceFiles } from '../scripts/source-files.ts'
 import { root } from '../scripts/tools.ts'
+import { exerciseOfFile, exercises } from '../src/lab/course/exercises.ts'
+import { gradeOf } from '../src/lab/course/grade.ts'
+import { judgeSchedule } from '../src/lab/course/schedule.ts'
 import { modelOf } from '../src/lab/protocol/model.ts'
 import { variantOf } from '../src/lab/protocol/variant.ts'
 import { algorithms } from '../src/lab/subjects.ts'
@@ -223,6 +226,115 @@ test('members that only an early timer could release count as stuck', () => {
   assert.equal(violation, restlessText)
 })
 
+test('the picture of lesson 4 shows no clock beside that of the machine', async (context) => {
+  const { frame } = await open(context, 'playground.html#playground=1&algorithm=textbook-lamport-clock&members=2')
+  await press(frame, 'Play')
+  await frame.locator('.details', { hasText: /step \d+ .*stamp=/ }).waitFor()
+  assert.doesNotMatch((await frame.locator('.space-time').textContent()) ?? '', /Lamport|\bms\b/)
+})
+
+test('a Spanish playground tells events and errors in Spanish', async (context) => {
+  const { frame } = await open(context, '06-election.es.html')
+  await press(frame, 'Hacer caer: m3')
+  await frame.locator('.details', { hasText: 'falla: caída' }).waitFor()
+  await press(frame, 'Editar el código')
+  await type(frame, '\nMath.random()')
+  await press(frame, 'Ejecutar este código')
+  await says(frame, 'Una máquina no debe usar Math.random; usa context.random. (línea 2)')
+})
+
+test('each exercise has a page in both languages, to which its lesson and the list lead', () => {
+  const read = (path: string): string => readFileSync(join(folder, 'course', path), 'utf8')
+  const lessons = readdirSync(join(folder, 'course')).filter((name) => /^\d\d-[^.]*\.html$/.test(name))
+  for (const { name, lesson } of exercises)
+    for (const ending of ['.html', '.es.html']) {
+      assert.ok(read(`exercises/${name}${ending}`).includes(`?exercise=${name}"`), name)
+      for (const path of [lessons.toSorted()[lesson - 1] ?? '', 'exercises/all.html'])
+        assert.ok(read(path.replace('.html', ending)).includes(`/${name}${ending}"`), `${path}: ${name}`)
+    }
+})
+
+for (const [device, options] of Object.entries(devices)) {
+  test(`an exercise is graded on a ${device}, and its counterexample can be played`, async (context) => {
+    const { page, frame } = await open(context, 'exercises/repair-exclusion.es.html', options)
+    await graded(frame, 'Aún sin calificar')
+    const loaded = await frame.locator('html').evaluate(() => performance.getEntries().map(({ name }) => name))
+    assert.doesNotMatch(loaded.join(), /grader-worker/)
+    await press(frame, 'Calificar')
+    await graded(frame, /^0 de \d+ puntos/)
+    await frame.getByRole('button', { name: 'Ver la ejecución' }).first().press('Enter')
+    await says(frame, 'Se viola una propiedad')
+    await assertAccessible(page)
+    await press(frame, 'Deshacer')
+    await says(frame, 'Hasta ahora no se viola')
+  })
+}
+
+test('a played run becomes the solution of an exercise, which is downloaded under its name', async (context) => {
+  const { page, frame } = await open(context, 'exercises/break-exclusion.html')
+  const right = readFileSync(join(root, 'test/course/solutions/break-exclusion/right.txt'), 'utf8')
+  await type(frame, right.trim().replace(/\n.*$/, ''))
+  await press(frame, 'Grade')
+  await press(frame, 'Show the run: violation')
+  await says(frame, 'No claim is broken so far')
+  await frame.locator('.flights button.work').first().press('Enter')
+  await says(frame, 'A claim is broken')
+  await press(frame, 'Use this run as my solution')
+  await graded(frame, '10 of 10 points. Solved!')
+  const [download] = await Promise.all([page.waitForEvent('download'), press(frame, 'Download break-exclusion.txt')])
+  const exercise = exerciseOfFile(download.suggestedFilename())
+  assert.ok(exercise?.kind === 'break')
+  const verdicts = judgeSchedule(exercise, readFileSync(await download.path(), 'utf8'), 'en')
+  assert.equal(gradeOf(exercise, verdicts, 'en').points, 10)
+})
+
+test('work on an exercise survives a reload and a reset, and two tabs show the same', async (context) => {
+  const { page, frame } = await open(context, 'exercises/predict-lamport.html')
+  await type(frame, 'a = 41')
+  await page.reload()
+  await holds(frame, 'a = 41')
+  const tab = await page.context().newPage()
+  await tab.goto(`${address}course/exercises/predict-lamport.es.html`)
+  const other = tab.frameLocator('iframe.playground')
+  await type(other, 'a = 42')
+  await holds(frame, 'a = 42')
+  await press(frame, 'Restore the skeleton')
+  await holds(other, 'd =')
+  await press(frame, 'Bring my work back')
+  await holds(other, 'a = 42')
+
+  await page.evaluate(`for (let size = 1 << 23, key = 0; size > 0; )
+    try { localStorage.setItem(key++, 'x'.repeat(size)) } catch { size >>= 1 }`)
+  await type(frame, 'a = 43 # This does not fit.')
+  await frame.getByText('cannot keep your work').waitFor()
+  await frame.locator('html').evaluate(() => dispatchEvent(new Event('focus')))
+  await holds(frame, 'a = 43')
+  await page.evaluate('localStorage.clear()')
+  await type(frame, 'a = 44')
+  await frame.getByText('Your work is kept').waitFor()
+  assertQuiet(page)
+})
+
+test('an exercise works without storage, and after the grader has failed to load or was stopped', async (context) => {
+  const { page, frame } = await open(context, 'exercises/write-exclusion.html')
+  await page.addInitScript(`if (location.pathname.includes('/playground/'))
+    Object.defineProperty(window, 'localStorage', { get() { throw new DOMException('', 'SecurityError') } })`)
+  await page.reload()
+  await frame.getByText('cannot keep your work').waitFor()
+  await page.route('**/grader-worker.js', (route) => route.abort(), { times: 1 })
+  await press(frame, 'Grade')
+  await graded(frame, 'could not be loaded')
+  // No count sees the steps of a regular expression.
+  await type(frame, `/(a+)+\\1b/.test('a'.repeat(99))`)
+  await press(frame, 'Grade')
+  await frame.locator('iframe').waitFor({ state: 'attached' })
+  await press(frame, 'Stop grading')
+  await graded(frame, 'there is no grade')
+  await type(frame, 'export default { initial: () => ({}), step() { for (;;); } }')
+  await press(frame, 'Grade')
+  await frame.getByText('The rule "ends" is broken at line 1').first().waitFor()
+})
+
 async function open(
   context: TestContext,
   path: string,
@@ -254,10 +366,22 @@ function says(frame: FrameLocator, text: string): Promise<void> {
   return frame.locator('.verdict', { hasText: text }).waitFor()
 }
 
-async function run(frame: FrameLocator, code: string): Promise<void> {
+function graded(frame: FrameLocator, text: string | RegExp): Promise<void> {
+  return frame.locator('.grade', { hasText: text }).waitFor()
+}
+
+function holds(frame: FrameLocator, text: string): Promise<void> {
+  return frame.locator('.cm-content', { hasText: text }).waitFor()
+}
+
+async function type(frame: FrameLocator, code: string): Promise<void> {
   await frame.locator('.cm-content').press('ControlOrMeta+a')
   await frame.locator('.cm-content').page().keyboard.insertText(code)
-  await frame.locator('.cm-content', { hasText: code.slice(-10) }).waitFor()
+  await holds(frame, code.slice(-10))
+}
+
+async function run(frame: FrameLocator, code: string): Promise<void> {
+  await type(frame, code)
   await press(frame, 'Run this code')
 }
 

@@ -8,8 +8,11 @@ import { PlayedRun } from './played-run.ts'
 import { search } from './search.ts'
 
 export function answer(algorithm: AnyAlgorithm, request: Request): View {
+  return viewOf(variantOf(algorithm, parseVariantName(request.variant)), request)
+}
+
+export function viewOf(variant: Variant, request: Request): View {
   const { action } = request
-  const variant = variantOf(algorithm, parseVariantName(request.variant))
   const { min, max } = variant.algorithm.members
   const members = Math.min(max, Math.max(min, request.members ?? modelOf(variant).members.length))
   const run = new PlayedRun(variant, members)

@@ -35,7 +35,7 @@ export function CodePanel(props: {
           fetchText(`algorithms/${encodeURIComponent(props.algorithm)}.txt`),
       ])
       if (parent.current === null) return undefined
-      const opened: Editor = openEditor(parent.current, text, t.code, () => run(opened))
+      const opened: Editor = openEditor(parent.current, { text, label: t.code, onRun: () => run(opened) })
       setEditor(opened)
       return opened
     }

@@ -1,16 +1,34 @@
 /** The editor, which is loaded only when a student opens it. */
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
 import { typescriptLanguage } from '@codemirror/lang-javascript'
-import { bracketMatching, indentOnInput, syntaxHighlighting } from '@codemirror/language'
+import { bracketMatching, indentOnInput, StreamLanguage, syntaxHighlighting } from '@codemirror/language'
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view'
 import { classHighlighter } from '@lezer/highlight'
 
 export interface Editor {
-  readonly text: string
+  /** The student can undo an assignment. */
+  text: string
   close(): void
 }
 
-export function openEditor(parent: Element, text: string, label: string, onRun: () => void): Editor {
+export interface EditorOptions {
+  readonly text: string
+  readonly label: string
+  /** For answers and schedules, in which `#` starts a comment. Default: TypeScript. */
+  readonly isPlain?: boolean
+  readonly onRun: () => void
+  readonly onChange?: (text: string) => void
+}
+
+const plainLanguage = StreamLanguage.define({
+  token(stream) {
+    if (stream.match(/^#.*/)) return 'comment'
+    stream.match(/^\S*\s*/)
+    return null
+  },
+})
+
+export function openEditor(parent: Element, { text, label, isPlain, onRun, onChange }: EditorOptions): Editor {
   const view = new EditorView({
     parent,
     doc: text,
@@ -20,7 +38,7 @@ export function openEditor(parent: Element, text: string, label: string, onRun: 
       history(),
       indentOnInput(),
       bracketMatching(),
-      typescriptLanguage,
+      isPlain ? plainLanguage : typescriptLanguage,
       syntaxHighlighting(classHighlighter),
       keymap.of([
         ...['Ctrl-Enter', 'Mod-Enter'].map((key) => ({ key, run: () => (onRun(), true) })),
@@ -28,12 +46,16 @@ export function openEditor(parent: Element, text: string, label: string, onRun: 
         ...historyKeymap,
       ]),
       EditorView.lineWrapping,
-      EditorView.contentAttributes.of({ 'aria-label': label, lang: 'en', tabindex: '0' }),
+      EditorView.contentAttributes.of({ 'aria-label': label, ...(!isPlain && { lang: 'en' }), tabindex: '0' }),
+      EditorView.updateListener.of(({ docChanged, state }) => docChanged && onChange?.(state.doc.toString())),
     ],
   })
   return {
     get text() {
       return view.state.doc.toString()
+    },
+    set text(insert) {
+      view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert }, userEvent: 'replace' })
     },
     close: () => view.destroy(),
   }

@@ -4,39 +4,20 @@
  */
 import { render } from 'preact'
 import { givenRun, link, linkedRun, page } from './address.ts'
+import { frameRoot } from './frame.ts'
 import type { Run } from './messages.ts'
 import { Playground } from './playground.tsx'
 import { Session } from './session.ts'
 
-const root = document.body.appendChild(document.createElement(frameElement === null ? 'main' : 'div'))
+const root = frameRoot()
 let session: Session | undefined
 let openings = 0
-
-new ResizeObserver(() => {
-  ;(frameElement as HTMLElement | null)?.style.setProperty('height', `${root.offsetHeight}px`)
-}).observe(root)
-
-if (frameElement !== null) followTheme(page.document.documentElement)
 
 // A link to a run can also be pasted into a page that is already open.
 const leaving = new AbortController()
 page.addEventListener('hashchange', () => void open(), { signal: leaving.signal })
 addEventListener('pagehide', ({ persisted }) => persisted || leaving.abort())
 void open()
-
-/** The console's styles follow the system's theme, but the site has a switch for it. */
-function followTheme(site: HTMLElement): void {
-  const darkRules = [...(document.styleSheets[0]?.cssRules ?? [])]
-    .filter((rule) => rule instanceof CSSMediaRule)
-    .filter(({ media }) => media.mediaText.includes('dark'))
-  const follow = (): void => {
-    const isDark = site.classList.contains('dark')
-    document.documentElement.style.colorScheme = isDark ? 'dark' : 'light'
-    for (const { media } of darkRules) media.mediaText = isDark ? 'all' : 'not all'
-  }
-  new MutationObserver(follow).observe(site, { attributeFilter: ['class'] })
-  follow()
-}
 
 async function open(): Promise<void> {
   const linked = await linkedRun().catch((error: Error) => error)

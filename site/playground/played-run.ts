@@ -20,6 +20,7 @@ import { Transitions } from '../../src/simulator/explorer/transition.ts'
 import { encodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { type Departure, type FlightView, type MemberView, movesMax, type Offer, type View } from './messages.ts'
 import { choiceOf, moveOf } from './moves.ts'
+import { shownEvents } from './shown-events.ts'
 
 /** A seed prefers work to a timer, a restart or a fault by this factor, so that most runs get somewhere. */
 const workWeight = 12
@@ -84,7 +85,7 @@ export class PlayedRun {
       moves: this.choices.map(moveOf),
       members: global.members.map((member, at) => memberView(member, this.#before.members[at], offered)),
       flights: this.#flightViews(offered),
-      events,
+      events: shownEvents(events),
       // Few algorithms mind a late call, so it is named only as the possible cause of a violation.
       departures: [...this.#departures].filter((each) => each !== 'call' || violation !== undefined),
       isAtRest: isAtRest(global),

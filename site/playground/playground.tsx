@@ -14,11 +14,9 @@ import { t } from './words.ts'
 /** @param linked - a run from the URL whose code waits for a click. */
 export function Playground(props: { readonly session: Session; readonly linked: Run | undefined }): JSX.Element {
   const { session } = props
-  const { run, view, activity, undone } = session
+  const { run, view } = session
   const [linked, setLinked] = useState(props.linked)
   const [editor, setEditor] = useState<'shown' | 'hidden' | undefined>(linked && 'shown')
-  const [seed, setSeed] = useState(1)
-  const [hasFaults, setHasFaults] = useState(false)
   const [algorithm = ''] = (linked ?? run).variant.split(',')
   const change = (changed: (from: Run) => Partial<Run>): void => void session.change(changed)
   const runCode = (code: string | undefined): void => {
@@ -38,7 +36,6 @@ export function Playground(props: { readonly session: Session; readonly linked: 
       onRun={runCode}
     />
   )
-  const isOpen = view !== undefined && view.violation === undefined && run.moves.length < movesMax
   const hasMoves = run.moves.length > 0
   // The editor has one place in both cases, so that it keeps its text when the code of a link has run.
   return (
@@ -75,57 +72,73 @@ export function Playground(props: { readonly session: Session; readonly linked: 
         <p class="notice warning">{t.linked}</p>
       )}
       {codePanel}
-      {linked === undefined && (
-        <>
-          <div class="tools">
-            <Tool isOn={hasMoves} onClick={() => change(({ moves }) => ({ moves: moves.slice(0, -1) }))}>
-              {t.undo}
-            </Tool>
-            <Tool
-              isOn={undone.length > 0}
-              onClick={() => change(({ moves }) => ({ moves: [...moves, ...session.undone.slice(0, 1)] }))}
-            >
-              {t.redo}
-            </Tool>
-            <Tool
-              isOn={hasMoves || view === undefined}
-              onClick={() => change(() => (view === undefined ? givenRun : { moves: [] }))}
-            >
-              {t.reset}
-            </Tool>
-            <Tool
-              isOn={isOpen}
-              onClick={() => (activity === 'searching' ? session.stop() : void session.search(false))}
-            >
-              {activity === 'searching' ? t.stop : t.search}
-            </Tool>
-            <span class="together">
-              <Tool
-                isOn={isOpen}
-                onClick={() => (activity === 'playing' ? session.stop() : void session.play(seed, hasFaults))}
-              >
-                {activity === 'playing' ? t.pause : t.play}
-              </Tool>
-              <label>
-                {t.seed}
-                <input
-                  type="number"
-                  min={0}
-                  defaultValue="1"
-                  onInput={({ currentTarget }) => setSeed(Math.trunc(currentTarget.valueAsNumber) || 0)}
-                />
-              </label>
-              <label>
-                <input type="checkbox" checked={hasFaults} onChange={() => setHasFaults(!hasFaults)} />
-                {t.withFaults}
-              </label>
-            </span>
-          </div>
-          <Verdict session={session} />
-          {view !== undefined && (
-            <Board view={view} onMove={(move) => change(({ moves }) => ({ moves: [...moves, move] }))} />
-          )}
-        </>
+      {linked === undefined && <RunPanel session={session} first={givenRun} />}
+    </>
+  )
+}
+
+export function RunPanel(props: {
+  readonly session: Session
+  /** The run to start over with if the session has none to show. */
+  readonly first: Run
+  /** Leaves out the search, where finding the bug is the exercise. */
+  readonly isManual?: boolean
+}): JSX.Element {
+  const { session, first, isManual } = props
+  const { run, view, activity, undone } = session
+  const [seed, setSeed] = useState(1)
+  const [hasFaults, setHasFaults] = useState(false)
+  const change = (changed: (from: Run) => Partial<Run>): void => void session.change(changed)
+  const isOpen = view !== undefined && view.violation === undefined && run.moves.length < movesMax
+  const hasMoves = run.moves.length > 0
+  return (
+    <>
+      <div class="tools">
+        <Tool isOn={hasMoves} onClick={() => change(({ moves }) => ({ moves: moves.slice(0, -1) }))}>
+          {t.undo}
+        </Tool>
+        <Tool
+          isOn={undone.length > 0}
+          onClick={() => change(({ moves }) => ({ moves: [...moves, ...session.undone.slice(0, 1)] }))}
+        >
+          {t.redo}
+        </Tool>
+        <Tool
+          isOn={hasMoves || view === undefined}
+          onClick={() => change(() => (view === undefined ? first : { moves: [] }))}
+        >
+          {t.reset}
+        </Tool>
+        {!isManual && (
+          <Tool isOn={isOpen} onClick={() => (activity === 'searching' ? session.stop() : void session.search(false))}>
+            {activity === 'searching' ? t.stop : t.search}
+          </Tool>
+        )}
+        <span class="together">
+          <Tool
+            isOn={isOpen}
+            onClick={() => (activity === 'playing' ? session.stop() : void session.play(seed, hasFaults))}
+          >
+            {activity === 'playing' ? t.pause : t.play}
+          </Tool>
+          <label>
+            {t.seed}
+            <input
+              type="number"
+              min={0}
+              defaultValue="1"
+              onInput={({ currentTarget }) => setSeed(Math.trunc(currentTarget.valueAsNumber) || 0)}
+            />
+          </label>
+          <label>
+            <input type="checkbox" checked={hasFaults} onChange={() => setHasFaults(!hasFaults)} />
+            {t.withFaults}
+          </label>
+        </span>
+      </div>
+      <Verdict session={session} />
+      {view !== undefined && (
+        <Board view={view} onMove={(move) => change(({ moves }) => ({ moves: [...moves, move] }))} />
       )}
     </>
   )
@@ -179,7 +192,11 @@ function standing({ moves, violation, blocked, isAtRest }: View): ComponentChild
 }
 
 /** A button that keeps the focus when it is switched off. */
-function Tool(props: { readonly isOn: boolean; readonly onClick: () => void; readonly children: string }): JSX.Element {
+export function Tool(props: {
+  readonly isOn: boolean
+  readonly onClick: () => void
+  readonly children: string
+}): JSX.Element {
   return (
     <button type="button" aria-disabled={!props.isOn} onClick={() => props.isOn && props.onClick()}>
       {props.children}

@@ -8,12 +8,15 @@
  * so each is checked here before the page shows it as text.
  */
 import { checkedEvent } from '../../src/simulator/traces/trace-lines.ts'
+import { graderPath } from './grader-messages.ts'
 import { type Answer, departures, movesMax, offerKinds, searchMs } from './messages.ts'
 import { fetchText, type Runner } from './runner.ts'
 import { t } from './words.ts'
 
 /** The time for an answer, beyond that of a search. */
 const answerMs = 5_000
+/** The grader stops a loop by a count, which also makes the code slower. */
+const countedAnswerMs = 60_000
 const answerLengthMax = 8_000_000
 const listLengthMax = 10_000
 
@@ -32,8 +35,29 @@ const relay = `onmessage = ({ source, data: script, ports: [port] }) => {
   }
 }`
 
-export async function openSandbox(): Promise<Runner> {
-  const script = await fetchText('sandbox-worker.js')
+export interface Sandbox {
+  /** One request at a time. Returns the Worker's text, or undefined if the time runs out or the sandbox closes. */
+  ask(request: object, limitMs: number): Promise<string | undefined>
+  close(): void
+}
+
+export async function openSandboxedRunner(path: string): Promise<Runner> {
+  const sandbox = await openSandbox(path)
+  return {
+    async ask(request) {
+      const limitMs =
+        (path === graderPath ? countedAnswerMs : answerMs) + (request.action?.kind === 'search' ? searchMs : 0)
+      const json = await sandbox.ask(request, limitMs)
+      if (json === undefined) throw new Error(t.loops(limitMs / 1_000))
+      return checkedAnswer(json)
+    },
+    close: () => sandbox.close(),
+  }
+}
+
+/** @param path - that of the Worker's script. */
+export async function openSandbox(path: string): Promise<Sandbox> {
+  const script = await fetchText(path)
   const frame = document.createElement('iframe')
   frame.hidden = true
   frame.sandbox.add('allow-scripts')
@@ -42,18 +66,22 @@ export async function openSandbox(): Promise<Runner> {
   frame.onload = () => frame.contentWindow?.postMessage(script, '*', [port2])
   document.body.append(frame)
   await new Promise((resolve) => (port.onmessage = resolve))
+  let settle: ((json?: string) => void) | undefined
+  port.onmessage = ({ data }: MessageEvent<string>) => settle?.(data)
   return {
-    ask: (request) =>
-      new Promise((resolve, reject) => {
-        const limitMs = answerMs + (request.action?.kind === 'search' ? searchMs : 0)
-        const timer = setTimeout(() => reject(new Error(t.loops(limitMs / 1_000))), limitMs)
-        port.onmessage = ({ data }: MessageEvent<string>) => {
+    ask: (request, limitMs) =>
+      new Promise((resolve) => {
+        const timer = setTimeout(() => settle?.(), limitMs)
+        settle = (json) => {
           clearTimeout(timer)
-          resolve(checkedAnswer(data))
+          resolve(json)
         }
         port.postMessage(request)
       }),
-    close: () => frame.remove(),
+    close() {
+      settle?.()
+      frame.remove()
+    },
   }
 }
 

@@ -21,11 +21,14 @@ export class Session {
   undone: readonly string[] = []
   activity: 'playing' | 'searching' | undefined
   onChange: () => void = () => undefined
+  readonly #sandboxPath: string
   #turn = Promise.resolve()
   #runner: { readonly code: string | undefined; readonly opened: Promise<Runner> } | undefined
   #stopping = new AbortController()
 
-  constructor(run: Run) {
+  /** @param sandboxPath - the script of the Worker for a run with code. */
+  constructor(run: Run, sandboxPath = 'sandbox-worker.js') {
+    this.#sandboxPath = sandboxPath
     this.run = run
   }
 
@@ -79,8 +82,11 @@ export class Session {
         signal?.throwIfAborted()
         const stopped = new Promise<never>((_, reject) => signal?.addEventListener('abort', reject))
         const answer = await Promise.race([this.#open(request.code).then((runner) => runner.ask(request)), stopped])
-        if ('error' in answer) throw new Error(answer.error)
-        this.#accept(request, await translated(answer))
+        if ('error' in answer) throw new Error(await translated(answer.error))
+        const [violation, blocked] = await Promise.all([answer.violation, answer.blocked].map(translated))
+        for (const { type, detail } of answer.events.flatMap(({ effects }) => effects))
+          if (type === 'note:' && 'text' in detail) detail.text = await translated(String(detail.text))
+        this.#accept(request, { ...answer, violation, blocked })
       } catch (error) {
         // A new Worker also tries again to load what this one could not.
         this.#endWorker()
@@ -106,7 +112,10 @@ export class Session {
   /** Each version of the code gets a new sandbox, in which no earlier one has left anything. */
   #open(code: string | undefined): Promise<Runner> {
     if (this.#runner?.code !== code) this.#endWorker()
-    this.#runner ??= { code, opened: code === undefined ? Promise.resolve(openLabWorker()) : loadSandbox() }
+    this.#runner ??= {
+      code,
+      opened: code === undefined ? Promise.resolve(openLabWorker()) : loadSandbox(this.#sandboxPath),
+    }
     return this.#runner.opened
   }
 
@@ -120,18 +129,15 @@ export class Session {
 }
 
 /** The phrases are loaded with the first verdict. If that fails, the verdict stays in English. */
-async function translated(view: View): Promise<View> {
-  const { violation, blocked } = view
-  if (language === 'en' || (violation ?? blocked) === undefined) return view
-  const { verdictInSpanish } = await import('../../src/lab/spanish/verdicts.ts').catch(() => ({
-    verdictInSpanish: String,
-  }))
-  return { ...view, violation: violation && verdictInSpanish(violation), blocked: blocked && verdictInSpanish(blocked) }
+async function translated(text: string | undefined): Promise<string | undefined> {
+  if (language === 'en' || text === undefined) return text
+  const phrases = await import('./spanish.ts').catch(() => undefined)
+  return phrases?.inSpanish(text) ?? text
 }
 
-async function loadSandbox(): Promise<Runner> {
-  const { openSandbox } = await import('./sandbox.ts').catch((cause: unknown) => {
+async function loadSandbox(path: string): Promise<Runner> {
+  const { openSandboxedRunner } = await import('./sandbox.ts').catch((cause: unknown) => {
     throw new Error(t.notLoaded('sandbox.js'), { cause })
   })
-  return await openSandbox()
+  return await openSandboxedRunner(path)
 }

@@ -36,7 +36,7 @@ export async function* judge(
 }
 
 /** Removes what editors and copying add unseen. */
-function cleaned(text: string): string {
+export function cleaned(text: string): string {
   return text
     .replace(/\r*\n|\r/g, '\n')
     .replace(/\p{Zs}/gu, ' ')

@@ -10,6 +10,12 @@ export function fileNameOf(exercise: Exercise): string {
   return `${exercise.name}.${'levels' in exercise ? 'ts' : 'txt'}`
 }
 
+/** How the points are earned; empty for questions. */
+export function scoringOf(exercise: Exercise, language: Language): string {
+  if (exercise.kind === 'predict') return ''
+  return exercise.kind === 'break' ? scheduleHelp(exercise, language) : levelsText(exercise, language)
+}
+
 export function skeletonOf(exercise: Exercise, language: Language): string {
   const mark = 'levels' in exercise ? '//' : '#'
   const comment = (text: string): string =>

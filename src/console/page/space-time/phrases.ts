@@ -2,7 +2,7 @@
 import type { TraceEffect, TraceEvent, TraceInput } from '../../../platform/trace.ts'
 import { accessText, changesOf, remarkText, shownType } from '../../../simulator/traces/describe-event.ts'
 import { briefDetail } from '../../../simulator/traces/plain-text.ts'
-import { hostTimeMsMin, isLifted, worldName } from '../../../simulator/traces/space-time.ts'
+import { hostTimeMsMin, isLifted, isLoss, worldName } from '../../../simulator/traces/space-time.ts'
 import { duration, fixed, size, words } from '../language.ts'
 import { visible } from '../parts.tsx'
 import { isFault, type Row } from './rows.ts'
@@ -20,6 +20,7 @@ const t = words(
     receives: (what: string, from: string) => `receives from ${from}: ${what}`,
     sends: (what: string, to: string) => `sends to ${to}: ${what}`,
     answers: (operation: string) => `answers ${operation}`,
+    loses: (to: string) => `lose: a message to ${to}`,
     fault: 'fault:',
     ends: 'ends',
     again: 'again',
@@ -43,6 +44,7 @@ const t = words(
     receives: (what: string, from: string) => `recibe de ${from}: ${what}`,
     sends: (what: string, to: string) => `envía a ${to}: ${what}`,
     answers: (operation: string) => (operation === '' ? 'responde' : `responde a ${operation}`),
+    loses: (to: string) => `se pierde un mensaje a ${to}`,
     fault: 'falla:',
     ends: 'termina',
     again: 'de nuevo',
@@ -185,7 +187,8 @@ function sizeText(value: unknown): string | undefined {
 
 function worldPartsOf(event: TraceEvent): readonly [name: string, detail: string] {
   const { type, detail } = event.input
-  if ('text' in detail && typeof detail.text === 'string') return [`${type}: ${detail.text}`, '']
+  if ('text' in detail && typeof detail.text === 'string')
+    return [isLoss(event) ? t.loses(detail.text.replace(/.* /, '')) : `${type}: ${detail.text}`, '']
   const fields = Object.entries(detail).filter(([name]) => !['on', 'isOn', 'atMs'].includes(name))
   return [translated(isLifted(event) ? `${type} ${t.ends}` : type), briefDetail(Object.fromEntries(fields), lengthMax)]
 }

@@ -273,7 +273,9 @@ export function SpaceTime(props: SpaceTimeProps): JSX.Element {
       </div>
       <p class="key quiet">
         <span id={summaryId}>
-          {!isFollowing && t.counts(picture.members.length, events.length, picture.messages.length, faults)} {t.keys}
+          {!isFollowing &&
+            t.counts((props.lanes ?? picture.members).length, events.length, picture.messages.length, faults)}{' '}
+          {t.keys}
         </span>
         {marks.map((mark, index) => (
           <span key={mark} aria-hidden="true">

@@ -39,6 +39,8 @@ export function StepDetails(props: {
   const { picture, event, eventIndex } = props
   const isWorld = event.machine === worldName
   const moment = `${momentText(event.atMs)}${event.atMs < hostTimeMsMin ? ' ms' : ''}`
+  // The explorer records all members, also one that has made no step yet.
+  const fates = props.countsSteps === true ? { ...fateTexts, unseen: fateTexts.pending } : fateTexts
   const link = (to: number | undefined, text: string): JSX.Element | undefined => {
     const target = picture.events[to ?? -1]
     return target && <Button onClick={() => props.onFollow(target)}>{text}</Button>
@@ -62,7 +64,7 @@ export function StepDetails(props: {
           return (
             <li key={position}>
               <Text>{effectText(effect)}</Text>{' '}
-              {sent && (link(sent.arrivals[0], t.arrival) ?? <span class="quiet">({fateTexts[sent.fate]})</span>)}
+              {sent && (link(sent.arrivals[0], t.arrival) ?? <span class="quiet">({fates[sent.fate]})</span>)}
             </li>
           )
         })}
