@@ -51,10 +51,20 @@ export function publishedFiles(entryPoints: readonly string[]): ReadonlyMap<stri
 }
 
 export function exportsOf(path: string, texts: ReadonlyMap<string, string>): Declaration[] {
+  return [...exportsByName(path, texts).values()]
+}
+
+/** The keys are the names that a program imports, which can differ from the declared ones. */
+export function exportsByName(path: string, texts: ReadonlyMap<string, string>): ReadonlyMap<string, Declaration> {
   const text = texts.get(path) ?? ''
   const listed = [...text.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].flatMap(([, list = '']) => namesIn(list))
   const own = [...text.matchAll(/^export (?:declare )?(?:abstract )?\w+ (\w+)/gm)].map(([, name = '']) => name)
-  return [...new Set([...listed.map(({ local }) => local), ...own])].flatMap((name) => resolve(path, name, texts) ?? [])
+  return new Map(
+    [...listed.map(({ local }) => local), ...own].flatMap((name) => {
+      const declaration = resolve(path, name, texts)
+      return declaration === undefined ? [] : [[name, declaration]]
+    }),
+  )
 }
 
 /** The types of this package that a declaration names. */

@@ -3,7 +3,7 @@
  * With `--check` it then plays in the result with a browser.
  *
  * The pages are written for the repository. They are copied to site/build/pages with their links rewritten, and VitePress
- * builds that copy. TypeDoc's pages are added as they are. At the end every link of the result is checked.
+ * builds that copy. At the end every link of the result is checked.
  */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,13 +11,16 @@ import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { build } from 'vitepress'
-import { root } from '../scripts/tools.ts'
-import { buildApi } from './api.ts'
+import { compileSources, root } from '../scripts/tools.ts'
+import { icon } from '../src/console/assets.ts'
+import { apiPages } from './api.ts'
 import { buildPlayground } from './build-playground.ts'
 import { deadLinks } from './dead-links.ts'
+import { landingPages } from './landing.ts'
 import { llmsFiles } from './llms.ts'
 import { readNavigation } from './navigation.ts'
 import { collectPages } from './pages.ts'
+import { searchDocuments } from './search/documents.ts'
 import { serve } from './serve.ts'
 
 const { values } = parseArgs({
@@ -35,21 +38,23 @@ const output = join(root, 'build', 'site')
 
 rmSync(work, { recursive: true, force: true })
 const navigation = readNavigation()
-const { pages, images } = collectPages(navigation)
-const api = await buildApi(work, base)
-for (const { route, text, isForUsers } of [...pages, ...api.pages]) {
-  // The site around a page is in English.
-  const body = route.endsWith('.es.md') ? `<div lang="es">\n\n${text}\n</div>\n` : text
-  write(join(work, 'pages', route), isForUsers ? body : `---\nsearch: false\n---\n\n${body}`)
-}
+const compiled = await compileSources(root)
+if (compiled.code !== 0) fail(`The sources do not compile:\n${compiled.output}`)
+const { pages: manual, images } = collectPages(navigation)
+const pages = [...manual, ...apiPages(manual)]
+for (const { route, text } of [...pages, ...landingPages(manual)]) write(join(work, 'pages', route), text)
+write(join(work, 'pages', 'public', 'logo.svg'), icon)
 for (const { path, route } of images) cpSync(join(root, path), join(work, 'pages', route))
 
 await build(join(root, 'site'), { base, outDir: output })
 await buildPlayground(join(output, 'playground'))
-cpSync(api.folder, join(output, 'api'), { recursive: true })
-for (const [name, text] of llmsFiles(navigation, [...pages, ...api.pages], base)) write(join(output, name), text)
+const searched = searchDocuments(navigation, pages)
+write(join(output, 'search.json'), JSON.stringify(searched))
+for (const [name, text] of llmsFiles(navigation, pages, base)) write(join(output, name), text)
+// Vite renames the pictures, and the Markdown copies link to the original names.
+for (const { path, route } of images) cpSync(join(root, path), join(output, route))
 
-const dead = deadLinks(output, base)
+const dead = deadLinks(output, base, searched)
 if (dead.length > 0) fail(`These links lead nowhere:\n${dead.join('\n')}`)
 if (values.check) {
   const env = { ...process.env, SITE_BASE: base }

@@ -1,24 +1,21 @@
 /** How VitePress builds the pages that build.ts has prepared. */
-import type { DefaultTheme, MarkdownRenderer, UserConfig } from 'vitepress'
-import { entryPoints } from './api.ts'
-import { entriesOf, readNavigation, type Section } from './navigation.ts'
-import { routeOf } from './pages.ts'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { MarkdownRenderer, UserConfig } from 'vitepress'
+import { anchorOf, plainText } from './markdown.ts'
+import { linkOf, type Menus, menusOf } from './menus.ts'
+import { readNavigation } from './navigation.ts'
 import { playgroundFrame } from './playground-frame.ts'
+import { languageOf, words as themeWords } from './theme/words.ts'
 
-export function config(): UserConfig<DefaultTheme.Config> {
-  const navigation = readNavigation()
-  const api = entryPoints.map(({ name, route }) => ({ text: name, link: linkOf(route) }))
-  const sidebar = navigation.map((section, at) => {
-    const item = sidebarItemOf(section)
-    if (section.title === 'Reference') item.items.push({ text: 'API', collapsed: true, items: api })
-    return { ...item, collapsed: at > 0 }
-  })
-  const nav = navigation
-    .filter(({ title }) => ['Tutorials', 'Recipes', 'Guides', 'Reference', 'Course'].includes(title))
-    .map((section) => ({ text: section.title, link: linkOf(routeOf(entriesOf(section)[0]?.path ?? 'README.md')) }))
+/** About so many characters of a table fit across a phone. */
+const phoneCharacters = 34
+
+export function config(): UserConfig<Menus> {
   return {
     title: 'Cardumen',
-    description: 'Durable workflows, queues, objects, locks and calls for Node.',
+    lang: 'en',
+    description: themeWords.en.description,
     srcDir: 'build/pages',
     cacheDir: 'build/cache',
     // Otherwise each page would repeat the navigation and the list of all pages in a script.
@@ -27,61 +24,34 @@ export function config(): UserConfig<DefaultTheme.Config> {
     router: { prefetchLinks: false },
     // dead-links.ts checks the result, anchors included.
     ignoreDeadLinks: true,
-    head: [['link', { rel: 'icon', href: 'data:,' }]],
+    scrollOffset: 80,
+    transformHead: ({ siteData }) => [['link', { rel: 'icon', href: `${siteData.base}logo.svg` }]],
     markdown: {
       theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
       anchor: { slugify: anchorOf },
+      headers: { level: [2, 3] },
       attrs: { disable: true },
       config: adaptMarkdown,
     },
-    // The index of the search is large, and is loaded only for a search.
-    vite: { build: { chunkSizeWarningLimit: 4_096 }, plugins: [plainCarets] },
-    transformPageData: (page) => {
-      if (page.relativePath === 'index.md') page.titleTemplate = false
+    // The benchmarks and the command line are long pages.
+    vite: { build: { chunkSizeWarningLimit: 4_096 } },
+    transformPageData: ({ relativePath: route }, { siteConfig }) => {
+      const translation = translationsOf(route).find((other) => existsSync(join(siteConfig.srcDir, other)))
+      return {
+        description: themeWords[languageOf(route)].description,
+        link: linkOf(route),
+        ...(translation !== undefined && { translation: linkOf(translation) }),
+      }
     },
-    themeConfig: {
-      nav: [...nav, { text: 'API', link: api[0]?.link ?? '/' }],
-      sidebar: [{ text: 'Overview', link: '/' }, { text: 'All pages', link: '/contents' }, ...sidebar],
-      outline: [2, 3],
-      search: { provider: 'local', options: { detailedView: true, miniSearch: { searchOptions } } },
-    },
+    transformHtml: (html, _, { page }) => html.replace('<html lang="en"', `<html lang="${languageOf(page)}"`),
+    themeConfig: menusOf(readNavigation()),
   }
 }
 
-/** The theme's sidebar has a button within a button, which screen readers cannot use. The outer one does the work. */
-const plainCarets = {
-  name: 'plain-carets',
-  enforce: 'pre',
-  transform: (code: string, id: string): string | undefined =>
-    id.endsWith('/VPSidebarItem.vue') ? code.replace(/(?<=class="caret")[^>]*/, '') : undefined,
-} as const
-
-/** VitePress sends the function to the browser as text, so it must not use anything outside of itself. */
-const searchOptions = {
-  combineWith: 'AND',
-  fuzzy: false,
-  boostDocument: (id: string): number => {
-    if (/\/lab\/|\.es\.html|\/benchmarks\./.test(id)) return 0.3
-    if (id.includes('/reference/api/')) return 0.4
-    return /\/(?:recipes|tutorials)\//.test(id) ? 1.5 : 1
-  },
-} as const
-
-function sidebarItemOf({ title, entries, groups }: Section): { text: string; items: DefaultTheme.SidebarItem[] } {
-  const pages = entries.map((entry) => ({ text: entry.title, link: linkOf(routeOf(entry.path)) }))
-  return { text: title, items: [...pages, ...groups.map((group) => ({ ...sidebarItemOf(group), collapsed: true }))] }
-}
-
-function linkOf(route: string): string {
-  return `/${route.replace(/(?:index)?\.md$/, '')}`
-}
-
-/** The anchor that GitHub gives a heading, so that the same links work in the repository. */
-function anchorOf(title: string): string {
-  return title
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N} _-]/gu, '')
-    .replaceAll(' ', '-')
+/** The routes that the page can have in the other language. */
+function translationsOf(route: string): readonly string[] {
+  if (languageOf(route) === 'es') return [route.replace('README.es', 'index.es').replace('.es.md', '.md')]
+  return [route, route.replace(/index\.md$/, 'README.md')].map((each) => each.replace(/\.md$/, '.es.md'))
 }
 
 /** What the rules of Markdown share while they render one page. */
@@ -93,6 +63,15 @@ interface PageFacts {
 function adaptMarkdown(markdown: MarkdownRenderer): void {
   const { rules } = markdown.renderer
   const { escapeHtml } = markdown.utils
+  rules.table_open = (tokens, at) =>
+    `<table tabindex="0"${labelCells(tokens.slice(at)) > phoneCharacters ? ' class="wide"' : ''}>\n`
+  markdown.core.ruler.push('permalinks', ({ tokens, env }) => {
+    const { permalink } = themeWords[languageOf((env as Partial<PageFacts>).relativePath ?? '')]
+    for (const { children, content } of tokens)
+      children
+        ?.find((child) => child.attrGet('class') === 'header-anchor')
+        ?.attrSet('aria-label', `${permalink} ${plainText(content)}`)
+  })
   // Vue would evaluate double braces.
   rules.code_inline = (tokens, at) => `<code v-pre>${escapeHtml(tokens[at]?.content ?? '')}</code>`
   // The words after a block's language are for the tests. A file name among them is shown above the block.
@@ -103,11 +82,34 @@ function adaptMarkdown(markdown: MarkdownRenderer): void {
     const [language = '', ...words] = token.info.split(' ')
     const file = words.find((word) => /^[\w./-]*(?:\.\w+|Dockerfile)$/.test(word))
     token.info = language
-    const block = renderBlock(tokens, at, options, page, renderer)
+    const { copy, copied } = themeWords[languageOf(page.relativePath)]
+    const block = renderBlock(tokens, at, options, page, renderer).replace(
+      /<button title="[^"]*"/,
+      `<button aria-label="${copy}" data-done="${copied}"`,
+    )
+    if (words.includes('signature')) return `<div class="signature">${block}</div>`
     if (words.includes('playground')) {
       page.playgrounds = (page.playgrounds ?? 0) + 1
       return block + playgroundFrame(token.content, page.relativePath, page.playgrounds)
     }
     return file === undefined ? block : `<div class="file-name">${escapeHtml(file)}</div>${block}`
   }
+}
+
+/** Gives each cell of the first table the name of its column, for phones. Returns the table's width in characters. */
+function labelCells(tokens: ReturnType<MarkdownRenderer['parse']>): number {
+  const labels: string[] = []
+  const widths: number[] = []
+  let column = 0
+  for (const [at, token] of tokens.entries()) {
+    if (token.type === 'table_close') break
+    if (token.type === 'tr_open') column = 0
+    if (token.type !== 'th_open' && token.type !== 'td_open') continue
+    const text = plainText(tokens[at + 1]?.content ?? '')
+    const label = (labels[column] ??= text)
+    if (label !== '') token.attrSet('data-label', label)
+    widths[column] = Math.max(widths[column] ?? 0, text.length + 1)
+    column++
+  }
+  return widths.reduce((a, b) => a + b, 0)
 }

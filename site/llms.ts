@@ -1,6 +1,6 @@
 /** The manual as plain text for language models: llms.txt lists the pages, and llms-full.txt has all of them. */
 import { posix } from 'node:path'
-import { entryPoints } from './api.ts'
+import { tasks } from './api-tasks.ts'
 import { entriesOf, type Section } from './navigation.ts'
 import { type Page, routeOf, withLinks } from './pages.ts'
 
@@ -12,7 +12,7 @@ export function llmsFiles(
 ): ReadonlyMap<string, string> {
   const texts = new Map(pages.map(({ route, text }) => [route, text]))
   const introduction = texts
-    .get('index.md')
+    .get('overview.md')
     ?.split('\n\n')
     .find((paragraph) => /^[*\w]/.test(paragraph))
   const item = (title: string, route: string, about = ''): string =>
@@ -20,7 +20,7 @@ export function llmsFiles(
   const list = [
     '# Cardumen',
     `> ${(introduction ?? '').replaceAll('\n', ' ')}`,
-    `Start with the [overview](${base}index.md). [One file](${base}llms-full.txt) has all English pages but those of the API.`,
+    `Start with the [overview](${base}overview.md). [One file](${base}llms-full.txt) has all English pages but those of the API.`,
     ...navigation.flatMap((section) => [
       `## ${section.title}`,
       entriesOf(section)
@@ -28,12 +28,16 @@ export function llmsFiles(
         .join('\n'),
     ]),
     '## API',
-    entryPoints.map(({ name, route }) => item(name, route)).join('\n'),
+    tasks.map(({ title, route }) => item(title, route)).join('\n'),
   ]
   const english = navigation.flatMap(entriesOf).filter(({ path }) => !path.endsWith('.es.md'))
-  const routes = ['index.md', ...english.map(({ path }) => routeOf(path))]
+  const routes = ['overview.md', ...english.map(({ path }) => routeOf(path))]
   const whole = routes.map((route) =>
-    withLinks(texts.get(route) ?? '', (path) => posix.join(base, posix.dirname(route), path)),
+    // In one file, a link within a page needs the page's path too.
+    withLinks(texts.get(route) ?? '', (path) => posix.join(base, posix.dirname(route), path)).replaceAll(
+      '](#',
+      `](${base}${route}#`,
+    ),
   )
   return new Map([...texts, ['llms.txt', `${list.join('\n\n')}\n`], ['llms-full.txt', whole.join('\n')]])
 }

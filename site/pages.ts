@@ -1,7 +1,7 @@
 /**
  * Turns the files of the repository into the pages of the site.
  *
- * README.md is the home page, and docs/ keeps its paths. Any other file or folder that a page links to gets a page under
+ * README.md is the overview, and docs/ keeps its paths. Any other file or folder that a page links to gets a page under
  * source/, so that the site needs no host of the repository.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
@@ -41,7 +41,7 @@ const languages: Readonly<Record<string, string>> = {
 /** @throws Error if a link leads to a file that does not exist. */
 export function collectPages(navigation: readonly Section[]): { pages: readonly Page[]; images: readonly Image[] } {
   const listed = navigation.flatMap(entriesOf).flatMap(({ path, related }) => [path, ...related])
-  const forUsers = new Set(['README.md', ...listed])
+  const forUsers = new Set(['README.md', 'CHANGELOG.md', ...listed])
   const paths = new Set(['README.md', ...sourceFiles(root, ['docs'], ['.md']).map(({ path }) => path)])
   const pages: Page[] = []
   const images: Image[] = []
@@ -71,7 +71,7 @@ export function collectPages(navigation: readonly Section[]): { pages: readonly 
 
 /** The route of a file or folder of the repository. */
 export function routeOf(path: string): string {
-  if (path === 'README.md') return 'index.md'
+  if (path === 'README.md') return 'overview.md'
   if (path === 'docs/README.md') return 'contents.md'
   // Vite leaves out hidden folders.
   const route = path.startsWith('docs/') ? path.slice('docs/'.length) : `source/${path.replace(/(^|\/)\./g, '$1dot-')}`

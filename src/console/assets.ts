@@ -16,7 +16,8 @@ const html = `<!doctype html>
 <body><noscript>This page needs JavaScript. <span lang="es">Esta página necesita JavaScript.</span></noscript>
 `
 
-const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32" fill="#1580c4">${[
+/** The logo, which the site shows too. */
+export const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32" fill="#1580c4">${[
   [3, 6],
   [12, 16],
   [3, 26],

@@ -1,6 +1,23 @@
-/** The default theme with the system's fonts, and a few styles. */
-import theme from 'vitepress/theme-without-fonts'
-import './styles.css'
+/** The site's own theme, which is in site/theme. */
+import { inBrowser } from 'vitepress'
+import { watch } from 'vue'
+import Layout from '../../theme/site-layout.vue'
+import { languageOf } from '../../theme/words.ts'
+import '../../theme/layout.css'
+import '../../theme/page.css'
+import '../../theme/landing.css'
 
 // oxlint-disable-next-line import/no-default-export -- VitePress reads the default export.
-export default theme
+export default {
+  Layout,
+  // VitePress knows languages only by folders, and our translations are beside their originals.
+  enhanceApp({ router, siteData }) {
+    if (!inBrowser) return
+    watch(
+      () => languageOf(router.route.data.relativePath),
+      (lang) => {
+        siteData.value = { ...siteData.value, lang }
+      },
+    )
+  },
+}

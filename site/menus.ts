@@ -1,0 +1,89 @@
+/** The links of the top bar and the sidebar in each language, from the index of the manual. */
+import { readFileSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import { root } from '../scripts/tools.ts'
+import { apiIndex, tasks } from './api-tasks.ts'
+import { addressOf, passagesOf } from './markdown.ts'
+import { entriesOf, type Section } from './navigation.ts'
+import { routeOf } from './pages.ts'
+import { languageOf } from './theme/words.ts'
+
+type Item = { readonly text: string } & ({ readonly link: string } | { readonly items: readonly Item[] })
+
+interface Menu {
+  readonly home: string
+  /** The last link whose folder has the current page is marked. */
+  readonly top: readonly (Item & { readonly folder?: string })[]
+  readonly sidebar: readonly Item[]
+}
+
+export interface Menus {
+  readonly en: Menu
+  readonly es: Menu
+  /** The sidebar of the API reference. */
+  readonly api: readonly Item[]
+}
+
+const englishSections = ['Tutorials', 'Recipes', 'Guides', 'Reference', 'Course']
+const spanishSections = { course: 'Curso', lab: 'Laboratorio', guides: 'Guías' }
+
+export function menusOf(navigation: readonly Section[]): Menus {
+  const english = navigation.filter((section) => entriesOf(section).some(({ path }) => languageOf(path) === 'en'))
+  const translated = navigation
+    .flatMap(entriesOf)
+    .flatMap(({ path, related }) => [path, ...related])
+    .filter((path) => languageOf(path) === 'es')
+  const spanish = Object.entries(spanishSections).map(
+    ([folder, title]): Section => ({
+      title,
+      groups: [],
+      entries: translated
+        .filter((path) => path.startsWith(`docs/${folder}/`))
+        .map((path) => ({ path, title: titleOf(path), about: '', related: [] })),
+    }),
+  )
+  const api = { text: 'API reference', link: linkOf(apiIndex) }
+  const manual = { text: 'Manual (en inglés)', link: '/contents.html' }
+  return {
+    en: {
+      home: '/',
+      top: [
+        ...english.filter(({ title }) => englishSections.includes(title)).map(topLinkOf),
+        { ...api, text: 'API', folder: api.link },
+      ],
+      sidebar: [
+        { text: 'Overview', link: '/overview.html' },
+        { ...manual, text: 'All pages' },
+        ...english.map(itemOf),
+        api,
+      ],
+    },
+    es: { home: '/index.es.html', top: [...spanish.map(topLinkOf), manual], sidebar: [...spanish.map(itemOf), manual] },
+    api: [
+      { ...manual, text: 'The manual' },
+      api,
+      ...[...Map.groupBy(tasks, ({ group }) => group)].map(([text, list]) => ({
+        text,
+        items: list.map(({ title, route }) => ({ text: title, link: linkOf(route) })),
+      })),
+    ],
+  }
+}
+
+export function linkOf(route: string): string {
+  return `/${addressOf(route)}`
+}
+
+function topLinkOf(section: Section): Menu['top'][number] {
+  const route = routeOf(entriesOf(section)[0]?.path ?? 'README.md')
+  return { text: section.title, link: linkOf(route), folder: `/${route.split('/')[0]}/` }
+}
+
+function itemOf({ title, entries, groups }: Section): Item {
+  const pages = entries.map((entry) => ({ text: entry.title, link: linkOf(routeOf(entry.path)) }))
+  return { text: title, items: [...pages, ...groups.map(itemOf)] }
+}
+
+function titleOf(path: string): string {
+  return passagesOf(readFileSync(join(root, path), 'utf8'))[0]?.heading ?? posix.basename(path)
+}

@@ -1,0 +1,151 @@
+/** Asks the search what readers ask. It needs the compiled declarations (`npx tsc -b`), but no built site. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { apiPages } from './api.ts'
+import { readNavigation } from './navigation.ts'
+import { collectPages } from './pages.ts'
+import { searchDocuments } from './search/documents.ts'
+import { createSearch } from './search/ranking.ts'
+
+/** Each query, with the ends of the paths of the pages that answer it. */
+type Queries = Readonly<Record<string, readonly string[]>>
+
+const essential: Queries = {
+  dashboard: ['operations/console'],
+  timeout: ['durable/durable-functions', 'members/call-another-process'],
+  idempotency: ['durable/durable-functions', 'durable/runs'],
+  'dead letter': ['durable/queues'],
+  'cancel a workflow': ['durable/runs', 'durable/durable-functions'],
+  supabase: ['operations/postgres'],
+  grandulon: ['06-election.es'],
+}
+
+const others: Queries = {
+  cron: ['durable/schedules', 'reference/cron'],
+  'rate limit': ['durable/queues', 'tenant-limits'],
+  retries: ['durable/durable-functions'],
+  'getting started': ['first-workflow', 'tutorials/install'],
+  install: ['tutorials/install'],
+  kubernetes: ['operations/containers'],
+  mutex: ['coordination/locks', 'wait-for-each-other'],
+  'pub/sub': ['coordination/topics'],
+  'leader election': ['leadership', '06-election'],
+  'how do I test a workflow': ['durable/testing'],
+  'next.js': ['frameworks'],
+  prometheus: ['members/metrics'],
+  backup: ['back-up-and-restore'],
+  'graceful shutdown': ['join-a-system'],
+  bullmq: ['coming-from/bullmq'],
+  compensation: ['recipes/saga'],
+  'human in the loop': ['recipes/approval'],
+  s3: ['files/files'],
+  'versioning workflows': ['deploying-your-code', 'pinned-functions'],
+  paxos: ['09-consensus', 'lab/agreement'],
+  'exclusion mutua': ['05-exclusion.es'],
+  'relojes vectoriales': ['04-clocks.es'],
+  prisma: ['database-transactions'],
+  lambda: ['serverless'],
+  'child workflow': ['durable/durable-functions'],
+  priority: ['durable/queues'],
+  opentelemetry: ['members/telemetry'],
+  actors: ['durable/durable-objects'],
+  'error codes': ['reference/errors'],
+  StepOptions: ['api/steps'],
+  webhok: ['recipes/webhook', 'durable/messages'],
+  'delayed job': ['durable/queues', 'durable/runs'],
+  postgres: ['operations/postgres'],
+  cli: ['command-line'],
+  sleep: ['durable/durable-functions'],
+  'recurring jobs': ['durable/schedules', 'nightly-job'],
+  'exponential backoff': ['durable/durable-functions', 'durable/queues'],
+  'pause a queue': ['durable/queues'],
+  'docker compose': ['operations/containers', 'three-containers'],
+  pgbouncer: ['operations/postgres', 'reference/postgres'],
+  sentry: ['durable/failures'],
+  'distributed lock': ['coordination/locks'],
+  'upload a file': ['files/files'],
+  'progress bar': ['durable/events'],
+  'time zone': ['reference/cron', 'durable/schedules'],
+  'migrate from temporal': ['coming-from/temporal'],
+  'stuck run': ['durable/runs', 'operations/problems'],
+  performance: ['benchmarks'],
+  windows: ['reference/support'],
+  'two phase commit': ['07-transactions', 'lab/agreement'],
+  interbloqueo: ['08-deadlock.es'],
+  calificaciones: ['grading.es'],
+  'rest api': ['http/http'],
+  'mock a step': ['durable/testing'],
+  nestjs: ['frameworks'],
+  'concurrency limit': ['durable/queues', 'tenant-limits'],
+  'send a signal to a workflow': ['durable/messages'],
+  'worker pool': ['thread-pools'],
+  linearizability: ['check-histories', '11-consistency'],
+  'revoke access': ['capabilities'],
+  'production checklist': ['go-to-production'],
+  'maximum payload size': ['large-values', 'reference/limits'],
+  'deterministic replay': ['durable/rules', 'durable/durable-functions'],
+  'console login': ['console-in-production'],
+  serialization: ['reference/values'],
+  'run a job every night': ['nightly-job', 'durable/schedules'],
+  'drizzle transaction': ['database-transactions', 'recipes/outbox'],
+  'health check': ['operations/problems', 'operations/containers', 'compute/services'],
+  'roll back a release': ['deploying-your-code'],
+  'fencing token': ['coordination/locks'],
+  'server-sent events': ['durable/events'],
+  'retry failed jobs': ['durable/queues', 'durable/runs'],
+  commonjs: ['tutorials/install'],
+  grafana: ['members/metrics'],
+  systemd: ['run-in-production'],
+  'lamport clock': ['04-clocks'],
+  consenso: ['09-consensus.es'],
+  llm: ['recipes/agent'],
+  'parallel steps': ['fan-out', 'durable/durable-functions'],
+  'https certificate': ['listeners'],
+  throttle: ['durable/runs', 'recipes/debounce'],
+  retention: ['durable/runs'],
+  alarm: ['durable/durable-objects'],
+  'network partition': ['explanation/faults'],
+  fuse: ['files/mount'],
+  'multi-tenant': ['tenant-limits'],
+  express: ['frameworks'],
+  semaphore: ['coordination/locks', 'wait-for-each-other'],
+  raft: ['lab/agreement'],
+  'out of memory': ['bad-jobs'],
+  'audit log': ['console-in-production'],
+  'rename a function': ['moving-modules', 'deploying-your-code'],
+  'streaming rpc': ['call-another-process'],
+  'grade students': ['course/grading'],
+  'restore a deleted file': ['files/files'],
+}
+
+const navigation = readNavigation()
+const { pages } = collectPages(navigation)
+const search = createSearch(searchDocuments(navigation, [...pages, ...apiPages(pages)]))
+const first = (query: string, language = 'en'): string => search(query, language)[0]?.address ?? 'nothing'
+const missesOf = (queries: Queries): readonly string[] =>
+  Object.entries(queries)
+    .filter(([query, wanted]) => !wanted.some((page) => first(query).includes(`${page}.html`)))
+    .map(([query]) => `${query}: ${first(query)}`)
+
+test('the wanted page is first for every essential query, and for 9 of 10 in all', (context) => {
+  assert.deepEqual(missesOf(essential), [])
+  const misses = missesOf(others)
+  const { length } = Object.keys({ ...essential, ...others })
+  context.diagnostic([`${length - misses.length} of ${length}`, ...misses].join('\n'))
+  assert.ok(misses.length <= length / 10)
+})
+
+test('a name from code leads to its own heading', () => {
+  assert.equal(first('step.sleep()'), 'reference/api/steps.html#stepsleep')
+  assert.equal(first('definework'), 'reference/api/work.html#definework')
+  assert.equal(first('not-durable'), 'reference/errors.html#not-durable')
+})
+
+test("of two translations, the reader's comes first", () => {
+  assert.match(first('paxos', 'es'), /\.es\.html/)
+  assert.doesNotMatch(first('paxos', 'en'), /\.es\.html/)
+})
+
+test('a query without a known word finds nothing', () => {
+  for (const query of ['', ' ', '((', 'the', 'zzzzqqqq']) assert.equal(first(query), 'nothing')
+})

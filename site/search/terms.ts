@@ -1,0 +1,34 @@
+/** Reduces pages and queries to the same terms: no case, accents, endings or stop words. */
+import { stemmer } from 'stemmer'
+
+const stopWords = new Set(
+  `a an and are as at be by can do does for from how i if in into is it its me my of on or s should that the this to
+   use using vs what when where which why with you your
+   al como con cual de del e el en es la las lo los mi o para por que se su un una y`.split(/\s+/),
+)
+const stems = new Map<string, string>()
+
+/** A name such as `timeoutMs` counts as its words. */
+function wordsOf(text: string): readonly string[] {
+  const plain = text
+    .normalize('NFD')
+    .replace(/\p{M}/gu, '')
+    .replace(/([a-z])(?=[A-Z][a-z])/g, '$1 ')
+  return plain.toLowerCase().match(/[a-z\d]+/g) ?? []
+}
+
+export function termsOf(text: string): readonly string[] {
+  return wordsOf(text)
+    .filter((word) => !stopWords.has(word))
+    .map(stemOf)
+}
+
+/** Porter's rules for English also remove Spanish plurals. British and American spellings get one stem. */
+function stemOf(word: string): string {
+  let stem = stems.get(word)
+  if (stem === undefined) {
+    stem = stemmer(word.replace(/(?<=.{3})is(?=e[ds]?$|ing$|ation|ab)/, 'iz')).replace(/y$/, 'i')
+    stems.set(word, stem)
+  }
+  return stem
+}
