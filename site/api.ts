@@ -250,7 +250,7 @@ function tableOf(properties: readonly Signature[]): string {
   const rows = properties.map(({ code, comment }) => {
     const plain = withoutComments(code)
       .replace(/^(static )?get (\w+)\(\)/, '$1$2')
-      .replace(/\breadonly (?=[\w'[\]]+\??(?::| =))/g, '')
+      .replace(/\breadonly (?=[\w'[\]-]+\??(?::| =))/g, '')
     const [, name = plain, written = 'unknown'] = /^(\[.*?\]\??|.*?)(?::| =) ([^]*)$/.exec(plain) ?? []
     const type = (name.endsWith('?') ? written.replace(/ \| undefined$/, '') : written).replace(/;(?=\s*\})/g, '')
     return [`\`${name}\``, type.includes('`') ? `\`\` ${type} \`\`` : `\`${type}\``, comment]

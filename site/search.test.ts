@@ -88,7 +88,7 @@ const others: Queries = {
   serialization: ['reference/values'],
   'run a job every night': ['nightly-job', 'durable/schedules'],
   'drizzle transaction': ['database-transactions', 'recipes/outbox'],
-  'health check': ['operations/problems', 'operations/containers', 'compute/services'],
+  'health check': ['members/metrics', 'operations/problems', 'operations/containers', 'compute/services'],
   'roll back a release': ['deploying-your-code'],
   'fencing token': ['coordination/locks'],
   'server-sent events': ['durable/events'],

@@ -84,7 +84,7 @@ test('a search that could not load says so, and loads when it is opened again', 
 test('on a phone, the menu leads to another page and closes', async (context) => {
   const page = await open(context, 'course/glossary.es.html', phone)
   await page.getByRole('button', { name: words.es.menu }).click()
-  await page.getByRole('link', { name: 'El curso' }).click()
+  await page.getByRole('link', { name: 'El curso', exact: true }).click()
   await page.getByRole('heading', { level: 1, name: /^El curso/ }).waitFor()
   assertQuiet(page)
 })

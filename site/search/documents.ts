@@ -3,6 +3,7 @@ import { posix } from 'node:path'
 import { addressOf, codeBlocks, passagesOf, plainText } from '../markdown.ts'
 import { entriesOf, type Section } from '../navigation.ts'
 import { type Page, routeOf } from '../pages.ts'
+import { languageOf } from '../theme/words.ts'
 import type { SearchDocument } from './ranking.ts'
 
 /** The first match counts. Most readers want to do something, and most of those with durable work. */
@@ -32,7 +33,7 @@ export function searchDocuments(navigation: readonly Section[], pages: readonly 
   const popularityOf = (route: string): number => 1 + 0.05 * Math.log1p(links.get(route)?.length ?? 0)
   return searched.map(({ route, text }) => ({
     address: addressOf(route),
-    about: plainText(entries.get(route)?.about ?? ''),
+    about: `${plainText(entries.get(route)?.about ?? '')} ${languageOf(route) === 'en' ? posix.basename(route, '.md').replace('index', '') : ''}`,
     weight: (weights.find(([pattern]) => pattern.test(route))?.[1] ?? 1) * popularityOf(route),
     passages: passagesOf(text).map(({ heading, anchor, text: body }, at) => ({
       heading,

@@ -9,7 +9,7 @@ import { termsOf } from './terms.ts'
 
 export interface SearchDocument {
   readonly address: string
-  /** Its line in the index of the manual. */
+  /** Its line in the index of the manual, and the name of its file. */
   readonly about: string
   readonly weight: number
   readonly passages: readonly {

@@ -2,7 +2,7 @@
 import { stemmer } from 'stemmer'
 
 const stopWords = new Set(
-  `a an and are as at be by can do does for from how i if in into is it its me my of on or s should that the this to
+  `a an and are as at be by can do does each every for from how i if in into is it its me my of on or s should that the this to
    use using vs what when where which why with you your
    al como con cual de del e el en es la las lo los mi o para por que se su un una y`.split(/\s+/),
 )
@@ -27,7 +27,9 @@ export function termsOf(text: string): readonly string[] {
 function stemOf(word: string): string {
   let stem = stems.get(word)
   if (stem === undefined) {
-    stem = stemmer(word.replace(/(?<=.{3})is(?=e[ds]?$|ing$|ation|ab)/, 'iz')).replace(/y$/, 'i')
+    stem = stemmer(word.replace(/(?<=.{3})is(?=e[ds]?$|ing$|ation|ab)/, 'iz'))
+      .replace(/(?<=.{4})li$/, '')
+      .replace(/y$/, 'i')
     stems.set(word, stem)
   }
   return stem
