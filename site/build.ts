@@ -1,12 +1,12 @@
 /**
  * Builds the manual as a static site in build/site: `npm run docs [-- --serve] [--port N] [--base /path/]`.
- * With `--check` it then plays in the result with a browser.
+ * With `--check` it then runs the tests in this folder, some of them in a browser.
  *
  * The pages are written for the repository. They are copied to site/build/pages with their links rewritten, and VitePress
  * builds that copy. At the end every link of the result is checked.
  */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
@@ -59,8 +59,9 @@ if (dead.length > 0) fail(`These links lead nowhere:\n${dead.join('\n')}`)
 if (values.check) {
   const env = { ...process.env, SITE_BASE: base }
   const options = { env, stdio: 'inherit', timeout: testsMsMax, killSignal: 'SIGKILL' } as const
-  const { status } = spawnSync(process.execPath, [join(root, 'site', 'playground.test.ts')], options)
-  if (status !== 0) fail('The tests of the playground failed.')
+  const tests = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.test.ts'))
+  const failed = tests.filter((name) => spawnSync(process.execPath, [join(root, 'site', name)], options).status !== 0)
+  if (failed.length > 0) fail(`These tests of the site failed: ${failed.join(', ')}.`)
 }
 if (values.serve) console.log(`The site is at ${(await serve(output, base, Number(values.port))).address}`)
 else console.log('The site is in build/site. To look at it: npm run docs -- --serve')

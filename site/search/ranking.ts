@@ -195,7 +195,9 @@ function partsOf(query: string, vocabulary: ReadonlySet<string>): readonly (read
     const combined = formsOf(at, at + 1).flatMap((a) =>
       formsOf(at + 1, at + 2).map((b) => ({ needle: a.needle + b.needle.slice(1), weight: a.weight * b.weight })),
     )
-    return [...combined, ...formsOf(at, at + 2).slice(1)].map(({ needle, weight }) => ({
+    // "node version" also finds "versions of Node".
+    const reversed = { needle: ` ${terms[at + 1]} ${terms[at]} `, weight: weights.synonym }
+    return [...combined, reversed, ...formsOf(at, at + 2).slice(1)].map(({ needle, weight }) => ({
       needle,
       weight: weight * weights.phrase,
     }))
