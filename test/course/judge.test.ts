@@ -79,6 +79,11 @@ it('counting steps does not change what a module means', () => {
   assert.deepEqual(state, [{ a: 1, b: 2 }, [1, 2, 'while (x)'], 1, 'undefined', 2])
 })
 
+it('a shared variable is found in a module that is slow to load', async () => {
+  const { text } = await firstFlaw(`let n = 0\nwhile (n < 500_000) n++\n${machine('fx.note(n++)')}`)
+  assert.match(text, /outside its state/)
+})
+
 it('the run of a seed is shrunk', async () => {
   const { header } = decodeTrace((await firstFlaw(machine(''), 0)).trace ?? '')
   assert.partialDeepStrictEqual(header, { plan: { members: 3, durationMs: 100 } })

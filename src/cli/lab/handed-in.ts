@@ -15,7 +15,7 @@ export interface HandedIn {
   readonly text?: () => string | undefined
 }
 
-type Place = Pick<HandedIn, 'parts' | 'path'>
+type Location = Pick<HandedIn, 'parts' | 'path'>
 
 const folderDepthMax = 5
 const zipDepthMax = 2
@@ -31,38 +31,43 @@ export function isZip(name: string): boolean {
 }
 
 export function handedIn(path: string, replays: string, parts: readonly string[] = []): HandedIn[] {
-  const place = { parts, path }
+  const location = { parts, path }
   // Links are not followed, so that a student cannot hand in a file of the teacher.
   const stats = attempt(() => (parts.length === 0 ? statSync(path) : lstatSync(path)))
   if (stats?.isFile() === true) {
     const entry = { name: basename(path), sizeBytes: stats.size, isLink: false, read: () => readFileSync(path) }
-    return opened(place, entry, 0, { bytes: zipBytesMax + stats.size, entries: zipEntriesMax })
+    return opened(location, entry, 0, { bytes: zipBytesMax + stats.size, entries: zipEntriesMax })
   }
-  if (stats?.isDirectory() === false) return [{ ...place, kind: 'link' }]
+  if (stats?.isDirectory() === false) return [{ ...location, kind: 'link' }]
   if (parts.length > folderDepthMax) return []
   const names = attempt(() => readdirSync(path).sort())
   const below = (names ?? [])
     .filter((name) => !ignored.test(name) && resolve(path, name) !== resolve(replays))
     .flatMap((name) => handedIn(join(path, name), replays, [...parts, name]))
-  return [{ ...place, kind: names === undefined ? 'closed' : 'folder' }, ...below]
+  return [{ ...location, kind: names === undefined ? 'closed' : 'folder' }, ...below]
 }
 
-function opened(place: Place, entry: ZipEntry, depth: number, left: { bytes: number; entries: number }): HandedIn[] {
+function opened(
+  location: Location,
+  entry: ZipEntry,
+  depth: number,
+  left: { bytes: number; entries: number },
+): HandedIn[] {
   const read = (bytesMax: number): Buffer => {
     if (entry.sizeBytes > Math.min(bytesMax, left.bytes)) throw new RangeError('The file is too large.')
     left.bytes -= entry.sizeBytes
     return entry.read()
   }
-  if (entry.isLink) return [{ ...place, kind: 'link' }]
-  if (/[\\/]$/.test(entry.name)) return [{ ...place, kind: 'folder' }]
+  if (entry.isLink) return [{ ...location, kind: 'link' }]
+  if (/[\\/]$/.test(entry.name)) return [{ ...location, kind: 'folder' }]
   const text = (): string | undefined => attempt(() => solutionText(read(solutionBytesMax)))
-  if (!isZip(entry.name)) return [{ ...place, kind: depth === 0 ? 'file' : 'zipped', text }]
+  if (!isZip(entry.name)) return [{ ...location, kind: depth === 0 ? 'file' : 'zipped', text }]
   const inside = (inner: ZipEntry): HandedIn[] => {
     const parts = inner.name.split(/[\\/]/).filter((part) => !/^[. ]*$/.test(part))
     if (parts.length === 0 || parts.some((part) => ignored.test(part))) return []
     if (--left.entries < 0) throw new RangeError('The zip has too many files.')
     return opened(
-      { parts: [...place.parts, ...parts], path: join(place.path, parts.join('/')) },
+      { parts: [...location.parts, ...parts], path: join(location.path, parts.join('/')) },
       inner,
       depth + 1,
       left,
@@ -71,5 +76,5 @@ function opened(place: Place, entry: ZipEntry, depth: number, left: { bytes: num
   const list = (): HandedIn[] => [...zipEntries(read(depth === 0 ? zipBytesMax : innerZipBytesMax)).flatMap(inside)]
   const files = depth < zipDepthMax ? attempt(list) : undefined
   const sorted = (files ?? []).sort((one, other) => (one.path < other.path ? -1 : 1))
-  return [{ ...place, kind: files === undefined ? 'closed' : 'folder' }, ...sorted]
+  return [{ ...location, kind: files === undefined ? 'closed' : 'folder' }, ...sorted]
 }

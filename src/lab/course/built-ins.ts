@@ -23,7 +23,7 @@ export function globalsOfSolution(): Record<string, unknown> {
     Date: new Proxy(Date, {
       apply: refusing('Date()'),
       construct: (real, args) => (args.length === 0 ? refusing('new Date')() : (Reflect.construct(real, args) as Date)),
-      get: (real, key): unknown => (key === 'now' ? refusing('Date.now') : Reflect.get(real, key)),
+      get: (real, key): unknown => (key === 'now' ? refusing(`Date.${key}`) : Reflect.get(real, key)),
     }),
     performance: methods('performance', 'now'),
     crypto: methods('crypto', 'randomUUID getRandomValues'),

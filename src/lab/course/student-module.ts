@@ -9,8 +9,9 @@ import { forwardingTo, solutionIn } from './solution.ts'
 /** A step is a call of a function or a turn of a loop. */
 const callStepsMax = 1_000_000
 const searchStepsMax = 200_000_000
-/** A module that takes more steps to load serves several calls. */
+/** A module that takes more steps to load serves several calls, in turns with other copies. */
 const loadStepsPerCall = 100
+const copiesInTurns = 3
 const scriptName = 'cardumen-solution'
 
 export const outsideVariable =
@@ -44,11 +45,13 @@ export class StudentModule {
       this.endSearch()
     }
     const callsPerCopy = 1 + Math.floor(this.#callSteps / loadStepsPerCall)
+    const copies: (AnySolution | undefined)[] = []
     let calls = 0
     this.solution = forwardingTo(copy, () => {
-      if (++calls % callsPerCopy === 0) copy = this.#machine() ?? copy
+      if (++calls % callsPerCopy === 0) copies.length = 0
+      const next = (copies[calls % copiesInTurns] ??= this.#machine())
       this.#callSteps = 0
-      return copy
+      return next ?? copy
     })
   }
 
