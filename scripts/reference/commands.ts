@@ -10,6 +10,9 @@ import { fillMarkers } from './markers.ts'
 
 const page = 'docs/reference/command-line.md'
 
+/** The page's own table has these. */
+const usualExitCodes = /, 2 wrong usage, 3 there is no system\.$/
+
 /** The commands that run, by their full names, such as "cap show". */
 const definitions = new Map(commands.flatMap((command) => leavesOf(command, '')))
 
@@ -21,13 +24,14 @@ const sharedNotes = new Set(
 /** @throws Error unless the markers name each command once. */
 export function rewriteCommands(text: string): string {
   const missing = new Map(definitions)
+  const explainedAt = new Map<string, string>()
   const rewritten = fillMarkers(text, (subject) => {
     if (subject === 'shared notes') return [...sharedNotes].map((note) => codeBlock('text', [note.trim()]))
     return subject.split(', ').flatMap((named) => {
       const found = [...missing].filter(([name]) => name === named || name.startsWith(`${named} `))
       if (found.length === 0) throw new Error(`${page} names "${named}" twice, or there is no such command.`)
       for (const [name] of found) missing.delete(name)
-      return found.flatMap(([name, definition]) => sectionOf(name, definition))
+      return found.flatMap(([name, definition]) => sectionOf(name, definition, explainedAt))
     })
   })
   for (const name of missing.keys()) throw new Error(`Add "${name}" to a marker <!-- generated: … --> in ${page}.`)
@@ -39,12 +43,19 @@ function leavesOf(command: CommandDefinition, prefix: string): (readonly [string
   return 'parts' in command ? command.parts.flatMap((part) => leavesOf(part, `${name} `)) : [[name, command]]
 }
 
-function sectionOf(name: string, definition: CommandDefinition): readonly string[] {
+/** @param explainedAt - by the row of an option, the first command that has it. Later ones link there. */
+function sectionOf(name: string, definition: CommandDefinition, explainedAt: Map<string, string>): readonly string[] {
   const { description, inputs = [], notes = [], examples, exitCodes } = definition
   const shown = inputs.filter((input) => input instanceof Argument || !input.hidden)
-  const rows = shown.map((input) =>
-    [`\`${termOf(input)}\``, meaningOf(input)].map((cell) => cell.replaceAll('|', '\\|')).join(' | '),
-  )
+  const rows: string[] = []
+  const links: string[] = []
+  for (const input of shown) {
+    const row = [`\`${termOf(input)}\``, meaningOf(input)].map((cell) => cell.replaceAll('|', '\\|')).join(' | ')
+    const first = explainedAt.get(row) ?? name
+    explainedAt.set(row, first)
+    if (input instanceof Argument || input.mandatory || first === name) rows.push(row)
+    else links.push(`[\`${input.long}\`](#cardumen-${first.replaceAll(' ', '-')})`)
+  }
   const width = Math.max(...examples.map(([line]) => line.length))
   const isAligned = examples.every(([, meaning]) => width + meaning.length < 110)
   const lines = examples.map(([line, meaning]) =>
@@ -53,13 +64,14 @@ function sectionOf(name: string, definition: CommandDefinition): readonly string
   const hasSharedNote = notes.some((note) => sharedNotes.has(note))
   return [
     `### cardumen ${name}`,
-    markdownOf(description) + (hasSharedNote ? ' See also [the shared arguments](#shared-arguments).' : ''),
+    markdownOf(description) + (hasSharedNote ? ' See [shared arguments](#shared-arguments).' : ''),
     codeBlock('sh', lines),
     rows.length === 0
       ? ''
       : ['| argument or option | meaning |', '|---|---|', ...rows.map((row) => `| ${row} |`)].join('\n'),
+    links.length === 0 ? '' : `Also: ${links.join(', ')}.`,
     ...notes.filter((note) => !sharedNotes.has(note)).map((note) => codeBlock('text', [note.trim()])),
-    exitCodes === undefined ? '' : `Exit codes: ${markdownOf(exitCodes)}`,
+    exitCodes === undefined ? '' : `Exit codes: ${markdownOf(exitCodes.replace(usualExitCodes, '.'))}`,
   ].filter((paragraph) => paragraph !== '')
 }
 

@@ -95,7 +95,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   [
     'Threads for functions with `once` steps, beyond the number of ordinary ones',
     'src/services/compute/jobs/job-pool.ts',
-    'threadsPerLaneMax',
+    'reservedThreadsMax',
   ],
   [
     'Extra threads for jobs that have lost one thread, and for those that have lost more',

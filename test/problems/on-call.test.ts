@@ -117,7 +117,7 @@ describe('on call', () => {
       path,
       `import { step } from '${library}'\nexport const hang = () => step('ask', () => new Promise(() => {}))`,
     )
-    const run = await system.import<{ hang(): Promise<void> }>(path).hang.start()
+    const run = await system.import<{ hang(): Promise<void> }>(path).hang.with({ timeoutMs: Infinity }).start()
     await told('steps-slow', /"ask" has run for .* no time limit/, hourMs)
     assert.deepEqual(await problemsOf('steps-slow', 60_000), [])
     await run.cancel({ force: true })
