@@ -40,7 +40,7 @@ const en = {
       links: [
         ['course/', 'The course', 'Twelve lessons, from threads to consensus'],
         ['course/playground.html', 'The playground', 'You are the network: deliver, delay or lose each message'],
-        ['course/grading.html', 'Exercises and grades', 'Write an algorithm, and see the run that breaks it'],
+        ['course/exercises/all.html', 'Graded exercises', 'Write an algorithm, and see the run that breaks it'],
         ['lab/', 'The lab', "From Lamport's clocks to Raft"],
       ],
     },
@@ -90,7 +90,11 @@ const es: typeof en = {
           'El simulador interactivo',
           'Tú eres la red: entrega, retrasa o pierde cada mensaje',
         ],
-        ['course/grading.es.html', 'Ejercicios y notas', 'Escribe un algoritmo y mira la ejecución que lo rompe'],
+        [
+          'course/exercises/all.es.html',
+          'Ejercicios con nota',
+          'Escribe un algoritmo y mira la ejecución que lo rompe',
+        ],
         ['lab/README.es.html', 'El laboratorio', 'De los relojes de Lamport a Raft'],
       ],
     },

@@ -26,6 +26,11 @@ export interface Menus {
 
 const englishSections = ['Tutorials', 'Recipes', 'Guides', 'Reference', 'Course']
 const spanishSections = { course: 'Curso', lab: 'Laboratorio', guides: 'Guías' }
+/** The index cannot list pages that only the site has. */
+const generatedBefore: Readonly<Record<string, readonly Item[]>> = {
+  'docs/course/grading.md': [{ text: 'All exercises', link: '/course/exercises/all.html' }],
+  'docs/course/grading.es.md': [{ text: 'Todos los ejercicios', link: '/course/exercises/all.es.html' }],
+}
 
 export function menusOf(navigation: readonly Section[]): Menus {
   const english = navigation.filter((section) => entriesOf(section).some(({ path }) => languageOf(path) === 'en'))
@@ -80,7 +85,10 @@ function topLinkOf(section: Section): Menu['top'][number] {
 }
 
 function itemOf({ title, entries, groups }: Section): Item {
-  const pages = entries.map((entry) => ({ text: entry.title, link: linkOf(routeOf(entry.path)) }))
+  const pages = entries.flatMap(({ title: text, path }) => [
+    ...(generatedBefore[path] ?? []),
+    { text, link: linkOf(routeOf(path)) },
+  ])
   return { text: title, items: [...pages, ...groups.map(itemOf)] }
 }
 

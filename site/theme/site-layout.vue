@@ -12,6 +12,8 @@ const other = computed(() => (language.value === 'es' ? 'en' : 'es'))
 const t = computed(() => words[language.value])
 const menus = computed(() => theme.value[language.value])
 const link = computed(() => page.value.link ?? '')
+// The sidebar has one entry for all exercises.
+const listed = computed(() => link.value.replace(/(?<=\/exercises\/)[^.]+/, 'all'))
 const isLanding = computed(() => link.value === menus.value.home)
 const sidebar = computed(() => (link.value.startsWith('/reference/api/') ? theme.value.api : menus.value.sidebar))
 const section = computed(() => menus.value.top.findLast(({ folder }) => folder && link.value.startsWith(folder)))
@@ -61,7 +63,7 @@ watch([link, isMenuOpen], revealCurrent, { flush: 'post' })
       </button>
     </header>
     <div class="columns">
-      <nav ref="side" class="side" :aria-label="t.pages"><PageList :items="sidebar" :current="link" /></nav>
+      <nav ref="side" class="side" :aria-label="t.pages"><PageList :items="sidebar" :current="listed" /></nav>
       <main id="main-content" tabindex="-1">
         <div v-if="page.isNotFound" class="vp-doc">
           <h1>{{ t.notFound }}</h1>
