@@ -1,3 +1,4 @@
+/** What is stored of a failure. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { failureOf } from './run-ends.ts'
