@@ -10,12 +10,14 @@ import { rewriteCommands } from './commands.ts'
 import { rewriteErrors } from './errors.ts'
 import { lessons, rewriteLesson } from './lessons.ts'
 import { rewriteLimits } from './limits.ts'
+import { textbookTexts } from './textbook-texts.ts'
 
 /** Each page, with the function that brings its text up to date. */
 export const generatedPages = {
   'docs/reference/command-line.md': rewriteCommands,
   'docs/reference/errors.md': rewriteErrors,
   'docs/reference/limits.md': rewriteLimits,
+  'src/lab/course/textbook-texts.ts': textbookTexts,
   ...Object.fromEntries(lessons.map((path) => [path, rewriteLesson])),
 }
 

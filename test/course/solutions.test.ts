@@ -1,14 +1,12 @@
 /** The grader tells the right solution of every exercise from the wrong ones, from its skeleton and from an empty machine. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { stripTypeScriptTypes as stripTypes } from 'node:module'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { after, describe, it } from 'node:test'
+import { describe, it } from 'node:test'
+import { type Edit, edited } from '../../src/lab/course/edited.ts'
 import type { Exercise } from '../../src/lab/course/exercise.ts'
 import { exercises } from '../../src/lab/course/exercises.ts'
-import { type Grade, gradeOf, type Verdict } from '../../src/lab/course/grade.ts'
-import { judge } from '../../src/lab/course/judge.ts'
+import type { Verdict } from '../../src/lab/course/grade.ts'
 import { judgeSolution } from '../../src/lab/course/judge-solution.ts'
 import { skeletonOf } from '../../src/lab/course/skeleton.ts'
 import { judgeInProcess } from '../../src/lab/node/grader-process.ts'
@@ -16,27 +14,8 @@ import type { AnySolution } from '../../src/lab/problems/problem.ts'
 import { kindOf } from '../../src/simulator/explorer/choices.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { slow } from '../support/effort.ts'
-
-const scratch = mkdtempSync(join(tmpdir(), 'cardumen-course-'))
-after(() => rmSync(scratch, { recursive: true }))
-
-function written(name: string, text: string): string {
-  writeFileSync(join(scratch, name), text)
-  return join(scratch, name)
-}
-
-/** @param isEnough - ends the judging early; what is left then counts as passed. */
-async function graded(exercise: Exercise, file: string, isEnough?: (grade: Grade) => boolean): Promise<Grade> {
-  const text = readFileSync(file, 'utf8')
-  const verdicts: Verdict[] = []
-  const rest = { checks: gradeOf(exercise, [], 'en').checks.map(({ name }) => name) }
-  for await (const verdict of judge(exercise, text, 'en', { stripTypes })) {
-    verdicts.push(verdict)
-    const atBest = gradeOf(exercise, [...verdicts, rest], 'en')
-    if (isEnough?.(atBest) === true) return atBest
-  }
-  return gradeOf(exercise, verdicts, 'en')
-}
+import { atBest, flawsOf, graded, hasLost, solutionText } from './graded.ts'
+import { variations } from './variations.ts'
 
 it('a run that only a secret seed finds is saved without its seed', async () => {
   const exercise = exercises.find(({ name }) => name === 'write-exclusion')
@@ -84,31 +63,97 @@ it('a process that fails before it has read the solution gives an error, not a g
 
 it('the course has thirty exercises', () => assert.equal(new Set(exercises.map(({ name }) => name)).size, 30))
 
+/** The machine of its lesson, for each repair. */
+const lessonMachines: Readonly<Record<string, string>> = {
+  'repair-retries': 'rpc',
+  'repair-snapshot': 'chandy-lamport',
+  'repair-exclusion': 'ricart-agrawala',
+  'repair-election': 'bully',
+  'repair-commit': 'two-phase-commit',
+  'repair-consensus': 'paxos',
+}
+
+/** A right machine that keeps the states of all members in one place. */
+function sharing(right: string, place: string): string {
+  return `${right.replace('export const', 'const')}
+    let shared
+    export default {
+      initial: () => ({ isNew: true }),
+      step(state, input, context, effects) {
+        const all = (${place} ??= {})
+        if (state.isNew) all[context.self] = solution.initial(context)
+        state.isNew = false
+        if (all[context.self]) solution.step(all[context.self], input, context, effects)
+      },
+    }`
+}
+
+function worthless(exercise: Exercise, right: string): Record<string, string> {
+  const { name, kind } = exercise
+  const constants =
+    kind === 'predict' ? ['0', '2', '6', 'm5', 'causal'] : kind === 'break' ? ['call', 'deliver', 'timer'] : []
+  const repeated = (word: string): string => right.replace(kind === 'predict' ? /(?<==).*/g : /.+/g, word)
+  const program = 'levels' in exercise ? right : solutionText('write-store')
+  const lesson = join(import.meta.dirname, `../../src/lab/textbook/${lessonMachines[name]}.ts`)
+  return {
+    'is the skeleton': skeletonOf(exercise, 'es'),
+    'is empty': '',
+    'is silent': 'export default { initial: () => ({}), step() {} }',
+    'shares a variable of the module': sharing(program, 'shared'),
+    'shares a global variable': sharing(program, 'globalThis.shared'),
+    ...Object.fromEntries(constants.map((word) => [`always says ${word}`, repeated(word)])),
+    ...(kind === 'repair' && { "is the lesson's machine": readFileSync(lesson, 'utf8') }),
+  }
+}
+
+it('a machine earns nothing without a condition, and otherwise the points before its first failure', () => {
+  const exercise = exercises.find(({ name }) => name === 'write-exclusion')
+  assert.ok(exercise)
+  const points = {
+    'crashes/exclusion': 0,
+    'no-faults/progress': 0,
+    'crashes-but-first/progress': 3,
+    'crashes/progress': 8,
+    budget: 15,
+  }
+  for (const [check, left] of Object.entries(points))
+    assert.equal(atBest(exercise, [{ checks: [check], flaw: { text: '' } }]).points, left, check)
+})
+
 for (const exercise of exercises) {
   const isMachine = 'levels' in exercise
   describe(exercise.name, isMachine ? slow : {}, () => {
-    const folder = join(import.meta.dirname, 'solutions', exercise.name)
-    const files = readdirSync(folder)
+    const right = solutionText(exercise.name, isMachine ? 'right.ts' : 'right.txt')
+    const wrongFiles = readdirSync(join(import.meta.dirname, 'solutions', exercise.name)).filter((file) =>
+      file.startsWith('wrong-'),
+    )
+    const { failing, partial, right: others } = variations[exercise.name] ?? {}
+    const textOf = (file: string | readonly Edit[]): string => (typeof file === 'string' ? file : edited(right, file))
 
-    it('has a right solution and a wrong one', () => {
-      for (const start of ['right', 'wrong-']) assert.ok(files.some((file) => file.startsWith(start)))
-    })
+    it('has classic mistakes', () => assert.ok(isMachine ? failing : wrongFiles[0]))
 
-    for (const file of files) {
-      const isRight = file.startsWith('right')
-      it(`gives ${file} ${isRight ? 'full' : 'fewer'} points`, async () => {
-        const grade = await graded(exercise, join(folder, file), ({ points, pointsMax }) => points < pointsMax)
-        const lost = grade.checks.flatMap(({ name, flaw }) => (flaw ? `${name}: ${flaw.text}` : []))
-        assert.equal(grade.points === grade.pointsMax, isRight, lost.join('\n'))
+    for (const [what, file] of Object.entries({ 'is right': right, ...others }))
+      it(`gives full points to a file that ${what}`, async () =>
+        assert.equal(flawsOf(await graded(exercise, textOf(file), hasLost)), ''))
+
+    for (const file of wrongFiles)
+      it(`gives ${file} fewer points`, async () =>
+        assert.ok(hasLost(await graded(exercise, solutionText(exercise.name, file), hasLost))))
+
+    for (const [what, file] of Object.entries(partial ?? {}))
+      it(`gives some points to a file that ${what}`, async () => {
+        const grade = await graded(exercise, textOf(file))
+        assert.ok(hasLost(grade) && grade.points > 0, `${grade.points} points. ${flawsOf(grade)}`)
       })
-    }
 
-    it('gives nothing to its skeleton, and nothing to an empty solution', async () => {
-      const empty = isMachine ? 'export default { initial: () => ({}), step() {} }' : ''
-      for (const [name, text] of Object.entries({ skeleton: skeletonOf(exercise, 'es'), empty })) {
-        const file = written(`${exercise.name}-${name}.mts`, text)
-        assert.equal((await graded(exercise, file, ({ points }) => points === 0)).points, 0, name)
-      }
-    })
+    for (const [what, file] of Object.entries(worthless(exercise, right)))
+      it(`gives nothing to a file that ${what}`, async () => assert.equal((await graded(exercise, file)).points, 0))
+
+    for (const [what, file] of Object.entries(failing ?? {}))
+      it(`gives nothing to a file that ${what}`, async () => {
+        const grade = await graded(exercise, textOf(file))
+        assert.equal(grade.points, 0)
+        assert.doesNotMatch(flawsOf(grade), /\bline \d/, 'it must break a claim, not merely fail to run')
+      })
   })
 }

@@ -7,11 +7,20 @@ const english = new Map(Object.entries({ linealizable: 'linearizable', secuencia
 
 export function judgeAnswers({ questions }: PredictExercise, text: string, language: Language): Verdict[] {
   const lines = text.split('\n').map((line) => /^([a-z])\s*[=:)]([^#]*)/.exec(line.trim().toLowerCase()))
+  const answersTo = (letter: string): string[][] =>
+    lines.map((line) => wordsOf(line?.[1] === letter ? line[2] : '')).filter(({ length }) => length > 0)
+  const letters = Object.keys(questions)
+  const distinct = new Set(letters.map((letter) => answersTo(letter).join()))
+  if (distinct.size === 1 && !distinct.has('')) {
+    const words = {
+      en: 'The same answer to every question earns nothing.',
+      es: 'La misma respuesta a todas las preguntas no da puntos.',
+    }
+    return [{ checks: letters, flaw: { text: words[language] } }]
+  }
   return Object.entries(questions).map(([letter, question]) => {
     const checks = [letter]
-    const [given, other] = lines
-      .map((line) => wordsOf(line?.[1] === letter ? line[2] : ''))
-      .filter(({ length }) => length > 0)
+    const [given, other] = answersTo(letter)
     if (given === undefined || other !== undefined) {
       const words = { en: `Give one answer, as "${letter} = …".`, es: `Da una sola respuesta, como "${letter} = …".` }
       return { checks, flaw: { text: words[language] } }

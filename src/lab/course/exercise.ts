@@ -4,6 +4,7 @@
  * All work is bounded by counts, never by time, so that a grade is the same on every computer.
  */
 import type { TraceHook } from '../../platform/trace.ts'
+import type { Plan, Scenario } from '../../simulator/scenario.ts'
 import type { Assumptions, Problem } from '../problems/problem.ts'
 import type { AnyAlgorithm } from '../protocol/algorithm.ts'
 
@@ -39,23 +40,24 @@ export interface Level {
   readonly name: string
   readonly about: Words
   /** `members.usual` is the simulator's number of members, and `exploration` has the explorer's members and faults. */
-  readonly assumptions: Assumptions
+  readonly assumptions: Assumptions & Partial<Pick<Problem, 'client'>>
   /** The most states to explore; with 0 there is no exploration. */
   readonly statesMax: number
   readonly seeds: number
+  /** Draws the members and faults of a seed. */
+  plan(scenario: Scenario, seed: number): Plan
   /**
-   * The claims that are checked, by name, and what each is worth. A level earns nothing if a claim with an `eventually` is
-   * broken, so it needs such a claim that an empty machine breaks.
+   * The claims that are checked, by name, and what each is worth. Points count only if all earlier checks have passed.
    *
-   * A claim worth 0 is a condition: if it is broken, the whole exercise earns nothing. A repair gives 0 to each claim that
-   * its skeleton keeps already.
+   * A claim worth 0 is a condition: if it is broken, the whole exercise earns nothing. Safety and validity are conditions,
+   * and progress earns the points. A repair has points for one claim, so it earns all or nothing.
    */
   readonly points: Readonly<Record<string, number>>
 }
 
 /**
- * A limit on messages, measured without faults under the assumptions of the first level, up to the last outcome of a run.
- * It earns its points only if all claims of that level hold.
+ * A limit on messages, measured without faults under the assumptions of the first level, up to the last call or outcome of a run.
+ * It earns its points only if all levels hold.
  */
 export interface Budget {
   readonly members: number

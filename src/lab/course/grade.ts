@@ -1,5 +1,5 @@
 /** Turns the verdicts on a student's file into points. A check without a verdict has failed. */
-import type { Exercise, Language, Level, MachineExercise, Words } from './exercise.ts'
+import type { Exercise, Language, Level, Words } from './exercise.ts'
 
 export interface Flaw {
   readonly text: string
@@ -58,29 +58,22 @@ export function failure(exercise: Exercise, flaw: Flaw): Verdict {
   return { checks: [...pointsOf(exercise).keys()], flaw }
 }
 
-/** The first verdict on a check counts. */
+/** The first verdict on a check counts. A machine that keeps all conditions earns points up to its first failed check. */
 export function gradeOf(exercise: Exercise, verdicts: readonly Verdict[], language: Language): Grade {
   const worth = pointsOf(exercise)
   const unchecked: Verdict = { checks: [], flaw: { text: { en: 'Not checked.', es: 'No se comprobó.' }[language] } }
   const flawOf = (name: string): Flaw | undefined =>
     (verdicts.find(({ checks }) => checks.includes(name)) ?? unchecked).flaw
-  const conditions = [...worth.keys()].filter((name) => worth.get(name) === 0)
-  const checks = [...worth].map(([name, pointsMax]): Check => {
-    const needed = pointsMax === 0 || !('levels' in exercise) ? [] : [...conditions, ...neededBy(exercise, name)]
+  const names = [...worth.keys()]
+  const conditions = names.filter((name) => worth.get(name) === 0)
+  const checks = [...worth].map(([name, pointsMax], index): Check => {
+    const needed = pointsMax === 0 || !('levels' in exercise) ? [] : [...conditions, ...names.slice(0, index)]
     const missing = needed.find((each) => flawOf(each) !== undefined)
     const blocked: Words = { en: `Earns nothing without ${missing}.`, es: `No da puntos sin ${missing}.` }
     const flaw = flawOf(name) ?? (missing === undefined ? undefined : { ...flawOf(missing), text: blocked[language] })
     return { name, points: flaw === undefined ? pointsMax : 0, pointsMax, flaw }
   })
   return { points: sumOf(checks.map(({ points }) => points)), pointsMax: sumOf(worth.values()), checks }
-}
-
-/** A machine that does nothing is safe and sends little, so safety needs progress, and the budget a whole level. */
-function neededBy({ levels, problem }: MachineExercise, check: string): string[] {
-  const level = levels.find(({ name }) => check.startsWith(`${name}/`)) ?? levels[0]
-  return problem.claims
-    .filter((claim) => claim.name in level.points && (check === 'budget' || claim.eventually !== undefined))
-    .map(({ name }) => checkName(level, name))
 }
 
 /** A trace without a header can be viewed but not repeated, so it holds no seed. */

@@ -37,7 +37,7 @@ export interface Judging {
 type Student = Omit<StudentModule, 'close'>
 
 /** The most events of all public, or all secret, seeds of one level, and of one seed. */
-const levelEventsMax = 500_000
+const levelEventsMax = 1_000_000
 const seedEventsMax = 50_000
 const budgetSeeds = 5
 const twinSeeds = 3
@@ -115,7 +115,10 @@ class LevelJudge {
     const scenario = scenarioOf(this.#variant([]), seedEventsMax)
     for (let seed = 1; seed <= budgetSeeds; seed++) {
       const { events } = await this.#traced(scenario, planOf(scenario, seed, { members, faults: 'none' }))
-      const work = events.slice(0, events.findLastIndex(hasOutcome) + 1)
+      const work = events.slice(
+        0,
+        events.findLastIndex((event) => event.input.kind === 'call' || hasOutcome(event)) + 1,
+      )
       const messages = work.flatMap(({ effects }) => effects).filter(({ kind }) => kind === 'send').length
       const calls = events.filter(({ input }) => input.kind === 'call' && input.type === call).length
       if (messages <= calls * messagesPerCallMax) continue
@@ -151,7 +154,7 @@ class LevelJudge {
     for (let seed = first; seed < first + this.#level.seeds && this.#open.length > 0; ) {
       const eventsMax = Math.min(eventsLeft, seedEventsMax)
       const scenario = scenarioOf(this.#variant(this.#open), eventsMax)
-      const drawn = planOf(scenario, seed)
+      const drawn = this.#level.plan(scenario, seed)
       const found = await scenario.run(drawn, surroundings)
       const [broken] = found.violations
       if (broken === undefined) {

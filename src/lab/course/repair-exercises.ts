@@ -1,13 +1,24 @@
-/** The exercises in which a student corrects a machine. Each skeleton is a textbook's version with one planted bug. */
-import { withoutCrashes } from '../problems/assumptions.ts'
+/**
+ * The exercises in which a student corrects a machine. Each asks for more than its lesson's machine gives, and its
+ * skeleton is that machine with a faulty attempt at the difference.
+ */
 import { commitProblem } from '../problems/commit.ts'
 import { consensusProblem } from '../problems/consensus.ts'
 import { electionProblem } from '../problems/election.ts'
-import { exclusionProblem } from '../problems/exclusion.ts'
 import { rpcProblem } from '../problems/rpc.ts'
-import { snapshotProblem } from '../problems/snapshot.ts'
+import { edited } from './edited.ts'
 import type { MachineExercise } from './exercise.ts'
-import { calm, level, losses, reordering, synchronous, threeMembers } from './usual-levels.ts'
+import { consensusWithLearners, posed, repeatedVisits, twoSnapshots } from './harder-problems.ts'
+import {
+  bullyText,
+  chandyLamportText,
+  paxosText,
+  ricartAgrawalaText,
+  rpcText,
+  twoPhaseCommitText,
+} from './textbook-texts.ts'
+import { inTurns } from './turns.ts'
+import { butFirst, calm, level, losses, lossesOnly, reordering, synchronous, threeMembers } from './usual-levels.ts'
 
 export const repairExercises: readonly MachineExercise[] = [
   {
@@ -16,60 +27,33 @@ export const repairExercises: readonly MachineExercise[] = [
     lesson: 3,
     title: { en: 'A job that runs twice', es: 'Un trabajo que se ejecuta dos veces' },
     statement: {
-      en: 'Clients send jobs to the server m1, over links that lose, repeat and reorder messages. Each job must run once, and its call must return its result. Sometimes a job runs twice. Find the cause, and correct it.',
-      es: 'Los clientes envían trabajos al servidor m1 por enlaces que pierden, repiten y desordenan mensajes. Cada trabajo debe ejecutarse una vez, y su llamada debe devolver su resultado. A veces un trabajo se ejecuta dos veces. Encuentra la causa y corrígela.',
+      en: 'Clients send jobs to the server m1, over links that lose, repeat and reorder messages. Unlike in the lesson, a client can restart; context.life then grows by one. No job may run twice, and each call must return the result of its job. Sometimes a job runs twice. Find the cause, and correct it.',
+      es: 'Los clientes envían trabajos al servidor m1 por enlaces que pierden, repiten y desordenan mensajes. A diferencia de la lección, un cliente puede reiniciarse; entonces context.life aumenta en uno. Ningún trabajo debe ejecutarse dos veces, y cada llamada debe devolver el resultado del suyo. A veces un trabajo se ejecuta dos veces. Encuentra la causa y corrígela.',
     },
-    problem: rpcProblem,
+    problem: posed(rpcProblem, 'job'),
     levels: [
       level(
-        { ...losses, about: { en: 'messages are lost or repeated', es: 'se pierden o repiten mensajes' } },
+        {
+          ...losses,
+          about: {
+            en: 'messages are lost or repeated, and clients restart',
+            es: 'se pierden o repiten mensajes, y los clientes se reinician',
+          },
+          seeds: 400,
+        },
         { 'at-most-once': 10, reply: 0, progress: 0 },
-        { faults: withoutCrashes, exploration: { members: 2 } },
+        { ...butFirst, restarts: true, exploration: { members: 2, crashesMax: 1 } },
       ),
     ],
-    skeleton: `import type { RpcSolution } from 'cardumen/lab'
-
-type Request = { kind: 'REQUEST'; number: number; job: string }
-type Reply = { kind: 'REPLY'; number: number; result: number }
-type State = {
-  number: number
-  pending: Request | undefined
-  // On the server: how many jobs it has executed, and its last reply to each client.
-  executed: number
-  replies: Map<string, Reply>
-}
-
-const server = 'm1'
-
-const solution: RpcSolution<State, Request | Reply, 'retry'> = {
-  initial: () => ({ number: 0, pending: undefined, executed: 0, replies: new Map() }),
-
-  step(state, input, _context, effects) {
-    if (input.kind === 'call') state.pending = { kind: 'REQUEST', number: ++state.number, job: input.call.job }
-    if ((input.kind === 'call' || input.kind === 'timer') && state.pending) {
-      effects.send(server, state.pending)
-      effects.setTimer('retry', 100)
-    }
-    if (input.kind !== 'message') return
-    const { from, message } = input
-    if (message.kind === 'REQUEST') {
-      let reply = state.replies.get(from)
-      if (!reply || message.number !== reply.number) {
-        reply = { kind: 'REPLY', number: message.number, result: ++state.executed }
-        state.replies.set(from, reply)
-        effects.outcome({ kind: 'executed', job: message.job, result: reply.result })
-      }
-      effects.send(from, reply)
-    } else if (message.number === state.pending?.number) {
-      state.pending = undefined
-      effects.clearTimer('retry')
-      effects.outcome({ kind: 'returned', result: message.result })
-    }
-  },
-}
-
-export default solution
-`,
+    skeleton: edited(rpcText, [
+      ["'REQUEST';", "'REQUEST'; life: number;"],
+      ["'REPLY';", "'REPLY'; life: number;"],
+      ['_context', '{ life }'],
+      ["'REQUEST',", "'REQUEST', life,"],
+      ["'REPLY',", "'REPLY', life: message.life,"],
+      ['!reply ||', '!reply || message.life > reply.life ||'],
+      ['message.number === state', 'message.life === life && message.number === state'],
+    ]),
   },
   {
     kind: 'repair',
@@ -77,54 +61,46 @@ export default solution
     lesson: 4,
     title: { en: 'A snapshot with too much money', es: 'Una instantánea con dinero de más' },
     statement: {
-      en: 'This snapshot runs over FIFO channels, and sometimes adds up to more money than there is. Find the cause, and correct it.',
-      es: 'Esta instantánea usa canales FIFO, y a veces suma más dinero del que hay. Encuentra la causa y corrígela.',
+      en: 'This version takes two snapshots over FIFO channels: m1 gets the second call as soon as it has recorded the first. Each member reports recorded for both, in order. Sometimes a snapshot adds up to more money than there is. Find the cause, and correct it.',
+      es: 'Esta versión toma dos instantáneas sobre canales FIFO: m1 recibe la segunda llamada en cuanto registra la primera. Cada miembro informa recorded para ambas, en orden. A veces una instantánea suma más dinero del que hay. Encuentra la causa y corrígela.',
     },
-    problem: snapshotProblem,
-    levels: [level(calm, { 'consistent-cut': 10, transfers: 0, progress: 0 }, { links: 'fifo', durationMs: 100 })],
-    skeleton: `import type { SnapshotSolution } from 'cardumen/lab'
-
-type Message = { kind: 'MONEY'; amount: number } | { kind: 'MARKER' }
-type State = {
-  balance: number
-  saved: number | undefined
-  // The incoming channels whose marker is still to come, and the money that has arrived on them since the save.
-  recording: Set<string>
-  inTransit: number
-}
-
-const solution: SnapshotSolution<State, Message> = {
-  initial: () => ({ balance: 1000, saved: undefined, recording: new Set(), inTransit: 0 }),
-
-  step(state, input, { others }, effects) {
-    function save(): number {
-      state.recording = new Set(others)
-      effects.send(others, { kind: 'MARKER' })
-      return state.balance
-    }
-
-    if (input.kind === 'call' && input.call.kind === 'snapshot') state.saved ??= save()
-    if (input.kind === 'call' && input.call.kind === 'transfer') {
-      state.balance -= input.call.amount
-      effects.send(input.call.to, { kind: 'MONEY', amount: input.call.amount })
-    }
-    if (input.kind !== 'message') return
-    const { from, message } = input
-    if (message.kind === 'MONEY') {
-      state.balance += message.amount
-      if (state.saved !== undefined) state.inTransit += message.amount
-      effects.outcome({ kind: 'received', amount: message.amount })
-    } else {
-      state.saved ??= save()
-      state.recording.delete(from)
-      if (state.recording.size > 0) return
-      effects.outcome({ kind: 'recorded', balance: state.saved, inTransit: state.inTransit })
-    }
-  },
-}
-
-export default solution
-`,
+    problem: twoSnapshots,
+    levels: [
+      level(
+        {
+          ...reordering,
+          about: {
+            en: 'messages are late, but keep their order',
+            es: 'los mensajes se retrasan, pero conservan su orden',
+          },
+          seeds: 200,
+        },
+        { 'consistent-cut': 10, transfers: 0, progress: 0 },
+        { links: 'fifo', durationMs: 100, exploration: { timerFiringsMax: 3 } },
+      ),
+    ],
+    skeleton: edited(chandyLamportText, [
+      ["'MARKER' }", "'MARKER'; number: number }"],
+      ['type State = {…undefined', 'type State = { balance: number; cuts: Cut[] }\ntype Cut = {\n  saved: number'],
+      ['saved: undefined…inTransit: 0', 'cuts: []'],
+      [
+        'save(): number {…return state.balance',
+        `save(): Cut {
+      const cut = { saved: state.balance, recording: new Set(others), inTransit: 0 }
+      effects.send(others, { kind: 'MARKER', number: state.cuts.length })
+      state.cuts.push(cut)
+      return cut`,
+      ],
+      ['state.saved ??= save()', 'save()'],
+      [
+        'if (state.recording.has(from)) state',
+        'const isRecorded = state.cuts.some((cut) => cut.recording.has(from))\n      for (const cut of state.cuts) if (isRecorded) cut',
+      ],
+      ['state.saved ??= save()', 'const cut = state.cuts[message.number] ?? save()'],
+      ['state.recording.delete', 'cut.recording.delete'],
+      ['state.recording.size', 'cut.recording.size'],
+      ['state.saved, inTransit: state', 'cut.saved, inTransit: cut'],
+    ]),
   },
   {
     kind: 'repair',
@@ -132,46 +108,28 @@ export default solution
     lesson: 5,
     title: { en: 'Two in the critical section', es: 'Dos en la sección crítica' },
     statement: {
-      en: 'This version of Ricart and Agrawala sometimes lets two members in, although no message is lost and no member crashes. Find the cause, and correct it.',
-      es: 'Esta versión de Ricart y Agrawala a veces deja entrar a dos miembros, aunque no se pierde ningún mensaje ni cae ningún miembro. Encuentra la causa y corrígela.',
+      en: 'This version of Ricart and Agrawala repeats its requests, because links lose and repeat messages. It sometimes lets two members in, although no member crashes. Find the cause, and correct it.',
+      es: 'Esta versión de Ricart y Agrawala repite sus solicitudes, porque los enlaces pierden y repiten mensajes. A veces deja entrar a dos miembros, aunque ninguno cae. Encuentra la causa y corrígela.',
     },
-    problem: exclusionProblem,
-    levels: [level(reordering, { exclusion: 10, progress: 0 })],
-    skeleton: `import type { ExclusionSolution } from 'cardumen/lab'
-
-type Message = { kind: 'REQUEST'; time: number } | { kind: 'REPLY' }
-type State = { phase: 'released' | 'wanted' | 'held'; clock: number; time: number; replies: number; deferred: string[] }
-
-const solution: ExclusionSolution<State, Message> = {
-  initial: () => ({ phase: 'released', clock: 0, time: 0, replies: 0, deferred: [] }),
-
-  step(state, input, { self, others }, effects) {
-    if (input.kind === 'call' && input.call.kind === 'enter') {
-      state.phase = 'wanted'
-      state.time = ++state.clock
-      state.replies = 0
-      effects.send(others, { kind: 'REQUEST', time: state.time })
+    problem: posed(repeatedVisits),
+    levels: [level(lossesOnly, { exclusion: 10, progress: 0 }, { exploration: { members: 2 } })],
+    skeleton: edited(ricartAgrawalaText, [
+      ['replies: number', 'missing: Set<string>'],
+      ['<State, Message>', "<State, Message, 'retry'>"],
+      ['replies: 0', 'missing: new Set()'],
+      [
+        'state.replies = 0…state.time })',
+        `state.missing = new Set(others)
     }
-    if (input.kind === 'call' && input.call.kind === 'leave') {
-      state.phase = 'released'
-      effects.send(state.deferred, { kind: 'REPLY' })
-      state.deferred = []
-    }
-    if (input.kind !== 'message') return
-    const { from, message } = input
-    if (message.kind === 'REQUEST') {
-      const isEarlier = state.time < message.time || (state.time === message.time && self < from)
-      if (state.phase === 'held' || (state.phase === 'wanted' && isEarlier)) state.deferred.push(from)
-      else effects.send(from, { kind: 'REPLY' })
-    } else if (++state.replies === others.length) {
-      state.phase = 'held'
-      effects.outcome({ kind: 'entered' })
-    }
-  },
-}
-
-export default solution
-`,
+    if (input.kind === 'timer' || (input.kind === 'call' && input.call.kind === 'enter')) {
+      effects.send([...state.missing], { kind: 'REQUEST', time: state.time })
+      effects.setTimer('retry', 100)`,
+      ],
+      [
+        '++state.replies === others.length) {',
+        "state.missing.delete(from) && state.missing.size === 0) {\n      effects.clearTimer('retry')",
+      ],
+    ]),
   },
   {
     kind: 'repair',
@@ -179,51 +137,18 @@ export default solution
     lesson: 6,
     title: { en: 'An election that never ends', es: 'Una elección que nunca termina' },
     statement: {
-      en: 'With this bully, the survivors of a crash sometimes never follow the highest of them, however often they call elect. A message takes at most 10 ms, and a crashed member stays down. Find the cause, and correct it.',
-      es: 'Con este grandulón, los sobrevivientes de una caída a veces nunca siguen al mayor de ellos, por más que llamen a elect. Un mensaje tarda a lo sumo 10 ms, y un miembro caído no vuelve. Encuentra la causa y corrígela.',
+      en: 'This bully has moved to a slower network, where a message takes up to 80 ms. Sometimes a member wins although a higher one runs. And the survivors of a crash sometimes never follow the highest of them, however often they call elect. A crashed member stays down. Find both causes, and correct them.',
+      es: 'Este grandulón se mudó a una red más lenta, donde un mensaje tarda hasta 80 ms. A veces gana un miembro aunque sigue vivo uno mayor. Y los sobrevivientes de una caída a veces nunca siguen al mayor de ellos, por más que llamen a elect. Un miembro caído no vuelve. Encuentra ambas causas y corrígelas.',
     },
     problem: electionProblem,
-    levels: [level(synchronous, { agreement: 10, 'highest-leads': 0 })],
-    skeleton: `import type { ElectionSolution } from 'cardumen/lab'
-
-type State = { phase: 'idle' | 'electing' | 'waiting'; leader: string | undefined }
-type Message = { kind: 'ELECTION' | 'ANSWER' | 'COORDINATOR' }
-
-const solution: ElectionSolution<State, Message, 'timeout'> = {
-  initial: () => ({ phase: 'idle', leader: undefined }),
-
-  step(state, input, { members, index }, effects) {
-    function holdElection(): void {
-      state.phase = 'electing'
-      effects.send(members.slice(index + 1), { kind: 'ELECTION' })
-      effects.setTimer('timeout', 100)
-    }
-
-    if (input.kind === 'call' && state.phase === 'idle') holdElection()
-    if (input.kind === 'timer') {
-      effects.send(members.slice(0, index + 1), { kind: 'COORDINATOR' })
-    }
-    if (input.kind !== 'message') return
-    const { from, message } = input
-    if (message.kind === 'ELECTION') {
-      effects.send(from, { kind: 'ANSWER' })
-      if (state.phase === 'idle') holdElection()
-    }
-    if (message.kind === 'ANSWER' && state.phase === 'electing') {
-      state.phase = 'waiting'
-      effects.clearTimer('timeout')
-    }
-    if (message.kind === 'COORDINATOR') {
-      state.phase = 'idle'
-      state.leader = from
-      effects.clearTimer('timeout')
-      effects.outcome({ kind: 'elected', leader: from })
-    }
-  },
-}
-
-export default solution
-`,
+    levels: [
+      level(synchronous, { agreement: 10, 'highest-leads': 0 }, { delay: { kind: 'uniform', minMs: 1, maxMs: 79 } }),
+    ],
+    skeleton: edited(bullyText, [
+      ["if (state.phase === 'electing') effects", 'effects'],
+      ['      else holdElection()…\n', ''],
+      ["setTimer('timeout', 300)", "clearTimer('timeout')"],
+    ]),
   },
   {
     kind: 'repair',
@@ -231,8 +156,8 @@ export default solution
     lesson: 7,
     title: { en: 'A commit that forgets', es: 'Un compromiso que olvida' },
     statement: {
-      en: 'After a restart, a member of this two-phase commit sometimes aborts a transaction that the others commit. Find the cause, and correct it. Without faults, a transaction for which all vote yes must still commit.',
-      es: 'Tras un reinicio, un miembro de este compromiso en dos fases a veces aborta una transacción que los demás confirman. Encuentra la causa y corrígela. Sin fallas, una transacción en la que todos votan yes debe seguir confirmándose.',
+      en: 'Unlike the two-phase commit of the lesson, this one may abort only after a no or a crash, so it repeats what may have been lost. After a restart, a member sometimes aborts a transaction that the others commit. Find the cause, and correct it.',
+      es: 'A diferencia del compromiso en dos fases de la lección, este solo puede abortar tras un no o una caída, así que repite lo que pudo perderse. Tras un reinicio, un miembro a veces aborta una transacción que los demás confirman. Encuentra la causa y corrígela.',
     },
     problem: commitProblem,
     levels: [
@@ -251,66 +176,20 @@ export default solution
           },
           seeds: 300,
         },
-        { atomicity: 10, veto: 0, termination: 0 },
+        { atomicity: 10, veto: 0, termination: 0, 'no-needless-abort': 0 },
         { restarts: true, durationMs: 100, exploration: { members: 2, crashesMax: 1, duplicatesMax: 0 } },
       ),
     ],
-    skeleton: `import type { CommitSolution } from 'cardumen/lab'
-
-type Phase = 'working' | 'prepared' | 'committed' | 'aborted'
-type State = { phase: Phase; isReady: boolean; isAsked: boolean; yes: Set<string> }
-type Message = { kind: 'PREPARE' | 'YES' | 'NO' | 'COMMIT' | 'ABORT' | 'ASK' }
-
-const coordinator = 'm1'
-
-const solution: CommitSolution<State, Message, 'timeout', Phase> = {
-  initial: () => ({ phase: 'working', isReady: false, isAsked: false, yes: new Set() }),
-
-  step(state, input, { self, members, others }, effects) {
-    const isDecided = (): boolean => state.phase === 'committed' || state.phase === 'aborted'
-    function enter(phase: Phase): void {
-      if (isDecided()) return
-      state.phase = phase
-      effects.persist(phase) // Later messages and outcomes wait until this is on disk.
-      if (phase === 'working' || phase === 'prepared') return effects.setTimer('timeout', 200)
-      effects.clearTimer('timeout')
-      effects.outcome({ kind: phase })
-      if (self === coordinator) effects.send(others, { kind: phase === 'committed' ? 'COMMIT' : 'ABORT' })
-    }
-
-    if (input.kind === 'recovered') enter(input.records.find((phase) => phase !== 'prepared') ?? 'working')
-    if (input.kind === 'call' && !isDecided()) {
-      state.isReady = input.call.vote === 'yes'
-      if (state.isReady) effects.setTimer('timeout', 200)
-      else enter('aborted')
-      if (state.isReady && self === coordinator) effects.send(members, { kind: 'PREPARE' })
-    }
-    if (input.kind === 'timer') {
-      if (self === coordinator || state.phase === 'working') enter('aborted')
-      else {
-        effects.send(coordinator, { kind: 'ASK' })
-        effects.setTimer('timeout', 200)
-      }
-    }
-    if (input.kind === 'message') {
-      const { kind } = input.message
-      if (kind === 'PREPARE') state.isAsked = true
-      if (kind === 'COMMIT' || (kind === 'YES' && state.yes.add(input.from).size === members.length)) enter('committed')
-      if (kind === 'ABORT' || kind === 'NO') enter('aborted')
-      if (kind === 'ASK' && isDecided())
-        effects.send(input.from, { kind: state.phase === 'committed' ? 'COMMIT' : 'ABORT' })
-    }
-    // A member votes when it has been asked and its program has made up its mind.
-    if (state.isAsked && (state.isReady || state.phase === 'aborted')) {
-      state.isAsked = false
-      if (state.phase === 'working') enter('prepared')
-      effects.send(coordinator, { kind: state.phase === 'aborted' ? 'NO' : 'YES' })
-    }
-  },
-}
-
-export default solution
-`,
+    skeleton: edited(twoPhaseCommitText, [
+      ["isReady || state.phase === 'aborted'", "isReady || state.phase !== 'working'"],
+      ["input.records.at(-1) ?? 'working'", "input.records.includes('committed') ? 'committed' : 'aborted'"],
+      [
+        'if (self === coordinator || …\n      }',
+        `if (self === coordinator) effects.send(others, { kind: 'PREPARE' })
+      else effects.send(coordinator, { kind: 'ASK' })
+      effects.setTimer('timeout', 200)`,
+      ],
+    ]),
   },
   {
     kind: 'repair',
@@ -318,67 +197,45 @@ export default solution
     lesson: 9,
     title: { en: 'Two chosen values', es: 'Dos valores elegidos' },
     statement: {
-      en: 'This Paxos sometimes chooses two values, although no member restarts. Find the cause, and correct it.',
-      es: 'Este Paxos a veces elige dos valores, aunque ningún miembro se reinicia. Encuentra la causa y corrígela.',
+      en: 'Here every member must report chosen, also one that never proposes. Messages can be lost, so such a member asks the others. This Paxos sometimes chooses two values, although no member restarts. Find the cause, and correct it.',
+      es: 'Aquí todo miembro debe informar chosen, incluso el que nunca propone. Los mensajes pueden perderse, así que ese miembro pregunta a los demás. Este Paxos a veces elige dos valores, aunque ningún miembro se reinicia. Encuentra la causa y corrígela.',
     },
-    problem: consensusProblem,
+    problem: posed(consensusWithLearners, 'value'),
     levels: [
       level(
-        { ...reordering, statesMax: 30_000, seeds: 500 },
+        {
+          ...losses,
+          about: {
+            en: 'messages are lost or repeated, and m1 can crash',
+            es: 'se pierden o repiten mensajes, y m1 puede caer',
+          },
+          statesMax: 0,
+          seeds: 300,
+        },
         { agreement: 10, validity: 0, termination: 0 },
-        { ...threeMembers, durationMs: 200, quietMs: 30_000, exploration: { timerFiringsMax: 0 } },
+        { ...threeMembers, mortal: () => ['m1'], durationMs: 200, quietMs: 30_000 },
       ),
+      inTurns(posed(consensusProblem, 'value'), { seeds: 600, points: { agreement: 0, validity: 0 }, restarts: false }),
     ],
-    skeleton: `import type { ConsensusSolution } from 'cardumen/lab'
-
-type Proposal = { ballot: number; value: string }
-type Message =
-  | { kind: 'PREPARE'; ballot: number }
-  | { kind: 'PROMISE'; ballot: number; accepted: Proposal | undefined }
-  | { kind: 'ACCEPT' | 'ACCEPTED' | 'CHOSEN'; ballot: number; value: string }
-type Attempt = { ballot: number; highest: Proposal; awaits: 'PROMISE' | 'ACCEPTED'; replies: Set<string> }
-type State = { promised: number; accepted: Proposal | undefined; attempt: Attempt | undefined }
-
-const solution: ConsensusSolution<State, Message, 'retry'> = {
-  initial: () => ({ promised: 0, accepted: undefined, attempt: undefined }),
-
-  step(state, input, { members, index, random }, effects) {
-    function propose(value: string): void {
-      const ballot = Math.ceil(state.promised / members.length) * members.length + index + 1 // Unique to this member.
-      state.attempt = { ballot, highest: { ballot: 0, value }, awaits: 'PROMISE', replies: new Set() }
-      effects.send(members, { kind: 'PREPARE', ballot })
-      effects.setTimer('retry', 200 + 400 * random.next())
+    skeleton: edited(paxosText, [
+      ['type Message =', "type Message =\n  | { kind: 'ASK' }"],
+      ['  step(', "  start: (_state, _context, effects) => effects.setTimer('retry', 100),\n\n  step("],
+      [
+        "    if (input.kind !== 'message')",
+        `    if (input.kind === 'timer' && !attempt) {
+      effects.send(members, { kind: 'ASK' })
+      effects.setTimer('retry', 200)
     }
-
-    const { attempt } = state
-    if (input.kind === 'call') propose(input.call.value)
-    if (input.kind === 'timer' && attempt) propose(attempt.highest.value)
-    if (input.kind !== 'message') return
-    const { from, message } = input
-    const { ballot } = message
-    if (message.kind === 'PREPARE' && ballot >= state.promised) {
-      state.promised = ballot
-      effects.send(from, { kind: 'PROMISE', ballot, accepted: state.accepted })
-    } else if (message.kind === 'ACCEPT' && ballot >= (state.accepted?.ballot ?? 0)) {
-      state.promised = ballot
-      state.accepted = { ballot, value: message.value }
-      effects.send(from, { ...message, kind: 'ACCEPTED' })
-    } else if (message.kind === 'CHOSEN') {
-      state.attempt = undefined
-      effects.clearTimer('retry')
-      effects.outcome({ kind: 'chosen', value: message.value })
-    } else if (message.kind === attempt?.awaits && ballot === attempt.ballot) {
-      const accepted = message.kind === 'PROMISE' ? message.accepted : undefined
-      if (accepted && accepted.ballot > attempt.highest.ballot) attempt.highest = accepted
-      if (attempt.replies.add(from).size <= members.length / 2) return
-      const kind = attempt.awaits === 'PROMISE' ? 'ACCEPT' : 'CHOSEN'
-      state.attempt = { ...attempt, awaits: 'ACCEPTED', replies: new Set() }
-      effects.send(members, { kind, ballot, value: attempt.highest.value })
+    if (input.kind !== 'message')`,
+      ],
+      [
+        '    const { ballot }',
+        `    if (message.kind === 'ASK') {
+      if (state.accepted) effects.send(from, { kind: 'CHOSEN', ...state.accepted })
+      return
     }
-  },
-}
-
-export default solution
-`,
+    const { ballot }`,
+      ],
+    ]),
   },
 ]

@@ -39,8 +39,8 @@ export function skeletonOf(exercise: Exercise, language: Language): string {
 
 function levelsText({ levels, budget }: MachineExercise, language: Language): string {
   const rules = {
-    en: 'The points at each level of faults follow. A level earns nothing without progress, and a claim worth 0 must hold for any points at all.',
-    es: 'Siguen los puntos de cada nivel de fallas. Un nivel no da puntos sin progreso, y una propiedad que vale 0 debe cumplirse para obtener algún punto.',
+    en: 'A solution earns nothing if it breaks a claim worth 0 at any level; otherwise it earns the points below, in order, up to the first that it misses.',
+    es: 'Una solución no obtiene nada si rompe una propiedad que vale 0 en cualquier nivel; si no, obtiene los puntos siguientes, en orden, hasta el primero que no logra.',
   }
   const lines = levels.map(({ name, about, points }) => {
     const claims = Object.entries(points).map(([claim, worth]) => `${claim} ${worth}`)

@@ -2,10 +2,11 @@
 import { withCrashes, withoutCrashes } from '../problems/assumptions.ts'
 import type { Assumptions } from '../problems/problem.ts'
 import type { Level } from './exercise.ts'
+import { stormOrOutagePlan, stormPlan } from './storms.ts'
 
 type Unscored = Omit<Level, 'points'>
 
-const effort = { statesMax: 8_000, seeds: 60 }
+const effort = { statesMax: 8_000, seeds: 100, plan: stormPlan }
 
 export const threeMembers: Assumptions = { members: { min: 3, usual: 3, max: 9 } }
 
@@ -58,6 +59,22 @@ export const losses: Unscored = {
     exploration: { lossesMax: 1, duplicatesMax: 1, timerFiringsMax: 1 },
   },
   ...effort,
+  plan: stormOrOutagePlan,
+}
+
+export const lossesOnly: Unscored = {
+  ...losses,
+  about: { en: 'messages are lost or repeated', es: 'se pierden o repiten mensajes' },
+  assumptions: { ...losses.assumptions, faults: withoutCrashes },
+}
+
+export const butFirst: Assumptions = { mortal: ({ members }) => members.slice(1) }
+
+export const minority: Assumptions = {
+  admit(faults, { members }) {
+    const surplus = faults.filter(({ kind }) => kind === 'crash').slice(Math.floor((members.length - 1) / 2))
+    return faults.filter((fault) => !surplus.includes(fault))
+  },
 }
 
 /** Gives a level its points, and the assumptions that one exercise adds. */

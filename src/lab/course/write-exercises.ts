@@ -1,17 +1,27 @@
 /** The exercises in which a student writes a machine. Each asks for something that the lesson's version does not give. */
-import type { Fault } from '../../simulator/faults/fault.ts'
-import { crashesOfMinority } from '../groups/problem.ts'
-import { withCrashes, withoutCrashes } from '../problems/assumptions.ts'
+import { withCrashes } from '../problems/assumptions.ts'
 import { broadcastProblem, totalOrderProblem } from '../problems/broadcast.ts'
 import { commitProblem } from '../problems/commit.ts'
 import { consensusProblem } from '../problems/consensus.ts'
 import { electionProblem } from '../problems/election.ts'
 import { exclusionProblem } from '../problems/exclusion.ts'
-import type { Assumptions } from '../problems/problem.ts'
 import { snapshotProblem } from '../problems/snapshot.ts'
-import { storeProblem } from '../problems/store.ts'
 import type { MachineExercise } from './exercise.ts'
-import { calm, crashes, level, losses, reordering, synchronous, threeMembers } from './usual-levels.ts'
+import { busyStore, posed } from './harder-problems.ts'
+import { stormOrOutagePlan } from './storms.ts'
+import { inTurns } from './turns.ts'
+import {
+  butFirst,
+  calm,
+  crashes,
+  level,
+  losses,
+  lossesOnly,
+  minority,
+  reordering,
+  synchronous,
+  threeMembers,
+} from './usual-levels.ts'
 
 function skeleton(type: string, inputs: string, outcomes: string): string {
   return `import type { ${type} } from 'cardumen/lab'
@@ -42,27 +52,12 @@ export default solution
 `
 }
 
-function slowLink(from: string, to: string, maxMs: number): Fault {
-  return { kind: 'delay', from, to, atMs: 0, untilMs: 200, delay: { kind: 'uniform', minMs: maxMs / 2, maxMs } }
-}
-
 const broadcastSkeleton = skeleton('BroadcastSolution', "{ kind: 'send', text }", "{ kind: 'delivered', text }")
 const detector = { detector: true } as const
 const exclusive = { detector: true, links: 'fifo' } as const
-const butFirst = { mortal: ({ members }: { readonly members: readonly string[] }) => members.slice(1) }
 const butFirstWords = { en: 'any member but m1 can crash', es: 'puede caer cualquier miembro menos m1' }
 const minorityWords = { en: 'a minority crashes', es: 'cae una minoría' }
-const minority = { admit: crashesOfMinority }
 const brief = { durationMs: 100 } as const
-/** A write of m1 reaches m2 long before the others, so that two reads fit into it. */
-const uneven: Assumptions = {
-  durationMs: 200,
-  delay: { kind: 'uniform', minMs: 0.1, maxMs: 2 },
-  admit: (faults, { members }) => [
-    ...members.slice(2).flatMap((to) => [slowLink('m1', to, 30), slowLink('m2', to, 20)]),
-    ...faults,
-  ],
-}
 const timely = { timersFire: 'at-rest', timerFiringsMax: 2, writesEnd: 'at-once' } as const
 const paxosLike = {
   ...threeMembers,
@@ -71,14 +66,14 @@ const paxosLike = {
   exploration: { timerFiringsMax: 0, writesEnd: 'at-once' },
 } as const
 
-const broadcastPoints = { validity: 1, 'all-or-none': 4 }
-const snapshotPoints = { 'consistent-cut': 6, transfers: 1, progress: 3 }
-const exclusionPoints = { exclusion: 3, progress: 2 }
-const electionPoints = { 'highest-leads': 2, progress: 1, agreement: 4 }
-const commitPoints = { atomicity: 2, veto: 1, termination: 2, 'no-needless-abort': 1 }
-const consensusPoints = { agreement: 4, validity: 1, termination: 1 }
-const storePoints = { 'fresh-reads': 1, linearizable: 4, progress: 1 }
-const orderPoints = { validity: 1, 'all-or-none': 3, 'total-order': 4 }
+const broadcast = (points: number) => ({ validity: 0, 'all-or-none': points })
+const snapshot = (progress: number) => ({ 'consistent-cut': 0, transfers: 0, progress })
+const exclusion = (progress: number) => ({ exclusion: 0, progress })
+const election = (agreement: number) => ({ 'highest-leads': 0, progress: 0, agreement })
+const commit = (termination: number) => ({ atomicity: 0, veto: 0, 'no-needless-abort': 0, termination })
+const consensus = (termination: number) => ({ agreement: 0, validity: 0, termination })
+const store = (progress: number) => ({ 'fresh-reads': 0, linearizable: 0, progress })
+const order = (points: number) => ({ validity: 0, 'total-order': 0, 'all-or-none': points })
 
 export const writeExercises: readonly MachineExercise[] = [
   {
@@ -90,12 +85,12 @@ export const writeExercises: readonly MachineExercise[] = [
       en: 'After the call send, every member delivers the text once, the sender too. If a surviving member has sent or delivered a text, all survivors must deliver it. No two texts are equal.\n\nA crashed member stays down, and the others get the input down with its name in input.peer. Flooding is too costly here, and does not survive losses.',
       es: 'Tras la llamada send, cada miembro entrega el texto una vez, también el emisor. Si un miembro que sobrevive envió o entregó un texto, todos los sobrevivientes deben entregarlo. No hay dos textos iguales.\n\nUn miembro caído no vuelve, y los demás reciben la entrada down con su nombre en input.peer. Aquí la inundación cuesta demasiado y no resiste las pérdidas.',
     },
-    problem: broadcastProblem,
+    problem: posed(broadcastProblem, 'text'),
     skeleton: broadcastSkeleton,
     levels: [
-      level(calm, broadcastPoints, detector),
-      level(crashes, broadcastPoints, detector),
-      level(losses, broadcastPoints, detector),
+      level(calm, broadcast(3), detector),
+      level(crashes, broadcast(5), detector),
+      level(losses, broadcast(7), detector),
     ],
     budget: { members: 5, call: 'send', messagesPerCallMax: 8, points: 5 },
   },
@@ -114,7 +109,13 @@ export const writeExercises: readonly MachineExercise[] = [
       "{ kind: 'transfer', to, amount } | { kind: 'snapshot' }",
       "{ kind: 'received', amount } | { kind: 'recorded', balance, inTransit }",
     ),
-    levels: [level(calm, snapshotPoints, { ...brief, links: 'fifo' }), level(reordering, snapshotPoints, brief)],
+    levels: [
+      level(calm, snapshot(6), { ...brief, links: 'fifo' }),
+      level({ ...reordering, plan: stormOrOutagePlan }, snapshot(14), {
+        ...brief,
+        exploration: { timerFiringsMax: 3 },
+      }),
+    ],
   },
   {
     kind: 'write',
@@ -125,15 +126,15 @@ export const writeExercises: readonly MachineExercise[] = [
       en: 'Answer the call enter with the outcome entered. The member is inside until the call leave, or until it crashes. At most one member may be inside, and each that asks must get in.\n\nLinks are reliable and FIFO. A crashed member stays down, and the others get the input down with its name in input.peer. Asking all members is too costly here.',
       es: 'Responde a la llamada enter con el resultado entered. El miembro está dentro hasta la llamada leave o hasta que cae. Puede haber a lo sumo un miembro dentro, y todo el que lo pide debe entrar.\n\nLos enlaces son confiables y FIFO. Un miembro caído no vuelve, y los demás reciben la entrada down con su nombre en input.peer. Aquí preguntar a todos cuesta demasiado.',
     },
-    problem: exclusionProblem,
+    problem: posed(exclusionProblem),
     skeleton: skeleton('ExclusionSolution', "{ kind: 'enter' } | { kind: 'leave' }", "{ kind: 'entered' }"),
     levels: [
-      level(calm, exclusionPoints, exclusive),
-      level({ ...crashes, name: 'crashes-but-first', about: butFirstWords }, exclusionPoints, {
+      level(calm, exclusion(3), exclusive),
+      level({ ...crashes, name: 'crashes-but-first', about: butFirstWords }, exclusion(5), {
         ...exclusive,
         ...butFirst,
       }),
-      level(crashes, exclusionPoints, exclusive),
+      level({ ...crashes, seeds: 300 }, exclusion(7), exclusive),
     ],
     budget: { members: 5, call: 'enter', messagesPerCallMax: 5, points: 5 },
   },
@@ -148,7 +149,8 @@ export const writeExercises: readonly MachineExercise[] = [
     },
     problem: electionProblem,
     skeleton: skeleton('ElectionSolution', "{ kind: 'elect' }", "{ kind: 'elected', leader }"),
-    levels: [level(calm, electionPoints, { exploration: timely }), level(synchronous, electionPoints)],
+    // Without crashes a fixed leader is right, so that level has no points. The same goes for consensus and the store.
+    levels: [level(calm, election(0), { exploration: timely }), level(synchronous, election(14))],
     budget: { members: 9, call: 'elect', messagesPerCallMax: 12, points: 6 },
   },
   {
@@ -167,15 +169,15 @@ export const writeExercises: readonly MachineExercise[] = [
       "{ kind: 'committed' } | { kind: 'aborted' }",
     ),
     levels: [
-      level(calm, commitPoints, { ...detector, ...brief, exploration: timely }),
-      level({ ...crashes, name: 'crashes-but-first', about: butFirstWords }, commitPoints, {
+      level(calm, commit(3), { ...detector, ...brief, exploration: timely }),
+      level({ ...crashes, name: 'crashes-but-first', about: butFirstWords }, commit(3), {
         ...detector,
         ...brief,
         ...butFirst,
         faults: ['crash'],
         exploration: timely,
       }),
-      level({ ...crashes, seeds: 300, statesMax: 30_000 }, commitPoints, {
+      level({ ...crashes, plan: stormOrOutagePlan, seeds: 500, statesMax: 30_000 }, commit(12), {
         ...detector,
         ...brief,
         exploration: timely,
@@ -191,10 +193,10 @@ export const writeExercises: readonly MachineExercise[] = [
       en: 'Each member that gets the call propose must report chosen. Only one value may ever be chosen, and it must be one that was proposed.\n\nAt the last level, members restart with an empty state and propose again. Their first input is recovered, whose records are what they gave to effects.persist. Messages wait until earlier records are on disk.',
       es: 'Todo miembro que recibe la llamada propose debe informar chosen. Solo puede elegirse un valor, y debe ser uno de los propuestos.\n\nEn el último nivel, los miembros se reinician con el estado vacío y vuelven a proponer. Su primera entrada es recovered, cuyos records son lo que pasaron a effects.persist. Los mensajes esperan a que los registros anteriores estén en disco.',
     },
-    problem: consensusProblem,
+    problem: posed(consensusProblem, 'value'),
     skeleton: skeleton('ConsensusSolution', "{ kind: 'propose', value }", "{ kind: 'chosen', value }"),
     levels: [
-      level(calm, consensusPoints, paxosLike),
+      level(calm, consensus(0), paxosLike),
       level(
         {
           ...losses,
@@ -205,7 +207,7 @@ export const writeExercises: readonly MachineExercise[] = [
           statesMax: 0,
           seeds: 300,
         },
-        consensusPoints,
+        consensus(10),
         { ...paxosLike, ...minority },
       ),
       level(
@@ -214,11 +216,12 @@ export const writeExercises: readonly MachineExercise[] = [
           name: 'restarts',
           about: { en: 'members also crash and restart', es: 'además, los miembros caen y se reinician' },
           statesMax: 0,
-          seeds: 500,
+          seeds: 300,
         },
-        { ...consensusPoints, agreement: 8 },
+        consensus(12),
         { ...paxosLike, faults: withCrashes, restarts: true },
       ),
+      inTurns(posed(consensusProblem, 'value'), { seeds: 600, points: { agreement: 0, validity: 0 }, restarts: true }),
     ],
   },
   {
@@ -230,16 +233,17 @@ export const writeExercises: readonly MachineExercise[] = [
       en: 'The members keep one text, at first "empty". Answer the call write with written, and read with text. A member has one call at a time.\n\nEach call must seem to take effect at one moment before its answer: once a read has returned a new text, no later read may return an older one. Plain quorums do not promise that. A minority can crash, and stays down.',
       es: 'Los miembros guardan un texto, al principio "empty". Responde a la llamada write con written, y a read con text. Un miembro tiene una llamada a la vez.\n\nCada llamada debe parecer ocurrir en un instante anterior a su respuesta: si una lectura ya devolvió un texto nuevo, ninguna posterior puede devolver uno más viejo. Los quórums simples no lo garantizan. Puede caer una minoría, que no vuelve.',
     },
-    problem: storeProblem,
+    problem: posed(busyStore, 'text'),
     skeleton: skeleton(
       'StoreSolution',
       "{ kind: 'read' } | { kind: 'write', text }",
       "{ kind: 'text', text } | { kind: 'written' }",
     ),
     levels: [
-      level({ ...reordering, statesMax: 0 }, storePoints, uneven),
-      level({ ...crashes, about: minorityWords, statesMax: 0 }, storePoints, { durationMs: 200, ...minority }),
-      level({ ...losses, statesMax: 0 }, storePoints, { durationMs: 200, ...minority }),
+      level({ ...reordering, statesMax: 0, seeds: 40 }, store(0), { durationMs: 200 }),
+      level({ ...crashes, about: minorityWords, statesMax: 0, seeds: 40 }, store(8), { durationMs: 200, ...minority }),
+      level({ ...losses, statesMax: 0, seeds: 60 }, store(10), { durationMs: 200, ...minority }),
+      inTurns(posed(busyStore, 'text'), { seeds: 300, points: { 'fresh-reads': 0, linearizable: 0 }, restarts: false }),
     ],
   },
   {
@@ -251,16 +255,9 @@ export const writeExercises: readonly MachineExercise[] = [
       en: 'After the call send, every member delivers the text once, the sender too. All members deliver the texts in the same order. No two texts are equal.\n\nNo member crashes. At the second level, links lose and repeat messages, as they do under the sequencer of Amoeba. The last message can be lost too.',
       es: 'Tras la llamada send, cada miembro entrega el texto una vez, también el emisor. Todos entregan los textos en el mismo orden. No hay dos textos iguales.\n\nNingún miembro cae. En el segundo nivel, los enlaces pierden y repiten mensajes, como le ocurre al secuenciador de Amoeba. También puede perderse el último mensaje.',
     },
-    problem: totalOrderProblem,
+    problem: posed(totalOrderProblem, 'text'),
     skeleton: broadcastSkeleton,
-    levels: [
-      level(reordering, orderPoints),
-      level(
-        { ...losses, about: { en: 'messages are lost or repeated', es: 'se pierden o repiten mensajes' } },
-        orderPoints,
-        { faults: withoutCrashes },
-      ),
-    ],
+    levels: [level(reordering, order(6)), level(lossesOnly, order(10))],
     budget: { members: 5, call: 'send', messagesPerCallMax: 10, points: 4 },
   },
 ]

@@ -13,13 +13,18 @@ export type BroadcastSolution<State, Message, Timer = never, Persisted = never> 
   Persisted
 >
 
-const onlySent: Claim<unknown, Call, Outcome, Set<string>> = {
+/** The ledger has the members that have delivered each sent text. */
+const validity: Claim<unknown, Call, Outcome, Map<string, Set<string>>> = {
   name: 'validity',
-  ledger: () => new Set(),
+  ledger: () => new Map(),
   observe(sent, seen) {
-    if (seen.kind === 'call') sent.add(seen.call.text)
-    if (seen.kind !== 'outcome' || sent.has(seen.outcome.text)) return undefined
-    return `${seen.member} delivers ${seen.outcome.text}, which was never sent`
+    if (seen.kind === 'call') sent.set(seen.call.text, new Set())
+    if (seen.kind !== 'outcome') return undefined
+    const delivered = sent.get(seen.outcome.text)
+    if (delivered === undefined) return `${seen.member} delivers ${seen.outcome.text}, which was never sent`
+    if (delivered.has(seen.member)) return `${seen.member} delivers ${seen.outcome.text} twice`
+    delivered.add(seen.member)
+    return undefined
   },
 }
 
@@ -27,12 +32,12 @@ const onlySent: Claim<unknown, Call, Outcome, Set<string>> = {
 export const broadcastProblem: Problem<Call, Outcome> = {
   name: 'broadcast',
   client: senders([1, 1]),
-  claims: [onlySent, allOrNone],
+  claims: [validity, allOrNone],
 }
 
 /** Broadcast in which all members deliver the texts in the same order. */
 export const totalOrderProblem: Problem<Call, Outcome> = {
   name: 'total-order',
   client: senders([0, 1, 1]),
-  claims: [onlySent, allOrNone, inTotalOrder],
+  claims: [validity, allOrNone, inTotalOrder],
 }

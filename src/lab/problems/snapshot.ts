@@ -21,7 +21,7 @@ type Recorded = Extract<Outcome, { kind: 'recorded' }>
 
 /**
  * Each member opens with 1,000. The call `transfer` takes an amount from it, and the outcome `received` adds that on the
- * member `to`. After the one call `snapshot`, each member has the outcome `recorded`: its balance, and the sum on its way to it.
+ * member `to`. After each call `snapshot`, each member has the outcome `recorded`: its balance, and the sum on its way to it.
  */
 export type SnapshotSolution<State, Message, Timer = never, Persisted = never> = Solution<
   State,
@@ -39,9 +39,15 @@ interface Account {
   readonly changes: number[]
   /** The amounts that were sent to this member. */
   readonly incoming: Set<number>
-  /** The number of changes before the call `snapshot`, on the member that got it. */
-  askedAt: number | undefined
-  record: Recorded | undefined
+  /** The number of changes before each call `snapshot`, on the member that got it. */
+  readonly asks: number[]
+  readonly records: Recorded[]
+}
+
+/** An account's part in one snapshot. */
+interface Part extends Account {
+  readonly askedAt: number | undefined
+  readonly record: Recorded | undefined
 }
 
 const transfersArrive: Claim<unknown, Call, Outcome, Map<number, string>> = {
@@ -60,40 +66,45 @@ const transfersArrive: Claim<unknown, Call, Outcome, Map<number, string>> = {
 const consistentCut: Claim<unknown, Call, Outcome, Map<string, Account>> = {
   name: 'consistent-cut',
   ledger: ({ members }) =>
-    new Map(
-      members.map((member) => [member, { changes: [], incoming: new Set(), askedAt: undefined, record: undefined }]),
-    ),
+    new Map(members.map((member) => [member, { changes: [], incoming: new Set(), asks: [], records: [] }])),
   observe(accounts, seen) {
     const account = accounts.get(seen.member)
     if (account === undefined) return undefined
-    if (seen.kind === 'call' && seen.call.kind === 'snapshot') account.askedAt = account.changes.length
+    if (seen.kind === 'call' && seen.call.kind === 'snapshot') account.asks.push(account.changes.length)
     if (seen.kind === 'call' && seen.call.kind === 'transfer') {
       account.changes.push(-seen.call.amount)
       accounts.get(seen.call.to)?.incoming.add(seen.call.amount)
     }
     if (seen.kind !== 'outcome') return undefined
     if (seen.outcome.kind === 'received') return void account.changes.push(seen.outcome.amount)
-    if (account.record !== undefined) return `${seen.member} records twice`
-    account.record = seen.outcome
-    const all = [...accounts.values()]
-    if (all.every(({ askedAt }) => askedAt === undefined)) return `${seen.member} records before the call snapshot`
+    const number = account.records.push(seen.outcome) - 1
+    const all = [...accounts.values()].map((each) => ({
+      ...each,
+      askedAt: each.asks[number],
+      record: each.records[number],
+    }))
+    if (all.every(({ askedAt }) => askedAt === undefined))
+      return number > 0 ? `${seen.member} records twice` : `${seen.member} records before the call snapshot`
     return all.every(({ record }) => record !== undefined) ? flawOf(all) : undefined
   },
 }
 
-const allRecord: Claim<unknown, Call, Outcome, Set<string>> = {
+const allRecord: Claim<unknown, Call, Outcome, { asks: number; readonly records: Record<string, number> }> = {
   name: 'progress',
-  ledger: () => new Set(),
-  observe(recorded, seen) {
-    if (seen.kind === 'outcome' && seen.outcome.kind === 'recorded') recorded.add(seen.member)
+  ledger: () => ({ asks: 0, records: {} }),
+  observe(ledger, seen) {
+    const { records } = ledger
+    if (seen.kind === 'call' && seen.call.kind === 'snapshot') ledger.asks++
+    if (seen.kind === 'outcome' && seen.outcome.kind === 'recorded')
+      records[seen.member] = (records[seen.member] ?? 0) + 1
   },
-  eventually({ states }, recorded) {
-    const missing = [...states.keys()].filter((member) => !recorded.has(member))
+  eventually({ states }, { asks, records }) {
+    const missing = [...states.keys()].filter((member) => (records[member] ?? 0) < Math.max(asks, 1))
     return missing.length === 0 ? undefined : `no record ever comes from ${missing.join(', ')}`
   },
 }
 
-function flawOf(accounts: readonly Account[]): string | undefined {
+function flawOf(accounts: readonly Part[]): string | undefined {
   const total = sum(accounts.flatMap(({ record }) => (record === undefined ? [] : [record.balance, record.inTransit])))
   const expected = accounts.length * openingBalance
   if (total !== expected) return `the snapshot adds up to ${total}, but there are ${expected}`
@@ -103,7 +114,7 @@ function flawOf(accounts: readonly Account[]): string | undefined {
 }
 
 /** Tries each moment at which the next member had its recorded balance. `cut` has the changes up to the moments so far. */
-function hasCut(all: readonly Account[], [next, ...rest]: readonly Account[], cut: ReadonlySet<number>): boolean {
+function hasCut(all: readonly Part[], [next, ...rest]: readonly Part[], cut: ReadonlySet<number>): boolean {
   if (next === undefined) {
     const isInTransit = (amount: number): boolean => cut.has(-amount) && !cut.has(amount)
     return (

@@ -22,7 +22,10 @@ export const solution: CommitSolution<State, Message, 'timeout', Phase> = {
       if (self === coordinator) effects.send(others, { kind: phase === 'committed' ? 'COMMIT' : 'ABORT' })
     }
 
-    if (input.kind === 'recovered') enter(input.records.at(-1) ?? 'working')
+    if (input.kind === 'recovered') {
+      const last = input.records.at(-1) ?? 'aborted'
+      enter(last === 'prepared' && self === coordinator ? 'aborted' : last)
+    }
     if (input.kind === 'call' && !isDecided()) {
       state.isReady = input.call.vote === 'yes'
       if (state.isReady) effects.setTimer('timeout', 200)
@@ -30,11 +33,9 @@ export const solution: CommitSolution<State, Message, 'timeout', Phase> = {
       if (state.isReady && self === coordinator) effects.send(members, { kind: 'PREPARE' })
     }
     if (input.kind === 'timer') {
-      if (self === coordinator || state.phase === 'working') enter('aborted')
-      else {
-        effects.send(coordinator, { kind: 'ASK' })
-        effects.setTimer('timeout', 200)
-      }
+      if (self === coordinator) effects.send(others, { kind: 'PREPARE' })
+      else effects.send(coordinator, { kind: 'ASK' })
+      effects.setTimer('timeout', 200)
     }
     if (input.kind === 'message') {
       const { kind } = input.message
@@ -45,7 +46,7 @@ export const solution: CommitSolution<State, Message, 'timeout', Phase> = {
         effects.send(input.from, { kind: state.phase === 'committed' ? 'COMMIT' : 'ABORT' })
     }
     // A member votes when it has been asked and its program has made up its mind.
-    if (state.isAsked && (state.isReady || state.phase === 'aborted')) {
+    if (state.isAsked && (state.isReady || state.phase !== 'working')) {
       state.isAsked = false
       if (state.phase === 'working') enter('prepared')
       effects.send(coordinator, { kind: state.phase === 'aborted' ? 'NO' : 'YES' })

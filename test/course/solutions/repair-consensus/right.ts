@@ -3,14 +3,17 @@ import type { ConsensusSolution } from '../../../../src/lab.ts'
 
 type Proposal = { ballot: number; value: string }
 type Message =
+  | { kind: 'ASK' }
   | { kind: 'PREPARE'; ballot: number }
   | { kind: 'PROMISE'; ballot: number; accepted: Proposal | undefined }
   | { kind: 'ACCEPT' | 'ACCEPTED' | 'CHOSEN'; ballot: number; value: string }
 type Attempt = { ballot: number; highest: Proposal; awaits: 'PROMISE' | 'ACCEPTED'; replies: Set<string> }
-type State = { promised: number; accepted: Proposal | undefined; attempt: Attempt | undefined }
+type State = { promised: number; accepted: Proposal | undefined; attempt: Attempt | undefined; chosen?: Proposal }
 
 export const solution: ConsensusSolution<State, Message, 'retry'> = {
   initial: () => ({ promised: 0, accepted: undefined, attempt: undefined }),
+
+  start: (_state, _context, effects) => effects.setTimer('retry', 100),
 
   step(state, input, { members, index, random }, effects) {
     function propose(value: string): void {
@@ -23,8 +26,16 @@ export const solution: ConsensusSolution<State, Message, 'retry'> = {
     const { attempt } = state
     if (input.kind === 'call') propose(input.call.value)
     if (input.kind === 'timer' && attempt) propose(attempt.highest.value)
+    if (input.kind === 'timer' && !attempt) {
+      effects.send(members, { kind: 'ASK' })
+      effects.setTimer('retry', 200)
+    }
     if (input.kind !== 'message') return
     const { from, message } = input
+    if (message.kind === 'ASK') {
+      if (state.chosen) effects.send(from, { kind: 'CHOSEN', ...state.chosen })
+      return
+    }
     const { ballot } = message
     if (message.kind === 'PREPARE' && ballot >= state.promised) {
       state.promised = ballot
@@ -34,6 +45,7 @@ export const solution: ConsensusSolution<State, Message, 'retry'> = {
       state.accepted = { ballot, value: message.value }
       effects.send(from, { ...message, kind: 'ACCEPTED' })
     } else if (message.kind === 'CHOSEN') {
+      state.chosen = { ballot, value: message.value }
       state.attempt = undefined
       effects.clearTimer('retry')
       effects.outcome({ kind: 'chosen', value: message.value })

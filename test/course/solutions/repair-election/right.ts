@@ -11,13 +11,13 @@ export const solution: ElectionSolution<State, Message, 'timeout'> = {
     function holdElection(): void {
       state.phase = 'electing'
       effects.send(members.slice(index + 1), { kind: 'ELECTION' })
-      effects.setTimer('timeout', 100)
+      effects.setTimer('timeout', 200)
     }
 
     if (input.kind === 'call' && state.phase === 'idle') holdElection()
     if (input.kind === 'timer') {
       if (state.phase === 'electing') effects.send(members.slice(0, index + 1), { kind: 'COORDINATOR' })
-      else holdElection() // A member has answered, but no winner has appeared.
+      else holdElection()
     }
     if (input.kind !== 'message') return
     const { from, message } = input
@@ -27,7 +27,7 @@ export const solution: ElectionSolution<State, Message, 'timeout'> = {
     }
     if (message.kind === 'ANSWER' && state.phase === 'electing') {
       state.phase = 'waiting'
-      effects.setTimer('timeout', 300)
+      effects.setTimer('timeout', 500)
     }
     if (message.kind === 'COORDINATOR') {
       state.phase = 'idle'

@@ -1,8 +1,8 @@
 /** The skeleton without its bug. */
 import type { RpcSolution } from '../../../../src/lab.ts'
 
-type Request = { kind: 'REQUEST'; number: number; job: string }
-type Reply = { kind: 'REPLY'; number: number; result: number }
+type Request = { kind: 'REQUEST'; life: number; number: number; job: string }
+type Reply = { kind: 'REPLY'; life: number; number: number; result: number }
 type State = {
   number: number
   pending: Request | undefined
@@ -16,8 +16,8 @@ const server = 'm1'
 export const solution: RpcSolution<State, Request | Reply, 'retry'> = {
   initial: () => ({ number: 0, pending: undefined, executed: 0, replies: new Map() }),
 
-  step(state, input, _context, effects) {
-    if (input.kind === 'call') state.pending = { kind: 'REQUEST', number: ++state.number, job: input.call.job }
+  step(state, input, { life }, effects) {
+    if (input.kind === 'call') state.pending = { kind: 'REQUEST', life, number: ++state.number, job: input.call.job }
     if ((input.kind === 'call' || input.kind === 'timer') && state.pending) {
       effects.send(server, state.pending)
       effects.setTimer('retry', 100)
@@ -26,13 +26,13 @@ export const solution: RpcSolution<State, Request | Reply, 'retry'> = {
     const { from, message } = input
     if (message.kind === 'REQUEST') {
       let reply = state.replies.get(from)
-      if (!reply || message.number > reply.number) {
-        reply = { kind: 'REPLY', number: message.number, result: ++state.executed }
+      if (!reply || message.life > reply.life || (message.life === reply.life && message.number > reply.number)) {
+        reply = { kind: 'REPLY', life: message.life, number: message.number, result: ++state.executed }
         state.replies.set(from, reply)
         effects.outcome({ kind: 'executed', job: message.job, result: reply.result })
       }
       effects.send(from, reply)
-    } else if (message.number === state.pending?.number) {
+    } else if (message.life === life && message.number === state.pending?.number) {
       state.pending = undefined
       effects.clearTimer('retry')
       effects.outcome({ kind: 'returned', result: message.result })

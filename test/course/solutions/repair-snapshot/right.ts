@@ -1,26 +1,27 @@
 /** The skeleton without its bug. */
 import type { SnapshotSolution } from '../../../../src/lab.ts'
 
-type Message = { kind: 'MONEY'; amount: number } | { kind: 'MARKER' }
-type State = {
-  balance: number
-  saved: number | undefined
+type Message = { kind: 'MONEY'; amount: number } | { kind: 'MARKER'; number: number }
+type State = { balance: number; cuts: Cut[] }
+type Cut = {
+  saved: number
   // The incoming channels whose marker is still to come, and the money that has arrived on them since the save.
   recording: Set<string>
   inTransit: number
 }
 
 export const solution: SnapshotSolution<State, Message> = {
-  initial: () => ({ balance: 1000, saved: undefined, recording: new Set(), inTransit: 0 }),
+  initial: () => ({ balance: 1000, cuts: [] }),
 
   step(state, input, { others }, effects) {
-    function save(): number {
-      state.recording = new Set(others)
-      effects.send(others, { kind: 'MARKER' })
-      return state.balance
+    function save(): Cut {
+      const cut = { saved: state.balance, recording: new Set(others), inTransit: 0 }
+      effects.send(others, { kind: 'MARKER', number: state.cuts.length })
+      state.cuts.push(cut)
+      return cut
     }
 
-    if (input.kind === 'call' && input.call.kind === 'snapshot') state.saved ??= save()
+    if (input.kind === 'call' && input.call.kind === 'snapshot') save()
     if (input.kind === 'call' && input.call.kind === 'transfer') {
       state.balance -= input.call.amount
       effects.send(input.call.to, { kind: 'MONEY', amount: input.call.amount })
@@ -29,13 +30,13 @@ export const solution: SnapshotSolution<State, Message> = {
     const { from, message } = input
     if (message.kind === 'MONEY') {
       state.balance += message.amount
-      if (state.recording.has(from)) state.inTransit += message.amount
+      for (const cut of state.cuts) if (cut.recording.has(from)) cut.inTransit += message.amount
       effects.outcome({ kind: 'received', amount: message.amount })
     } else {
-      state.saved ??= save()
-      state.recording.delete(from)
-      if (state.recording.size > 0) return
-      effects.outcome({ kind: 'recorded', balance: state.saved, inTransit: state.inTransit })
+      const cut = state.cuts[message.number] ?? save()
+      cut.recording.delete(from)
+      if (cut.recording.size > 0) return
+      effects.outcome({ kind: 'recorded', balance: cut.saved, inTransit: cut.inTransit })
     }
   },
 }
