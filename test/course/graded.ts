@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { stripTypeScriptTypes as stripTypes } from 'node:module'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import type { Exercise } from '../../src/lab/course/exercise.ts'
 import { type Grade, gradeOf, pointsOf, type Verdict } from '../../src/lab/course/grade.ts'
 import { judge } from '../../src/lab/course/judge.ts'
@@ -21,6 +22,8 @@ export async function graded(
   text: string,
   isEnough = ({ points }: Grade) => points === 0,
 ): Promise<Grade> {
+  // The judge never waits, so without this the reporter would print nothing until the last test.
+  await setImmediate()
   const verdicts: Verdict[] = []
   for await (const verdict of judge(exercise, text, 'en', { stripTypes })) {
     verdicts.push(verdict)
