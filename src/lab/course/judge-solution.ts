@@ -184,7 +184,7 @@ class LevelJudge {
     }
     try {
       const shrunk = await shrink({ ...scenario, members, run }, plan, report, surroundings, {
-        trialsMax: shrinkTrialsMax,
+        trialsMax: Math.min(shrinkTrialsMax, Math.ceil(seedEventsMax / report.events)),
       })
       this.#student.endSearch()
       return shrunk.plan
