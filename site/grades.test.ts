@@ -116,7 +116,10 @@ async function compare(context: TestContext, tab: Tab, chosen: readonly Case[]):
           await click('.checks button')
           await find('.space-time svg')
         }
-        return checks.map((check) => [check.textContent.slice(2), check.parentNode.querySelector('p')?.textContent ?? ''])`,
+        return checks.map((check) => [
+          check.textContent.split(' ').slice(1, 3).join(' '),
+          check.parentNode.querySelector('p')?.textContent ?? '',
+        ])`,
       )
       const { checks } = (await reports.get(each)) ?? assert.fail('The command gave no grade.')
       const given = checks.map(({ name, points, pointsMax, why = '' }) => [`${points}/${pointsMax} ${name}`, why])

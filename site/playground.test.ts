@@ -19,6 +19,7 @@ import { algorithms } from '../src/lab/subjects.ts'
 import { restlessText } from '../src/simulator/explorer/replay.ts'
 import { assertQuiet, launchBrowser, newPage, waitMsMax } from '../test/console/fixtures/browser.ts'
 import { labExports, sourceOf } from './build-playground.ts'
+import { sheetOf } from './exercise-pages.ts'
 import { answer } from './playground/answer.ts'
 import { editedAlgorithm } from './playground/edited-algorithm.ts'
 import { PlayedRun } from './playground/played-run.ts'
@@ -241,6 +242,12 @@ test('a Spanish playground tells events and errors in Spanish', async (context) 
   await type(frame, '\nMath.random()')
   await press(frame, 'Ejecutar este código')
   await says(frame, 'Una máquina no debe usar Math.random; usa context.random. (línea 2)')
+})
+
+test('no sentence in the comments of a Spanish skeleton is left in English', () => {
+  for (const exercise of exercises)
+    for (const comment of sheetOf(exercise, 'en').skeleton.match(/\/\/ [A-Z].*/g) ?? [])
+      assert.ok(!sheetOf(exercise, 'es').skeleton.includes(comment), comment)
 })
 
 test('each exercise has a page in both languages, to which its lesson and the list lead', () => {

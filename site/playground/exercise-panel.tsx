@@ -104,7 +104,9 @@ export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonl
       {standing.kind === 'graded' && <Checks report={standing.report} onShow={show} />}
       {(shown ?? run) !== undefined && (
         <h2 ref={heading} tabIndex={-1}>
-          {shown === undefined || sheet.kind === 'break' ? t.play : t.runOf(shown.check.name)}
+          {shown === undefined || sheet.kind === 'break'
+            ? t.play
+            : t.runOf(glossOf(shown.check.name) || shown.check.name)}
         </h2>
       )}
       {run !== undefined && <Schedule run={run} onUse={sheet.run && ((moves) => void grade(moves))} />}
@@ -171,7 +173,7 @@ function Checks({ report, onShow }: { readonly report: Report; readonly onShow: 
                   </span>{' '}
                   {points}/{pointsMax}
                 </span>{' '}
-                <code>{name}</code>
+                <code>{name}</code> <span class="quiet">{glossOf(name)}</span>
               </div>
             ))}
             {!isPassed && <p>{first.why.split('\n').map(visible).join('\n')}</p>}
@@ -185,6 +187,13 @@ function Checks({ report, onShow }: { readonly report: Report; readonly onShow: 
       })}
     </ul>
   )
+}
+
+function glossOf(check: string): string {
+  return check
+    .split('/')
+    .flatMap((part) => t.glosses[part] ?? [])
+    .join(': ')
 }
 
 function Schedule(props: {

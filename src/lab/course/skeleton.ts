@@ -1,5 +1,6 @@
 /** What a student is given: the statement of an exercise with its points, and the file to fill in. */
 import { initialGlobal } from '../../simulator/explorer/exploration.ts'
+import { commentInSpanish } from '../spanish/skeletons.ts'
 import type { BreakExercise, Exercise, Language, MachineExercise } from './exercise.ts'
 import { claimOf, modelFor, possibleLines } from './schedule.ts'
 
@@ -16,6 +17,10 @@ export function scoringOf(exercise: Exercise, language: Language): string {
   return exercise.kind === 'break' ? scheduleHelp(exercise, language) : levelsText(exercise, language)
 }
 
+function codeOf({ skeleton }: MachineExercise, language: Language): string {
+  return (language === 'es' ? skeleton.replace(/(?<=\/\/ ).*/g, commentInSpanish) : skeleton).trim()
+}
+
 export function skeletonOf(exercise: Exercise, language: Language): string {
   const mark = 'levels' in exercise ? '//' : '#'
   const comment = (text: string): string =>
@@ -30,7 +35,7 @@ export function skeletonOf(exercise: Exercise, language: Language): string {
     return comment([title, exercise.statement[language], ...parts, grade].join('\n\n'))
   }
   if (exercise.kind === 'break') return `${head(scheduleHelp(exercise, language))}\n`
-  if (exercise.kind !== 'predict') return `${head(levelsText(exercise, language))}\n${exercise.skeleton.trim()}\n`
+  if (exercise.kind !== 'predict') return `${head(levelsText(exercise, language))}\n${codeOf(exercise, language)}\n`
   const questions = Object.entries(exercise.questions).map(
     ([letter, asked]) => `${comment(asked[language])}${letter} = \n`,
   )
