@@ -125,5 +125,5 @@ function titleOf({ text }: Page): string {
 }
 
 function markdownOf(plain: string): string {
-  return plain.replace(/[\\*_`<[]/g, '\\$&')
+  return plain.replace(/[\\*_`<[]/g, '\\$&').replaceAll('  ', '&emsp;')
 }

@@ -263,7 +263,7 @@ test('each exercise has a page in both languages, to which its lesson and the li
 
 for (const [device, options] of Object.entries(devices)) {
   test(`an exercise is graded on a ${device}, and its counterexample can be played`, async (context) => {
-    const { page, frame } = await open(context, 'exercises/repair-exclusion.es.html', options)
+    const { page, frame } = await open(context, 'exercises/write-exclusion.es.html', options)
     await graded(frame, 'Aún sin calificar')
     const loaded = await frame.locator('html').evaluate(() => performance.getEntries().map(({ name }) => name))
     assert.doesNotMatch(loaded.join(), /grader-worker/)

@@ -31,7 +31,8 @@ export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonl
   useLayoutEffect(() => {
     if (shown === undefined) return
     heading.current?.focus({ preventScroll: true })
-    heading.current?.scrollIntoView({ block: 'center' })
+    // The page can scroll there only when the frame has grown.
+    requestAnimationFrame(() => requestAnimationFrame(() => heading.current?.scrollIntoView({ block: 'center' })))
   }, [shown])
 
   const replace = (after: string): void => {
@@ -209,14 +210,14 @@ function Schedule(props: {
     return () => session.close()
   }, [session])
   return (
-    <>
+    <div class="schedule">
       {onUse && (
         <Tool isOn={session.run.moves.length > 0} onClick={() => onUse(session.run.moves)}>
           {t.use}
         </Tool>
       )}
       <RunPanel session={session} first={run} isManual={onUse !== undefined} />
-    </>
+    </div>
   )
 }
 
