@@ -17,7 +17,7 @@ export interface HandedIn {
 
 type Location = Pick<HandedIn, 'parts' | 'path'>
 
-const folderDepthMax = 5
+const folderDepthMax = 16
 const zipDepthMax = 2
 const zipEntriesMax = 100_000
 /** For a zip on the disk, and for all that is inflated from it. */
@@ -39,7 +39,7 @@ export function handedIn(path: string, replays: string, parts: readonly string[]
     return opened(location, entry, 0, { bytes: zipBytesMax + stats.size, entries: zipEntriesMax })
   }
   if (stats?.isDirectory() === false) return [{ ...location, kind: 'link' }]
-  if (parts.length > folderDepthMax) return []
+  if (parts.length > folderDepthMax) return [{ ...location, kind: 'closed' }]
   const names = attempt(() => readdirSync(path).sort())
   const below = (names ?? [])
     .filter((name) => !ignored.test(name) && resolve(path, name) !== resolve(replays))

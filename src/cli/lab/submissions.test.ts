@@ -50,6 +50,25 @@ const layouts: Readonly<Record<string, readonly [Files, ...rows: string[]]>> = {
     'Ana Paz_12: write-store',
     'Ana Paz_13: ?',
   ],
+  'Moodle with folders': [
+    named('Ana_12_assignsubmission_file/write-store.ts', 'Ana_12_assignsubmission_onlinetext/onlinetext.html'),
+    'Ana_12: write-store',
+  ],
+  'folders around the class': [
+    named('a/b/ana/write-store.ts', 'a/b/eva/write-store.ts'),
+    'ana: write-store',
+    'eva: write-store',
+  ],
+  'a folder for each exercise': [
+    named('break-lock/ana/break-lock.txt', 'write-store/ana/write-store.ts', 'write-store/eva/write-store.ts'),
+    'ana: break-lock write-store',
+    'eva: write-store',
+  ],
+  'a deep folder': [
+    named('ana/a/b/c/d/e/write-store.ts', 'eva/write-store.ts'),
+    'ana: write-store',
+    'eva: write-store',
+  ],
   Canvas: [
     { ...named('pazana_LATE_34_2084_write-store-1.ts'), 'ruizeva_35_2085_a.zip': zipOf(named('a/break-lock.txt')) },
     'pazana_34: write-store',
@@ -85,6 +104,11 @@ for (const [name, [files, ...rows]] of Object.entries(layouts))
     for (const zipped of [files, wrapped])
       assert.deepEqual(found({ 'class.zip': zipOf(zipped) }, 'class.zip').map(rowOf), rows)
   })
+
+test('an only student with a backup stays one student, and the remark names both files', () => {
+  const [ana] = found(named('ana/old/write-store.ts', 'ana/write-store.ts'))
+  assert.match(ana?.remarks[0]?.en ?? '', /ana\/old\/write-store.ts, ana\/write-store.ts/)
+})
 
 test('no name in a zip leads out of it', () => {
   const [ana] = found({ 'ana.zip': zipOf(named('../../break-lock.txt', String.raw`/..\write-store.ts`)) })

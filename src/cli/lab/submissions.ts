@@ -33,8 +33,8 @@ export function workIn(path: string, replays: string): StudentWork[] {
   if (top === undefined) return []
   if (top.kind !== 'folder')
     return [workOf(basename(dirname(resolve(path))), [recognised({ ...top, parts: [basename(path)] })])]
-  const files = (isZip(path) ? withoutOnlyFolder(below) : below).map(recognised)
-  const loose = files.filter((file) => ownerOf(file) === undefined)
+  const files = unwrapped((isZip(path) ? withoutOnlyFolder(below) : below).map(recognised))
+  const loose = files.filter((file) => ownerOf(file) === undefined && file.kind !== 'folder')
   const others = Map.groupBy(files, ownerOf)
   others.delete(undefined)
   const owned = [...others].map(([name = '', own]) => workOf(name, own))
@@ -46,20 +46,33 @@ export function workIn(path: string, replays: string): StudentWork[] {
 }
 
 /** Compressing a folder puts that folder around everything. */
-function withoutOnlyFolder(files: readonly HandedIn[]): readonly HandedIn[] {
+function withoutOnlyFolder<File extends HandedIn>(files: readonly File[]): readonly File[] {
   const [first = '', second] = new Set(files.map(({ parts }) => parts[0]))
   const inner = files.filter(({ parts }) => parts.length > 1)
   if (second !== undefined || inner.length === 0 || platformPrefix(first)) return files
   return inner.map((file) => ({ ...file, parts: file.parts.slice(1) }))
 }
 
+/** Extracting a zip adds a folder too. An only folder is not a student if several owners in it solve the same exercise. */
+function unwrapped(files: readonly Found[]): readonly Found[] {
+  const below = withoutOnlyFolder(files)
+  if (below === files) return files
+  const inner = unwrapped(below)
+  const ownersOf = (exercise: Exercise): Set<string> =>
+    new Set(inner.filter((file) => file.exercise === exercise).flatMap((file) => ownerOf(file) ?? labelOf(file) ?? []))
+  return exercises.some((exercise) => ownersOf(exercise).size > 1) ? inner : files
+}
+
 function platformPrefix(name: string): RegExpExecArray | undefined {
   return platforms.map((pattern) => pattern.exec(name)).find((match) => match !== null)
 }
 
-function ownerOf({ parts: [first = '', second], kind }: HandedIn): string | undefined {
+/** A folder that is named after an exercise is not a student. */
+function ownerOf({ parts, kind }: HandedIn): string | undefined {
+  const [first, second] = exercises.some(({ name }) => name === parts[0]) ? parts.slice(1) : parts
+  if (first === undefined) return undefined
   const isInFolder = second !== undefined || kind === 'folder' || kind === 'closed'
-  if (isInFolder && !isZip(first)) return first
+  if (isInFolder && !isZip(first)) return moodle.exec(first)?.[1] ?? first
   return platformPrefix(first)?.slice(1).join('_') ?? (isInFolder ? stemOfZip(first) : undefined)
 }
 
@@ -150,15 +163,16 @@ function* remarksOn(
     const misnamed = namesOf(files.filter(({ path }) => exerciseOfFile(resolve(path)) !== exercise))
     if (misnamed !== '')
       yield { en: `Taken as ${exercise.name}: ${misnamed}.`, es: `Se tomó como ${exercise.name}: ${misnamed}.` }
+    const paths = namesOf(files, ({ parts }) => parts.join('/'))
     if (files.length > 1)
       yield {
-        en: `${files.length} files for ${exercise.name}, and the best counts.`,
-        es: `${files.length} archivos para ${exercise.name}, y cuenta el mejor.`,
+        en: `${files.length} files for ${exercise.name}, and the best counts: ${paths}.`,
+        es: `${files.length} archivos para ${exercise.name}, y cuenta el mejor: ${paths}.`,
       }
   }
 }
 
-function namesOf(files: readonly HandedIn[]): string {
-  const names = files.slice(0, skippedNamesMax).map(({ path }) => basename(path))
+function namesOf(files: readonly HandedIn[], nameOf = ({ path }: HandedIn) => basename(path)): string {
+  const names = files.slice(0, skippedNamesMax).map(nameOf)
   return [...names, ...(files.length > skippedNamesMax ? ['…'] : [])].join(', ')
 }
