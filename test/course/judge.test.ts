@@ -1,17 +1,19 @@
 /** What the judge says about a student's text, in both languages. */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { tokenizer } from 'acorn'
 import { exercises } from '../../src/lab/course/exercises.ts'
 import type { Flaw } from '../../src/lab/course/grade.ts'
 import { judge } from '../../src/lab/course/judge.ts'
 import { StudentModule } from '../../src/lab/course/student-module.ts'
-import { stripTypes } from '../../src/lab/node/solution.ts'
+import { loadSolutionAsModule, stripTypes } from '../../src/lab/node/solution.ts'
 import { verdictInSpanish } from '../../src/lab/spanish/verdicts.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { slow } from '../support/effort.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const english =
   /(?<![\w."-])(?:the|is|are|was|has|of|and|but|not|never|from|to|for|which|given|cannot|line|it|with)(?= )/i
@@ -72,11 +74,20 @@ it('counting steps does not change what a module means', () => {
     outer: for (const n of [1, 2]) for (;;) { seen.push(n); continue outer }
     do seen.push(/while (x)/.source); while (false)
     export class Box { #n = 0; get n() { return this.#n += 1 } }
+    if (process.argv.includes('-v')) seen.pop(); else[seen][0].length = 3
+    console.clear(); seen.sort(new Intl.Collator('en').compare)
     export function step() {}
     const one: Solution = { step, initial: () => [pair(), seen, new Box().n, typeof window, Kind.A] }
     export { one as default } // no end of line`
   const state = new StudentModule(text, stripTypes).solution.initial(undefined as never)
   assert.deepEqual(state, [{ a: 1, b: 2 }, [1, 2, 'while (x)'], 1, 'undefined', 2])
+})
+
+it('an error has its own line in a file with an enum', () => {
+  for (const before of ['', 'type A = {\n\n\n\n\n}', 'const a = { b: [1, 2], c: `\n` } // d']) {
+    const text = `// a\nenum Kind { A, B }\n${before}\nmissing()`
+    assert.throws(() => new StudentModule(text, stripTypes), new RegExp(`line ${text.split('\n').length}: Ref`))
+  }
 })
 
 it('a shared variable is found in a module that is slow to load', async () => {
@@ -104,4 +115,12 @@ it('every sentence of a problem is in the Spanish phrase book', () => {
     })
     .filter((words) => words.includes(' ') && !book.includes(words))
   assert.deepEqual(missing, [])
+})
+
+it('the lab ignores the invisible characters that the grader ignores', async () => {
+  const file = join(temporaryFolder().path, 'write-store.ts')
+  writeFileSync(file, 'export\u200B default 1')
+  loadSolutionAsModule(file)
+  const loaded = (await import(pathToFileURL(file).href)) as { default: unknown }
+  assert.equal(loaded.default, 1)
 })

@@ -5,8 +5,10 @@ import { refuse } from '../protocol/invocation.ts'
 const standard = `Object Array Map Set WeakMap WeakSet String Number Boolean BigInt Symbol RegExp JSON Reflect Proxy Promise
   Iterator Error TypeError RangeError SyntaxError ReferenceError AggregateError ArrayBuffer DataView Uint8Array Uint16Array
   Uint32Array Int8Array Int16Array Int32Array Float32Array Float64Array BigInt64Array BigUint64Array undefined NaN Infinity
-  isNaN isFinite parseInt parseFloat encodeURIComponent decodeURIComponent structuredClone TextEncoder TextDecoder atob btoa`
-const printing = 'log info warn error debug trace table dir assert count group groupEnd time timeEnd'
+  isNaN isFinite parseInt parseFloat encodeURIComponent decodeURIComponent structuredClone TextEncoder TextDecoder atob btoa
+  encodeURI decodeURI URIError EvalError Uint8ClampedArray`
+const printing = `log info warn error debug trace table dir dirxml assert clear count countReset group groupCollapsed groupEnd
+  time timeLog timeEnd`
 const realWorld = 'setTimeout setInterval setImmediate queueMicrotask fetch'
 
 export function globalsOfSolution(): Record<string, unknown> {
@@ -25,10 +27,12 @@ export function globalsOfSolution(): Record<string, unknown> {
       construct: (real, args) => (args.length === 0 ? refusing('new Date')() : (Reflect.construct(real, args) as Date)),
       get: (real, key): unknown => (key === 'now' ? refusing(`Date.${key}`) : Reflect.get(real, key)),
     }),
+    Intl: { Collator: Intl.Collator },
     performance: methods('performance', 'now'),
     crypto: methods('crypto', 'randomUUID getRandomValues'),
     process: {
       env: {},
+      argv: [],
       ...table('stdout stderr', () => ({ write: discard })),
       ...methods('process', 'exit hrtime nextTick'),
     },

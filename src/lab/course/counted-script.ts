@@ -3,7 +3,7 @@
  *
  * Each call and each turn of a loop reports to a probe, so a count stops an endless loop, at the same place on any computer.
  */
-import { type AnyNode, type Identifier, type Literal, parse } from 'acorn'
+import { type AnyNode, type Identifier, type Literal, parse, type Token } from 'acorn'
 
 /** What the rewritten code calls, under the name `probeName`. */
 export interface Probe {
@@ -55,7 +55,7 @@ export function countedScript(source: string): CountedScript {
     if (node.type === 'AssignmentExpression') assigned.add(node.left)
     if (node.type === 'MemberExpression' && assigned.has(node) && node.object.type !== 'Super')
       return withChildren(node, (child) =>
-        child === node.object ? `${probeName}.written((${rewritten(child)}))` : rewritten(child),
+        child === node.object ? ` ${probeName}.written((${rewritten(child)}))` : rewritten(child),
       )
     if (!/Function|While|^For/.test(node.type) || !('body' in node)) return withChildren(node)
     const step = `${probeName}.step(${node.loc?.start.line})`
@@ -105,6 +105,25 @@ export function withoutUnusedImports(source: string): string {
     const statement = source.slice(node.start, node.end)
     if (statement.includes('{'))
       text = `${text.slice(0, node.start)};${statement.slice(1).replace(/./g, ' ')}${text.slice(node.end)}`
+  }
+  return text
+}
+
+/** Lines count from 0. The code must have all its semicolons, as generated code does, because lines may be joined. */
+export function withLinesMoved(code: string, lineFor: (line: number, column: number) => number): string {
+  const tokens: Token[] = []
+  parse(code, { ecmaVersion: 'latest', sourceType: 'module', locations: true, onToken: tokens })
+  let [text, at, line] = ['', 0, 0]
+  for (const { start, end, loc } of tokens) {
+    let gap = code.slice(at, start)
+    if (loc && (at === 0 || gap.includes('\n'))) {
+      const wanted = lineFor(loc.start.line - 1, loc.start.column)
+      gap = wanted > line ? '\n'.repeat(wanted - line) : ' '
+    }
+    const piece = gap + code.slice(start, end)
+    text += piece
+    line += piece.split('\n').length - 1
+    at = end
   }
   return text
 }

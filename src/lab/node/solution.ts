@@ -6,8 +6,9 @@ import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { attempt } from '../../base/thrown.ts'
 import { PieceDecoder } from '../../os/text-decoding.ts'
-import { withoutUnusedImports } from '../course/counted-script.ts'
+import { withLinesMoved, withoutUnusedImports } from '../course/counted-script.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
+import { cleaned } from '../course/judge.ts'
 
 export const solutionBytesMax = 4_194_304
 
@@ -25,7 +26,7 @@ export function loadSolutionAsModule(file: string): void {
   // If this fails, Node's own loader reports why.
   const source = attempt(() => {
     const text = solutionText(readFileSync(file))
-    return text && withoutUnusedImports(stripTypes(text))
+    return text && withoutUnusedImports(stripTypes(cleaned(text)))
   })
   nodeModule.registerHooks({
     load(url, context, next) {
@@ -42,11 +43,20 @@ export function stripTypes(text: string): string {
   try {
     return nodeModule.stripTypeScriptTypes(text)
   } catch (error) {
-    // The browser accepts an enum, so the command must too. This mode moves the lines.
-    const transformed = attempt(() => nodeModule.stripTypeScriptTypes(text, { mode: 'transform' }))
+    // The browser accepts an enum, so the command must too.
+    const transformed = attempt(() =>
+      onOriginalLines(nodeModule.stripTypeScriptTypes(text, { mode: 'transform', sourceMap: true })),
+    )
     if (transformed === undefined) throw error
     return transformed
   } finally {
     Object.assign(process, { emitWarning })
   }
+}
+
+/** Uses the source map at the end of generated code. */
+function onOriginalLines(code: string): string {
+  const payload = Buffer.from(code.slice(code.lastIndexOf(',') + 1), 'base64').toString()
+  const map = new nodeModule.SourceMap(JSON.parse(payload) as nodeModule.SourceMapPayload)
+  return withLinesMoved(code, (line, column) => ({ originalLine: 0, ...map.findEntry(line, column) }).originalLine)
 }
