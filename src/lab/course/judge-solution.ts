@@ -14,7 +14,8 @@ import { replay } from '../../simulator/explorer/replay.ts'
 import { memberNames, type Plan, type Report, type Scenario, type Surroundings } from '../../simulator/scenario.ts'
 import { planOf } from '../../simulator/search/plans.ts'
 import { shrink } from '../../simulator/search/shrink.ts'
-import { encodeTrace, linesMax } from '../../simulator/traces/saved-trace.ts'
+import { traced } from '../../simulator/search/traced.ts'
+import { encodeTrace } from '../../simulator/traces/saved-trace.ts'
 import type { Budget, Language, Level, MachineExercise } from './exercise.ts'
 import { checkName, eventsText, failure, type Flaw, type Verdict } from './grade.ts'
 import type { AnySolution } from '../problems/problem.ts'
@@ -194,11 +195,10 @@ class LevelJudge {
     }
   }
 
-  async #traced(scenario: Scenario, plan: Plan): Promise<{ events: readonly TraceEvent[]; report: Report }> {
-    const events: TraceEvent[] = []
-    const report = await scenario.run(plan, { ...surroundings, onTrace: (event) => void events.push(event) })
+  async #traced(scenario: Scenario, plan: Plan): ReturnType<typeof traced> {
+    const run = await traced(scenario, plan, surroundings)
     this.#student.endSearch()
-    return { events: events.slice(-linesMax), report }
+    return run
   }
 
   /** What breaks the rules for machines breaks every claim. */

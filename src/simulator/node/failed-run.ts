@@ -13,7 +13,8 @@ import type { Plan, Report, Scenario, Surroundings } from '../scenario.ts'
 import { failureText } from '../search/failure-text.ts'
 import type { Failure } from '../search/seeds.ts'
 import { shrink } from '../search/shrink.ts'
-import { encodeTrace, linesMax } from '../traces/saved-trace.ts'
+import { traced } from '../search/traced.ts'
+import { encodeTrace } from '../traces/saved-trace.ts'
 import { stateFolderOf } from '../../node/state-folder.ts'
 import { commandWord, shellWord } from '../../os/command-word.ts'
 import { pathFromTrace } from './scenario-files.ts'
@@ -64,21 +65,6 @@ export async function reportFailedRun(run: FailedRun): Promise<FailureReport> {
   const again = isDrawn ? undefined : run.replayCommand(file)
   const text = failureText({ ...facts, again, step: `${commandWord} simulate --replay ${file} --step` })
   return { text, plan, report, traceFile, again: again ?? run.seedCommand }
-}
-
-/** Runs the plan once more and records its events; only the last ones if there are more than a trace file holds. */
-export async function traced(
-  scenario: Scenario,
-  plan: Plan,
-  surroundings: Surroundings,
-): Promise<{ readonly events: readonly TraceEvent[]; readonly report: Report }> {
-  const events: TraceEvent[] = []
-  const onTrace = (event: TraceEvent): void => {
-    events.push(event)
-    if (events.length > 2 * linesMax) events.splice(0, linesMax)
-  }
-  const report = await scenario.run(plan, { ...surroundings, onTrace })
-  return { events: events.slice(-linesMax), report }
 }
 
 export interface TracedRun {
