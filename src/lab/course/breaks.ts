@@ -16,7 +16,7 @@ const breaks: readonly Omit<BreakExercise, 'kind'>[] = [
     title: { en: 'Two threads inside the bakery', es: 'Dos hilos dentro de la panadería' },
     statement: {
       en: 'm1 and m2 are threads, and m3 is their memory: each message to it is one access. This bakery lock does not wait for a thread that is still drawing its number. Get both threads inside.',
-      es: 'm1 y m2 son hilos, y m3 es su memoria: cada mensaje a ella es un acceso. Este candado de la panadería no espera al hilo que aún está sacando su número. Haz que entren ambos hilos.',
+      es: 'm1 y m2 son hilos, y m3 es su memoria: cada mensaje a ella es un acceso. Este cerrojo de la panadería no espera al hilo que aún está sacando su número. Haz que entren ambos hilos.',
     },
     algorithm: bakery,
     bug: 'no-choosing',
@@ -68,7 +68,7 @@ const breaks: readonly Omit<BreakExercise, 'kind'>[] = [
     title: { en: 'Giving up in doubt', es: 'Rendirse ante la duda' },
     statement: {
       en: 'Two-phase commit blocks while a participant waits for the decision. This participant aborts instead when its timer fires. Make one member commit and another abort.',
-      es: 'El compromiso en dos fases se bloquea mientras un participante espera la decisión. Este participante aborta cuando vence su temporizador. Haz que un miembro confirme y otro aborte.',
+      es: 'La confirmación en dos fases se bloquea mientras un participante espera la decisión. Este participante aborta cuando vence su temporizador. Haz que un miembro confirme y otro aborte.',
     },
     algorithm: twoPhaseCommit,
     bug: 'abort-in-doubt',

@@ -132,7 +132,7 @@ const predictions: readonly Omit<PredictExercise, 'kind'>[] = [
     title: { en: 'The victims of a deadlock', es: 'Las víctimas de un interbloqueo' },
     statement: {
       en: 'Five transactions each hold a lock; m1 is the oldest and m5 the youngest. At the same moment, m1 asks for the lock of m3, m2 for that of m5, m3 for that of m2, m4 for that of m1, and m5 for that of m4. Name the transactions that these requests abort, as in "m1 m2".',
-      es: 'Cinco transacciones tienen un candado cada una; m1 es la más antigua y m5 la más joven. En el mismo instante, m1 pide el candado de m3, m2 el de m5, m3 el de m2, m4 el de m1, y m5 el de m4. Nombra las transacciones que estas solicitudes abortan, como en "m1 m2".',
+      es: 'Cinco transacciones tienen un cerrojo cada una; m1 es la más antigua y m5 la más joven. En el mismo instante, m1 pide el cerrojo de m3, m2 el de m5, m3 el de m2, m4 el de m1, y m5 el de m4. Nombra las transacciones que estas solicitudes abortan, como en "m1 m2".',
     },
     questions: {
       a: { en: 'With wait-die?', es: '¿Con espera-muerte (wait-die)?', answer: victims(waitDie) },
