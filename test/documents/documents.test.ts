@@ -6,6 +6,7 @@ import { describe, it } from 'node:test'
 import { generatedPages } from '../../scripts/reference/pages.ts'
 import { sourceFiles } from '../../scripts/source-files.ts'
 import { root } from '../../scripts/tools.ts'
+import { securityClaims, type Tests } from './security-claims.ts'
 
 const documents = sourceFiles(root, ['.'], ['.md'])
 const indexes = ['docs/README.md', 'docs/explanation/decisions/README.md']
@@ -78,23 +79,39 @@ describe('docs/explanation/security.md', () => {
   })
 
   it('names an existing test for each claim, or why there is none', () => {
-    const wrong = claims.filter(([, shown = '']) => !isShown(shown))
+    const listed = Object.entries(securityClaims)
+    const wrong = claims.filter(([claim = '', shown = '']) => {
+      const entries = listed.filter(([start]) => beginsWith(claim, start))
+      return entries.length > 1 || !isShown(shown, entries[0]?.[1] ?? {})
+    })
     assert.deepEqual(wrong, [])
     assert.ok(claims.length > 60)
   })
 
+  it('has exactly one claim for each entry in the list of tests', () => {
+    for (const start of Object.keys(securityClaims))
+      assert.equal(claims.filter(([claim = '']) => beginsWith(claim, start)).length, 1, start)
+  })
+
   it('fails the check if it names a test that is not there', () => {
-    const file = '`test/documents/documents.test.ts`'
-    assert.ok(isShown(`${file}: *link to files that are there*`))
-    for (const shown of [
-      '',
-      'none',
-      `${file}: *link to files that are*`,
-      `${file}: *a name that … nobody gave*`,
-      '`test/nowhere.test.ts`: *link to files that are there*',
-      `${file}: *link to files that are there*; ${file}: *and another*`,
-    ])
-      assert.equal(isShown(shown), false, shown)
+    const file = 'test/documents/documents.test.ts'
+    const cell = `\`${file}\``
+    const title = 'link to files that are there'
+    assert.ok(isShown(cell, { [file]: [title] }))
+    // The wrong titles are computed, since the check would find a literal in this file.
+    const wrong: readonly (readonly [string, Tests])[] = [
+      ['', {}],
+      ['none', {}],
+      [cell, {}],
+      [cell, { [file]: [] }],
+      [cell, { [file]: [title.replace(' there', '')] }],
+      [cell, { [file]: [title.replace('files', '…')] }],
+      [cell, { [file]: [title, title.toUpperCase()] }],
+      ['`test/nowhere.test.ts`', { 'test/nowhere.test.ts': [title] }],
+      ['`test/tidy.test.ts`', { [file]: [title] }],
+      [`none over TCP; ${cell} shows it elsewhere`, {}],
+    ]
+    for (const [shown, tests] of wrong) assert.equal(isShown(shown, tests), false, JSON.stringify([shown, tests]))
   })
 })
 
@@ -194,15 +211,19 @@ function claimsOf(path: string): readonly (readonly string[])[] {
   return claims
 }
 
-/** Tests are written as `file`: *name*, with … for what a test fills in; or there is none, and the reason is given. */
-function isShown(cell: string): boolean {
-  const tests = [...cell.matchAll(/`([^`]+)`: \*([^*]+)\*/g)]
-  const written = tests.map(([whole]) => whole).join('; ')
-  const rest = cell.replace(written, '')
-  if (tests.length === 0 || rest !== '') {
-    if (!/^none(?: [\w .`-]+)?[:;] .{10,}/.test(cell)) return false
-  }
-  return tests.every(([, file = '', name = '']) => hasTest(file, name))
+function beginsWith(claim: string, start: string): boolean {
+  return claim.replace(/\[([^\]]+)\]\([^)]+\)/g, '$1').startsWith(start)
+}
+
+/** The cell names exactly the files of the tests, which exist. If it says anything else, that is why a test is missing. */
+function isShown(cell: string, tests: Tests): boolean {
+  const named = cell.match(/`[^`]+\.ts`/g)?.join(', ') ?? ''
+  const listed = Object.keys(tests).map((file) => `\`${file}\``)
+  if (named !== listed.join(', ')) return false
+  if ((named === '' || cell !== named) && !/^none(?: [\w .`-]+)?[:;] .{10,}/.test(cell)) return false
+  return Object.entries(tests).every(
+    ([file, titles]) => titles.length > 0 && titles.every((title) => hasTest(file, title)),
+  )
 }
 
 function hasTest(file: string, name: string): boolean {
