@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { slow } from '../../../test/support/effort.ts'
+import { assertGolden } from '../../../test/support/golden.ts'
 import { type CallForm, callForms } from './rpc-in-form.ts'
 import { callFormFigures, type FormFigures, runForm } from './figures.ts'
 
@@ -91,16 +93,20 @@ describe('the 81 forms of a call, over a network that loses one message in twent
 
 describe('docs/lab/call-forms.md', () => {
   const page = readFileSync(new URL('../../../docs/lab/call-forms.md', import.meta.url), 'utf8')
+  const rows = figures.map((row) => {
+    const counts = [row.completed, row.lost, row.messagesPerCall.toFixed(2), row.latencyMeanMs.toFixed(1)]
+    const times = [row.latencyP99Ms.toFixed(0), row.duplicatesFiltered, row.duplicatesExecuted]
+    const idle = [row.idleMsPerCall.toFixed(1), row.overheadMsPerCall.toFixed(1)]
+    return [...Object.values(row.form), ...counts, ...times, ...idle].join(' ')
+  })
 
-  it('shows the measured figures; if not, paste the output of `cardumen tables calls`', () => {
+  it('draws its conclusions from the measured figures; if these change, check them again', () => {
+    assertGolden(fileURLToPath(new URL('./fixtures/figures.txt', import.meta.url)), `${rows.join('\n')}\n`)
+  })
+
+  it('shows nine of the measured rows; if not, paste them from `cardumen tables calls`', () => {
     const lines = page.split('\n').map((line) => line.trim().split(/\s+/).join(' '))
-    for (const row of figures) {
-      const counts = [row.completed, row.lost, row.messagesPerCall.toFixed(2), row.latencyMeanMs.toFixed(1)]
-      const times = [row.latencyP99Ms.toFixed(0), row.duplicatesFiltered, row.duplicatesExecuted]
-      const idle = [row.idleMsPerCall.toFixed(1), row.overheadMsPerCall.toFixed(1)]
-      const expected = [...Object.values(row.form), ...counts, ...times, ...idle].join(' ')
-      assert.ok(lines.includes(expected), expected)
-    }
+    assert.equal(rows.filter((row) => lines.includes(row)).length, 9)
   })
 })
 
