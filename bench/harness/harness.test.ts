@@ -32,25 +32,38 @@ describe('the table', () => {
     effort: parseOptions([]).effort,
     suites: [{ name, rows, skipped, raw: null }],
   })
-  const page = (...lines: string[]): string =>
+  const page = (...paragraphs: string[]): string =>
     [
-      'On Z80, 2 cores, 1 GiB, Linux, Node v24.',
-      '| measured | Cardumen | divided by the floor | divided by peers |',
-      '|---|---|---|---|',
-      ...lines,
-      '\nNotes.',
-    ].join('\n')
+      '- Small: Z80, 2 cores, 1 GiB, Linux, Node v24',
+      '<!-- generated: figures -->',
+      ...paragraphs,
+      '<!-- end -->',
+      'Notes.',
+    ].join('\n\n')
 
   it('replaces the parts that ran, keeps the others and drops those that are gone', () => {
-    const before = page('| **b** |', '| kept |', '| **a** |', '| stale |', '| **gone** |', '| stale |')
+    const before = page('**b**', '| kept |', '**a**', '| stale |', '**gone**', '| stale |')
     const after = page(
-      '| **a** (2026-01-02, `--rounds 7`) |  |  |  |',
-      '| calls | 30/s [≥ 30] | 0.50 x bare [≥ 0.60, **missed**] | 2 x peer |',
-      '| skipped: no Redis |  |  |  |',
-      '| **b** |',
+      '**a** (2026-01-02, `--rounds 7`, Small)',
+      [
+        '| measured | Cardumen | ÷ floor (bare) | ÷ peer |',
+        '|---|---|---|---|',
+        '| calls | 30/s [≥ 30] | 0.50 [≥ 0.60, **missed**] | 2 |',
+      ].join('\n'),
+      'Skipped: no Redis',
+      '**b**',
       '| kept |',
     )
     assert.equal(withFigures(before, runOf('a', [calls], ['no Redis']), ['a', 'b']), after)
+  })
+
+  it('gives each peer a column, and names floors that differ in their cells', () => {
+    const puts = figure(rounds, 'ours', { what: 'puts', unit: '/s', value: Number, floor: 'peer', peers: ['bare'] })
+    assert.deepEqual(withFigures(page(), runOf('a', [calls, puts]), ['a']).match(/^\| .*/gm), [
+      '| measured | Cardumen | ÷ floor | ÷ peer | ÷ bare |',
+      '| calls | 30/s [≥ 30] | 0.50 x bare [≥ 0.60, **missed**] | 2 |  |',
+      '| puts | 30/s | 2 x peer |  | 0.50 |',
+    ])
   })
 
   it('names a machine that the document does not', () => {
@@ -60,7 +73,7 @@ describe('the table', () => {
 
   it('leaves our document as it is if a part measured nothing', () => {
     const document = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8')
-    const names = Array.from(document.matchAll(/^\| \*\*(.+?)\*\*/gm), ([, name = '']) => name)
+    const names = Array.from(document.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
     assert.equal(withFigures(document, runOf('hosts/etcd', [], ['no etcd']), names), document)
   })
 
