@@ -11,7 +11,11 @@ import { fillMarkers } from './markers.ts'
 const page = 'docs/reference/command-line.md'
 
 /** The page's own table has these. */
-const usualExitCodes = /, 2 wrong usage, 3 there is no system\.$/
+const usualExitCodes =
+  /^0 done, (?:2 wrong usage, 3 there is no system\.$)?|, 2 wrong usage, 3 there is no system(?=\.$)/g
+
+/** Fewer arguments and options are written as a list. */
+const tableRowsMin = 5
 
 /** The commands that run, by their full names, such as "cap show". */
 const definitions = new Map(commands.flatMap((command) => leavesOf(command, '')))
@@ -47,32 +51,52 @@ function leavesOf(command: CommandDefinition, prefix: string): (readonly [string
 function sectionOf(name: string, definition: CommandDefinition, explainedAt: Map<string, string>): readonly string[] {
   const { description, inputs = [], notes = [], examples, exitCodes } = definition
   const shown = inputs.filter((input) => input instanceof Argument || !input.hidden)
-  const rows: string[] = []
+  const rows: (readonly string[])[] = []
   const links: string[] = []
   for (const input of shown) {
-    const row = [`\`${termOf(input)}\``, meaningOf(input)].map((cell) => cell.replaceAll('|', '\\|')).join(' | ')
-    const first = explainedAt.get(row) ?? name
-    explainedAt.set(row, first)
+    const row = [`\`${termOf(input)}\``, meaningOf(input)]
+    const first = explainedAt.get(row.join()) ?? name
+    explainedAt.set(row.join(), first)
     if (input instanceof Argument || input.mandatory || first === name) rows.push(row)
     else links.push(`[\`${input.long}\`](#cardumen-${first.replaceAll(' ', '-')})`)
   }
-  const width = Math.max(...examples.map(([line]) => line.length))
-  const isAligned = examples.every(([, meaning]) => width + meaning.length < 110)
-  const lines = examples.map(([line, meaning]) =>
-    isAligned ? `${line.padEnd(width)}  # ${meaning}` : `# ${meaning}\n${line}`,
-  )
-  const hasSharedNote = notes.some((note) => sharedNotes.has(note))
+  const ownExitCodes = exitCodes?.replace(usualExitCodes, '') ?? ''
   return [
     `### cardumen ${name}`,
-    markdownOf(description) + (hasSharedNote ? ' See [shared arguments](#shared-arguments).' : ''),
-    codeBlock('sh', lines),
-    rows.length === 0
-      ? ''
-      : ['| argument or option | meaning |', '|---|---|', ...rows.map((row) => `| ${row} |`)].join('\n'),
+    markdownOf(description),
+    examplesOf(name, examples),
+    inputsOf(rows),
     links.length === 0 ? '' : `Also: ${links.join(', ')}.`,
     ...notes.filter((note) => !sharedNotes.has(note)).map((note) => codeBlock('text', [note.trim()])),
-    exitCodes === undefined ? '' : `Exit codes: ${markdownOf(exitCodes.replace(usualExitCodes, '.'))}`,
+    ownExitCodes === '' ? '' : `Exit codes: ${markdownOf(ownExitCodes)}`,
   ].filter((paragraph) => paragraph !== '')
+}
+
+/**
+ * Most examples of the help show one option, which the page explains right below them. It keeps the first that has
+ * arguments, and those that combine options or need the shell's quotes, pipes or redirections.
+ */
+function examplesOf(name: string, examples: CommandDefinition['examples']): string {
+  const kept = examples
+    .filter(([line]) => withoutJson(line).includes(`cardumen ${name} `))
+    .filter(([line], at) => at === 0 || / --?\w.* --?\w| [|<>']/.test(withoutJson(line)))
+  if (kept.length === 0) return ''
+  const width = Math.max(...kept.map(([line]) => line.length))
+  const isAligned = kept.every(([, meaning]) => width + meaning.length < 110)
+  const lines = kept.map(([line, meaning]) =>
+    isAligned ? `${line.padEnd(width)}  # ${meaning}` : `# ${meaning}\n${line}`,
+  )
+  return codeBlock('sh', lines)
+}
+
+function withoutJson(line: string): string {
+  return line.replace(/ --json\b.*/, '')
+}
+
+function inputsOf(rows: readonly (readonly string[])[]): string {
+  if (rows.length < tableRowsMin) return rows.map((row) => `- ${row.join(' – ')}`).join('\n')
+  const lines = rows.map((row) => `| ${row.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`)
+  return ['| argument or option | meaning |', '|---|---|', ...lines].join('\n')
 }
 
 function termOf(input: Argument | Option): string {

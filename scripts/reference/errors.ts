@@ -19,7 +19,7 @@ export function rewriteErrors(page: string): string {
     else if (comment !== undefined) cure.push(comment)
     else if (isErrorCode(code) && cure.length > 0) {
       const linked = cure.join(' ').replace(/(?<=\]\()docs\/[^)]+/g, (path) => posix.relative('docs/reference', path))
-      paragraphs.push(`### ${code}`, errorCodes[code], `**What to do:** ${linked}`)
+      paragraphs.push(`### ${code}`, errorCodes[code], linked)
       withoutCure.delete(code)
       cure = []
     }

@@ -30,24 +30,23 @@ export const errorCodes = {
   // Ask the server for the result in another way, since the call is not repeated. This happens if a caller leaves very
   // many replies unacknowledged.
   'reply-lost': 'The call ran, but its reply is no longer kept.',
-  // The message says what each did. Start servers on more members, or find out why their results differ: a time or a
-  // random number in the result is enough.
+  // Start servers on more members, or find out why their results differ: a time or a random number in the result is
+  // enough.
   'no-majority': 'Too few replicas of a call gave the same answer.',
   // The server runs another version of the service. Update both.
   'operation-unknown': 'The service has no operation with this name.',
   // The service lacks the hook for it (`objects` of `serve`). Or ask the service itself, which is object 0.
   'operation-unsupported': 'The object does not offer this standard operation.',
-  // It was altered, belongs to another system, is bound to another member, or its server restarted without an
-  // `identity`. Get a new one.
+  // Get a new one. It may have been altered, belong to another system, or be of a server that restarted without an
+  // `identity`.
   'capability-refused': 'The capability is not one that this server gave out, or is bound to another member.',
   // Get a new one. If it should still be valid, compare the clocks of the machines: the server's clock counts.
   'capability-expired': 'The capability was genuine, but it has expired.',
-  // The capability, one that it was narrowed from, or all capabilities of the object were revoked. Ask the person or
-  // program that gave it to you.
+  // Ask for a new one. Revoking the one that it was narrowed from, or all of its object, has this effect too.
   'capability-revoked': 'The capability was genuine, but it was revoked.',
   // Copy the whole text again. It starts with `cap:` and has no spaces.
   'capability-invalid': 'The text is not a valid capability: it may be cut off or mistyped.',
-  // The message says what the operation needs and what the capability grants. Ask for one that was narrowed less.
+  // Ask for one that was narrowed less.
   'right-missing': 'The capability does not grant the right, or the operation, that the call needs.',
   // Find the program that uses capabilities that are refused; `cardumen status` of the server names its peers. Valid
   // capabilities still work.
@@ -58,8 +57,7 @@ export const errorCodes = {
   'output-refused': 'The result does not fit the output schema of the operation.',
   // Read `cause`.
   'handler-failed': 'The handler, or the function called, threw; cause has its error with its remote stack.',
-  // The message gives its path in the value. Send
-  // [something that can be sent](docs/guides/members/call-another-process.md#what-can-be-sent).
+  // Replace the part that the message names with [something that can be sent](docs/reference/values.md).
   'cannot-travel':
     'A value contains something that cannot be sent: a function, a symbol, a promise, an instance of a class.',
   // Send it in parts. [Limits](docs/reference/limits.md) has the numbers.
@@ -140,7 +138,7 @@ export const errorCodes = {
   // [the offer](docs/guides/members/tcp-server.md#what-is-allowed).
   'destination-refused':
     'The network does not offer this destination, or its host name leads to an address that is not allowed.',
-  // The message says why. Connect again; bytes that were written last may not have arrived.
+  // Connect again; bytes that were written last may not have arrived.
   'connection-failed': 'A connection of the TCP server could not be made, broke, or was closed.',
 
   // # Engine
@@ -155,11 +153,10 @@ export const errorCodes = {
   'value-too-large': 'A value is over 1 MiB, or a key over 4 KiB.',
 
   // # Ports, objects and the directory
-  // One live member at a time can serve an identity, and the message says which one does. Close that server, or use
-  // another identity. A member can also serve a service with `state` only once.
+  // Close the server that the message names, or use another identity. A member can also serve a service with `state`
+  // only once.
   'port-taken': 'A live member already serves this identity.',
-  // The message says which. Call `system.accept` in the member that is to take the service
-  // ([Move a service](docs/guides/members/move-a-service.md)).
+  // Call `system.accept` in the member that is to [take the service](docs/guides/members/move-a-service.md).
   'move-refused': 'The member is not alive, does not accept the service, or refused it; the service has not moved.',
   // Remove the names that lead to it.
   'object-unknown': 'The server has no such object, or has destroyed it.',
@@ -171,7 +168,7 @@ export const errorCodes = {
   // Choose another name, or `replace` the row with the version that `lookup` returns. The row may be one that you
   // cannot see.
   'name-exists': 'The directory already has a row with this name.',
-  // The row has changed in the meantime. Look it up again, and decide again.
+  // Look it up again, and decide again.
   'name-clash': 'A row was not as the change expected; nothing was changed.',
   // `list` the directories on the path. In `install`, `move` and `lookupMany`, all paths must lead through directories
   // of one server, which it can open itself.
@@ -243,12 +240,11 @@ export const errorCodes = {
   'put-out': 'The member was put out of its group: it was too slow, lost its lease, or the group was destroyed.',
   // `group.members()` lists them. Messages to one need a member with `onDirect` on a host that fits `on`.
   'group-empty': 'The group has no member that could take the message.',
-  // The message says why. For a daemon, read the end of its log.
+  // For a daemon, read the end of its log.
   'process-failed': 'A process could not be started, or its priority could not be changed.',
-  // The message gives the reason of each host that was asked. Install the executable, or correct its path, its mode or
-  // the working folder.
+  // Install it, or correct its path, its mode or the working folder.
   'executable-unavailable': 'No host can run the executable.',
-  // The message has the cause, which is usually another program that changed the same file. Run the program again.
+  // Run it again. Usually another program has changed the same file.
   'changes-lost': 'A program has ended, but its changes to a folder of the system were not all stored.',
   // It has ended. `cardumen ps` lists the running processes.
   'process-unknown': 'No running process has this identifier.',
@@ -256,13 +252,11 @@ export const errorCodes = {
   // # Threads and processes of one host
   // Use the awaitable form that the message names (`acquireAsync`, `waitAsync`, …), or block in a `Thread`.
   'would-block': 'A blocking wait was requested where blocking is not allowed: on the main thread of a process.',
-  // The message names the owner. Release a lock in the thread that acquired it. Use a `Semaphore` if another thread has
-  // to release.
+  // Release a lock in the thread that acquired it. Use a `Semaphore` if another thread has to release.
   'not-owner': 'Only the owner may release this lock, or use what it guards.',
   // Look for a second release. `using held = lock.hold()` releases exactly once.
   'not-held': 'It was released more often than it was acquired.',
-  // The message names the thread or process that died. Check or rebuild the data that the lock protects, then acquire
-  // the lock again.
+  // Check or rebuild that data, then acquire the lock again.
   'holder-died': 'The holder died; the data it protected may be half changed. It is free again.',
   // `cause` or the message says what broke it. Call `reset()` once all parties know.
   'barrier-broken': 'A party of the barrier died, gave up or timed out; no party can pass until it is reset.',
@@ -270,8 +264,8 @@ export const errorCodes = {
   'semaphore-overflow': 'The release would raise the semaphore above its limit.',
   // Stop working, or wait again. What you waited for has not changed.
   interrupted: 'Another thread ended the wait with interrupt().',
-  // The message names the cycle. Release what you hold, let the others continue, and try again. The handler of an
-  // object must not call its own object.
+  // Release what you hold, let the others continue, and try again. The handler of an object must not call its own
+  // object.
   deadlock: 'The wait is part of a cycle of waits, and was chosen to fail.',
   // Acquire the locks in the order of their ranks, or release the later one first.
   'order-violated': 'Locks must be acquired in a fixed order, and this acquire violates it.',
@@ -281,14 +275,14 @@ export const errorCodes = {
   'out-of-bounds': 'An index, field or length lies outside the shared memory.',
   // The message says how many bytes are needed, as does `bytesNeeded` of the class.
   'memory-too-small': 'The shared memory is too small for its purpose, or already contains something else.',
-  // The message names the table and its limit. `close()` what you no longer use.
+  // `close()` what you no longer use.
   'capacity-reached': 'A table of fixed size is full.',
   // Call `start()` once, then `join()` from another thread.
   'thread-state':
     'The thread or process is not in a state that allows this: not started, started twice, joining itself, or started where none can be.',
-  // `cause` is the error, with the stack of the thread that threw it.
+  // Read the stack in `cause`, which is that of the thread.
   'thread-failed': 'The thread ended with an error; cause has it.',
-  // The message says how it ended. If it ran out of memory, raise `memoryMegabytesMax`, or share less.
+  // If it ran out of memory, raise `memoryMegabytesMax`, or share less.
   'thread-exited': 'The thread ended without a result: it was terminated, exited, or ran out of memory.',
   // The message has the end of its error output. Without `check`, the exit code is part of the result instead.
   'program-failed': 'The program was ended by a signal, or exited with a code other than 0.',
@@ -296,18 +290,17 @@ export const errorCodes = {
   'home-lost': 'The process that owned this shared object has died, and the object with it.',
 
   // # Kept services
-  // `cardumen service logs PATH` has its last output. Mend the cause, then upgrade or restart it.
+  // `cardumen service logs PATH` has its last output. Fix the cause, then upgrade or restart it.
   'service-failed': 'The service has failed too often in a row. If it has reached its limit, it is no longer started.',
-  // The message says why, and `cardumen service logs PATH` has the output of the copy that failed.
+  // `cardumen service logs PATH` has the output of the copy that failed.
   'upgrade-failed': 'The new version did not take over, or was rolled back; the old one goes on.',
 
   // # Simulation
-  // The message names the line and the problem. [Histories](docs/reference/simulator.md#histories) describes
-  // the format.
+  // Compare the line that the message names with [the format](docs/reference/simulator.md#histories).
   'history-invalid': 'A recorded history is malformed: its lines, their order or their operations are wrong.',
   // Run the command that it prints, and step through the saved trace.
   'simulation-failed': 'A claim about a simulated run is broken; the message says which, and how to repeat the run.',
-  // The message says what waits for what. Give the wait a deadline, or make the awaited event happen.
+  // Give the wait a deadline, or make the awaited event happen.
   'simulation-stuck': 'A simulated world waits for something that will never come.',
   // Use `simulate` or `explore` to get a run that you can repeat.
   'claim-broken': 'A live run of an algorithm in the lab broke one of its claims.',
@@ -317,8 +310,7 @@ export const errorCodes = {
   'real-world': 'Code under simulation used real time, randomness or I/O.',
   // Run `cardumen simulate` without arguments to list them.
   'scenario-unknown': 'No scenario has this name, or the module does not export one.',
-  // The message names the line. Record the trace again.
-  // [Trace files](docs/reference/simulator.md#trace-files) describes the format.
+  // Record the trace again. [Trace files](docs/reference/simulator.md#trace-files) describes the format.
   'trace-invalid': 'A saved trace cannot be read: it is damaged, cut off or too long, or is not a trace.',
   // Read it with that version or a later one.
   'trace-newer': 'The trace was saved by a newer version of cardumen.',
