@@ -22,12 +22,13 @@ describe('a disk', { skip: missingStrace() }, () => {
     using home = temporaryFolder()
     const folder = joinPath(home.path, 'main')
     await using other = await join({ home: home.path, name: 'other' })
+    const { ended } = other
     await other.internals.member.engine.put('other', new Uint8Array(10))
     using member = new MemberOnFailingDisk(home.path, 'fsync,fdatasync:error=EIO:when=60+')
     const { acknowledged, code } = await member.seen
     assert.equal(code, 'engine-failed')
     assert.equal(await member.ended, 'engine-failed')
-    assert.equal(await within(other.ended, 'the end of the other member'), 'engine-failed')
+    assert.equal(await within(ended, 'the end of the other member'), 'engine-failed')
 
     await using next = await openSqliteEngine({ folder })
     const kept = (await next.list('kept/')).entries.length

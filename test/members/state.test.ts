@@ -28,8 +28,10 @@ describe('the state folder', () => {
   it('that is removed ends its members, and fails their calls', async () => {
     await using test = await TestSystem.begin()
     const system = await test.join({ name: 'left-over' })
+    // An end that comes before it is asked for sets the exit code of this process.
+    const { ended } = system
     await rm(joinPath(test.home, 'main'), { recursive: true })
-    assert.equal(await within(system.ended, 'the end'), 'engine-failed')
+    assert.equal(await within(ended, 'the end'), 'engine-failed')
     assert.equal(system.internals.member.engine.failure?.code, 'state-damaged')
     await assert.rejects(system.internals.member.serve(Probe, {} as never), { code: 'engine-failed' })
   })
