@@ -1,40 +1,74 @@
-/** Judges the answers of a `predict-*` exercise, which are lines such as `a = 12`. A report never gives the right one. */
+/**
+ * Judges the answers of a `predict-*` exercise, which are lines such as `a = 12`. A report never gives the right one.
+ *
+ * Only values of the kind that the question asks for count, so a unit, a calculation or a remark beside them does no harm.
+ */
 import type { TraceEvent } from '../../platform/trace.ts'
-import type { Language, PredictExercise } from './exercise.ts'
+import type { Language, PredictExercise, Question, Words } from './exercise.ts'
 import { eventsText, type Verdict } from './grade.ts'
 
-const english = new Map(Object.entries({ linealizable: 'linearizable', secuencial: 'sequential', ninguno: 'none' }))
-
-export function judgeAnswers({ questions }: PredictExercise, text: string, language: Language): Verdict[] {
-  const lines = text.split('\n').map((line) => /^([a-z])\s*[=:)]([^#]*)/.exec(line.trim().toLowerCase()))
-  const answersTo = (letter: string): string[][] =>
-    lines.map((line) => wordsOf(line?.[1] === letter ? line[2] : '')).filter(({ length }) => length > 0)
-  const letters = Object.keys(questions)
-  const distinct = new Set(letters.map((letter) => answersTo(letter).join()))
-  if (distinct.size === 1 && !distinct.has('')) {
-    const words = {
-      en: 'The same answer to every question earns nothing.',
-      es: 'La misma respuesta a todas las preguntas no da puntos.',
-    }
-    return [{ checks: letters, flaw: { text: words[language] } }]
-  }
-  return Object.entries(questions).map(([letter, question]) => {
-    const checks = [letter]
-    const [given, other] = answersTo(letter)
-    if (given === undefined || other !== undefined) {
-      const words = { en: `Give one answer, as "${letter} = …".`, es: `Da una sola respuesta, como "${letter} = …".` }
-      return { checks, flaw: { text: words[language] } }
-    }
-    const events: TraceEvent[] = []
-    const answer = question.answer((event) => void events.push(event))
-    const right = typeof answer === 'object' ? [...answer].map(String) : [String(answer)]
-    if (answer instanceof Set) for (const words of [given, right]) words.sort()
-    if (given.join() === right.join()) return { checks }
-    const wrong = { en: 'The run gives another answer.', es: 'La ejecución da otra respuesta.' }
-    return { checks, flaw: { text: wrong[language], ...(events.length > 0 && { trace: eventsText(events) }) } }
-  })
+/** The kind of answer that a question asks for. */
+interface Form extends Words {
+  readonly value: RegExp
+  /** Without it, the answer is a set of any size. */
+  readonly count?: number
 }
 
-function wordsOf(text = ''): string[] {
-  return (text.match(/-?[a-z\d]+/g) ?? []).map((word) => english.get(word) ?? word)
+const numeral = /^-?\d/
+const negation = /\b(?:not?|non|but|except|than|or|ni|menos|salvo|excepto|más|o)\b/
+const spellings = { linearizable: /^linea[rl]i[sz]/, sequential: /^se[qc]uen[tc]ial/, none: /^ningun/ }
+
+export function judgeAnswers({ questions }: PredictExercise, text: string, language: Language): Verdict[] {
+  const lines = text.split('\n').map((line) => /^\(?([a-z])\s*[=:).]([^#]*)/.exec(line.trim().toLowerCase()))
+  const judged = Object.entries(questions).map(([letter, question]) => {
+    const events: TraceEvent[] = []
+    const right = question.answer((event) => void events.push(event))
+    const form = formOf(right)
+    const own = lines.filter((line) => line?.[1] === letter)
+    const [given, ...others] = new Set(own.flatMap((line) => answerIn(line?.[2] ?? '', form) ?? []))
+    if (given === undefined || others.length > 0) {
+      const words = {
+        en: `After "${letter} =", write only ${form.en}. A remark goes after #.`,
+        es: `Tras "${letter} =", escribe solo ${form.es}. Los comentarios van después de #.`,
+      }
+      return { letter, flaw: { text: words[language] } }
+    }
+    if (given === valuesIn(String(typeof right === 'object' ? [...right] : right), form)) return { letter, given }
+    const wrong = { en: 'This answer is wrong.', es: 'Esta respuesta es incorrecta.' }
+    return { letter, given, flaw: { text: wrong[language], ...(events.length > 0 && { trace: eventsText(events) }) } }
+  })
+  if (judged.some(({ given }) => given === undefined || given !== judged[0]?.given))
+    return judged.map(({ letter, flaw }) => ({ checks: [letter], ...(flaw && { flaw }) }))
+  const constant = {
+    en: 'The same answer to every question earns nothing.',
+    es: 'La misma respuesta a todas las preguntas no da puntos.',
+  }
+  return [{ checks: Object.keys(questions), flaw: { text: constant[language] } }]
+}
+
+function formOf(right: ReturnType<Question['answer']>): Form {
+  if (typeof right === 'number') return { value: numeral, count: 1, en: 'a number', es: 'un número' }
+  if (typeof right === 'string')
+    return { value: /^(?:linearizable|sequential|causal|pram|none)$/, count: 1, en: 'one model', es: 'un modelo' }
+  if ('size' in right) return { value: /^m\d+$/, en: 'names such as m1', es: 'nombres como m1' }
+  return { value: numeral, count: right.length, en: `${right.length} numbers`, es: `${right.length} números` }
+}
+
+/** A remark follows the answer. Of the sides of an equation, the last that has the form counts. */
+function answerIn(text: string, form: Form): string | undefined {
+  const [stated = ''] = text.split(/\(|\/\/|\b(?:because|since|porque|pues)\b/, 1)
+  const readings = [stated, text].flatMap((each) => (negation.test(each) ? [] : [...each.split('=').reverse(), each]))
+  return readings.map((each) => valuesIn(each, form)).find((values) => values !== undefined)
+}
+
+/** Undefined unless the text has as many values as the form. */
+function valuesIn(text: string, { value, count }: Form): string | undefined {
+  const values = (text.match(/-?\d+(?:\.\d+)?|\p{L}+\d*/gu) ?? []).map(spelt).filter((word) => value.test(word))
+  if (count === undefined) return [...new Set(values)].sort().join(' ') || undefined
+  return values.length === count ? values.join(' ') : undefined
+}
+
+function spelt(word: string): string {
+  if (numeral.test(word)) return String(Number(word))
+  return Object.entries(spellings).find(([, pattern]) => pattern.test(word))?.[0] ?? word
 }
