@@ -64,6 +64,25 @@ const layouts: Readonly<Record<string, readonly [Files, ...rows: string[]]>> = {
     'ana: break-lock write-store',
     'eva: write-store',
   ],
+  sections: [
+    named('A/ana/write-store.ts', 'A/eva/write-store.ts', 'B/ana/write-store.ts'),
+    'A/ana: write-store',
+    'A/eva: write-store',
+    'B/ana: write-store',
+  ],
+  'a download for each section': [
+    named(...['A/paz_1', 'A/ruiz_2', 'B/sol_3'].map((start) => `${start}_2084_write-store.ts`)),
+    'A/paz_1: write-store',
+    'A/ruiz_2: write-store',
+    'B/sol_3: write-store',
+  ],
+  'a student with two versions': [
+    named('ana/v1/write-store.ts', 'ana/v2/write-store.ts', 'eva/write-store.ts'),
+    'ana: write-store write-store',
+    'eva: write-store',
+  ],
+  "a teacher's notes": [{ 'notes.txt': 'Due on Monday', 'ana/write-store.ts': '' }, 'ana: write-store'],
+  'stray answers': [{ 'eva.txt': 'a = 4', 'ana/write-store.ts': '' }, 'class: ?', 'ana: write-store'],
   'a deep folder': [
     named('ana/a/b/c/d/e/write-store.ts', 'eva/write-store.ts'),
     'ana: write-store',

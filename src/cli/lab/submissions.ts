@@ -33,16 +33,40 @@ export function workIn(path: string, replays: string): StudentWork[] {
   if (top === undefined) return []
   if (top.kind !== 'folder')
     return [workOf(basename(dirname(resolve(path))), [recognised({ ...top, parts: [basename(path)] })])]
-  const files = unwrapped((isZip(path) ? withoutOnlyFolder(below) : below).map(recognised))
+  return classOf(stemOfZip(basename(resolve(path))), (isZip(path) ? withoutOnlyFolder(below) : below).map(recognised))
+}
+
+function classOf(name: string, all: readonly Found[]): StudentWork[] {
+  const files = unwrapped(all)
   const loose = files.filter((file) => ownerOf(file) === undefined && file.kind !== 'folder')
   const others = Map.groupBy(files, ownerOf)
   others.delete(undefined)
-  const owned = [...others].map(([name = '', own]) => workOf(name, own))
+  const toRows = areSections([...others.values()]) ? sectionOf : workOf
+  const owned = [...others].flatMap(([owner = '', own]) => toRows(owner, own))
   const isClass = owned.some(({ submissions }) => submissions.length > 0)
-  const name = stemOfZip(basename(resolve(path)))
   if (isOfSeveral(loose)) return [...byLabel(loose), ...owned]
-  const own = workOf(name, isClass ? loose.filter((file) => file.exercise ?? isLikely(file)) : files)
+  const own = workOf(name, isClass ? loose.filter((file) => file.exercise ?? isStrayWork(file)) : files)
   return [...(own.submissions.length + own.remarks.length > 0 ? [own] : []), ...(isClass ? owned : [])]
+}
+
+/** Folders are sections if at least half of them hold a class, and none holds a solution of its own. */
+function areSections(folders: readonly (readonly Found[])[]): boolean {
+  const used = folders.filter((files) => files.some(({ exercise }) => exercise !== undefined))
+  const insides = used.map(withoutOnlyFolder)
+  if (used.length === 0 || insides.some((inner, at) => inner === used[at])) return false
+  if (insides.flat().some((file) => file.exercise && (ownerOf(file) ?? labelOf(file)) === undefined)) return false
+  return 2 * insides.map(unwrapped).filter(hasSeveralOwners).length >= used.length
+}
+
+function sectionOf(section: string, files: readonly Found[]): StudentWork[] {
+  const inner = withoutOnlyFolder(files)
+  if (inner === files) return [workOf(section, files)]
+  return classOf('', inner).map((work) => ({
+    ...work,
+    name: `${section}/${work.name}`,
+    // Two sections may each have an Ana, whose replays must stay apart.
+    submissions: work.submissions.map((file) => ({ ...file, parts: [section, ...file.parts] })),
+  }))
 }
 
 /** Compressing a folder puts that folder around everything. */
@@ -58,9 +82,13 @@ function unwrapped(files: readonly Found[]): readonly Found[] {
   const below = withoutOnlyFolder(files)
   if (below === files) return files
   const inner = unwrapped(below)
+  return hasSeveralOwners(inner) ? inner : files
+}
+
+function hasSeveralOwners(files: readonly Found[]): boolean {
   const ownersOf = (exercise: Exercise): Set<string> =>
-    new Set(inner.filter((file) => file.exercise === exercise).flatMap((file) => ownerOf(file) ?? labelOf(file) ?? []))
-  return exercises.some((exercise) => ownersOf(exercise).size > 1) ? inner : files
+    new Set(files.filter((file) => file.exercise === exercise).flatMap((file) => ownerOf(file) ?? labelOf(file) ?? []))
+  return exercises.some((exercise) => ownersOf(exercise).size > 1)
 }
 
 function platformPrefix(name: string): RegExpExecArray | undefined {
@@ -132,6 +160,12 @@ function recognised(file: HandedIn): Found {
 
 function isLikely(file: HandedIn): boolean {
   return file.text === undefined || likelySolution.test(ownNameOf(file))
+}
+
+/** A text beside the students' folders is the teacher's, unless it has code, a step or an answer. */
+function isStrayWork(file: HandedIn): boolean {
+  const text = /\.txt$/i.test(file.path) ? file.text?.() : undefined
+  return text === undefined ? isLikely(file) : /\bexport |\b(?:call|deliver) m\d|^[ (]*a *[=:).]/im.test(text)
 }
 
 function workOf(name: string, files: readonly Found[]): StudentWork {
