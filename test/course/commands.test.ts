@@ -1,7 +1,7 @@
 /** `cardumen learn` and `cardumen grade`, as a student and a teacher use them, in a folder without a package.json. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
@@ -19,9 +19,9 @@ interface Ended {
   readonly notes: string
 }
 
-function cardumen(args: readonly string[], locale = 'C'): Ended {
+function cardumen(args: readonly string[], locale = 'C', program = main): Ended {
   const env = { ...process.env, LC_ALL: locale, NO_COLOR: '1', FORCE_COLOR: undefined }
-  const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...args], {
     cwd: folder,
     env,
     encoding: 'utf8',
@@ -138,6 +138,17 @@ describe('a teacher', slow, () => {
     assert.deepEqual([code, notes], [2, 'Iñaki: Taken as predict-hops: predict_hops.txt.\n'])
     assert.match(cardumen(['grade', 'odd/eva']).text, /hops\.txt +not graded\n +It is not plain text/)
     assert.match(cardumen(['grade', 'odd/eva', '--format', 'junit']).text, /<error message="It is not plain/)
+  })
+
+  it('grades with a copy of Cardumen whose node_modules is a link', () => {
+    const [root, copy] = [join(main, '../../..'), join(folder, 'linked')]
+    for (const name of ['src', 'package.json']) cpSync(join(root, name), join(copy, name), { recursive: true })
+    symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'), 'junction')
+    handIn('linked/write-store.ts', 'export default 1')
+    assert.match(
+      cardumen(['grade', 'linked/write-store.ts'], 'C', join(copy, 'src/cli/main.ts')).text,
+      /default export/,
+    )
   })
 
   it('grades a class in which each broken solution loses only its own points', () => {

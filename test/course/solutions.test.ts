@@ -61,6 +61,12 @@ it('a process that fails before it has read the solution gives an error, not a g
   await assert.rejects(judgeInProcess(task), /ended before it read a\.ts/)
 })
 
+it('work that no step counts is ended by processor time, and gets no grade', slow, async () => {
+  const source = `/(a+)+$/.test('${'a'.repeat(99)}!')`
+  const task = { exercise: 'write-store', file: '', source, language: 'en', module: '', secretSeed: undefined } as const
+  assert.partialDeepStrictEqual(await judgeInProcess(task, 4_000), { en: 'The solution is too slow.' })
+})
+
 it('the course has thirty exercises', () => assert.equal(new Set(exercises.map(({ name }) => name)).size, 30))
 
 /** The machine of its lesson, for each repair. */

@@ -5,6 +5,8 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { lstatSync } from 'node:fs'
+import { dirname, sep } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { attempt } from '../../base/thrown.ts'
@@ -37,14 +39,14 @@ const ended: Words = { en: 'Its process was ended from outside.', es: 'Su proces
  * Returns the verdicts, or why there is no grade: these limits depend on the computer, so they never cost points.
  * @throws if the process does not start, which is not the fault of the solution.
  */
-export async function judgeInProcess(task: GraderTask): Promise<Verdict[] | Words> {
+export async function judgeInProcess(task: GraderTask, cpuMsMax = silenceCpuMsMax): Promise<Verdict[] | Words> {
   const child = spawn(
     process.execPath,
     [
       `--max-old-space-size=${heapMegabytesMax}`,
       '--permission',
       '--no-experimental-sqlite',
-      ...[...new Set(ownPaths())].map((path) => `--allow-fs-read=${path}`),
+      ...readablePaths().map((path) => `--allow-fs-read=${path}`),
       fileURLToPath(siblingModule(import.meta.url, 'grader-main')),
     ],
     { env: {}, stdio: ['pipe', 'ignore', 'ignore', 'pipe'] },
@@ -59,7 +61,7 @@ export async function judgeInProcess(task: GraderTask): Promise<Verdict[] | Word
   using _watch = setInterval(() => {
     // Without /proc the polls are counted, which a pause stops too.
     usedMs = cpuMsOf(child.pid ?? 0) ?? usedMs + pollMs
-    if (usedMs - heardAtMs > silenceCpuMsMax) stop(tooSlow)
+    if (usedMs - heardAtMs > cpuMsMax) stop(tooSlow)
     const kilobytes = Number(/^VmRSS:\s*(\d+)/m.exec(procFile(child.pid ?? 0, 'status') ?? '')?.[1])
     if (kilobytes > residentMegabytesMax * 1_024) stop(tooLarge)
   }, pollMs)
@@ -81,6 +83,13 @@ export async function judgeInProcess(task: GraderTask): Promise<Verdict[] | Word
     .split('\n')
     .map((line) => attempt((): unknown => JSON.parse(line)))
     .filter(isVerdict)
+}
+
+/** Node follows a link only if it may read it, and `node_modules` itself can be one. */
+function readablePaths(): string[] {
+  const paths = ownPaths()
+  const links = paths.map(dirname).filter((folder) => lstatSync(folder).isSymbolicLink())
+  return [...new Set([...links, ...paths.filter((path) => !links.some((link) => path.startsWith(link + sep)))])]
 }
 
 /** Linux counts in hundredths of a second. */
