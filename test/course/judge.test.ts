@@ -67,6 +67,22 @@ describe('a mistake is filed under its cause, and told wholly in Spanish too:', 
     })
 })
 
+it('a slip that breaks a claim is named beside it', async () => {
+  const slips = {
+    'if (input.call) fx.outcome({ kind: "Entered" })': /"Entered" is unknown.* entered\.$/,
+    'if (input.call === { kind: "enter" }) fx.outcome({ kind: "entered" })': /Line 2 compares an object/,
+  }
+  for (const statesMax of [0, 50]) {
+    for (const [code, hint] of Object.entries(slips)) {
+      const { text } = await firstFlaw(machine(code), statesMax)
+      assert.match(text, hint)
+      assert.doesNotMatch(verdictInSpanish(text), english)
+    }
+    const unsafe = machine('fx.note("a b"); fx.reached("c"); if (input !== state) fx.outcome({ kind: "entered" })')
+    assert.doesNotMatch((await firstFlaw(unsafe, statesMax)).text, /unknown|compares/)
+  }
+})
+
 it('counting steps does not change what a module means', () => {
   const text = `import { Solution } from 'cardumen/lab'
     enum Kind { A = 2 }
@@ -77,6 +93,8 @@ it('counting steps does not change what a module means', () => {
     if (process.argv.includes('-v')) seen.pop(); else[seen][0].length = 3
     console.clear(); seen.sort(new Intl.Collator('en').compare)
     export function step() {}
+    if ((0, seen) !== (seen) || 1 == (2 == seen.length)) seen.pop()
+    interface State {}\nexport { State, pair }
     const one: Solution = { step, initial: () => [pair(), seen, new Box().n, typeof window, Kind.A] }
     export { one as default } // no end of line`
   const state = new StudentModule(text, stripTypes).solution.initial(undefined as never)

@@ -10,6 +10,8 @@ export interface Probe {
   step(line: number): void
   /** Sees each object before one of its properties is assigned. */
   written(target: unknown): unknown
+  /** Sees the two sides of a test for equality; the second comes with its line. */
+  compared(side: unknown, line?: number): unknown
   typeOf(read: () => string): string
 }
 
@@ -52,6 +54,11 @@ export function countedScript(source: string): CountedScript {
     if (node.type === 'MetaProperty' && node.meta.name === 'import') return 'Object()'
     if (node.type === 'UnaryExpression' && node.operator === 'typeof' && node.argument.type === 'Identifier')
       return `${probeName}.typeOf(() => ${withChildren(node)})`
+    if (node.type === 'BinaryExpression' && /^[!=]=/.test(node.operator) && node.right.type !== 'Literal')
+      return withChildren(
+        node,
+        (side) => ` ${probeName}.compared((${rewritten(side)}), ${side === node.right ? node.loc?.start.line : ''})`,
+      )
     if (node.type === 'AssignmentExpression') assigned.add(node.left)
     if (node.type === 'MemberExpression' && assigned.has(node) && node.object.type !== 'Super')
       return withChildren(node, (child) =>

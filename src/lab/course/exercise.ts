@@ -27,6 +27,8 @@ interface Task {
 export interface MachineExercise extends Task {
   readonly kind: 'write' | 'repair'
   readonly problem: Problem
+  /** The kinds of outcome that the problem knows. */
+  readonly outcomes: readonly string[]
   /** TypeScript whose default export is a solution, with only `import type` from `cardumen/lab`. */
   readonly skeleton: string
   /** From the mildest faults to the worst. */

@@ -98,7 +98,7 @@ class LevelJudge {
     }
     for (let seed = 1; seed <= twinSeeds; seed++)
       if ((await runOf(this.#student.solution, seed)) !== (await runOf(this.#student.copy(), seed)))
-        return { text: outsideVariable, labOptions: [] }
+        return { text: this.#withHints(outsideVariable, []), labOptions: [] }
     return undefined
   }
 
@@ -118,7 +118,7 @@ class LevelJudge {
       const { events } = await this.#traced(scenario, planOf(scenario, seed, { members, faults: 'none' }))
       const work = events.slice(
         0,
-        events.findLastIndex((event) => event.input.kind === 'call' || hasOutcome(event)) + 1,
+        events.findLastIndex((event) => event.input.kind === 'call' || outcomesOf(event).length > 0) + 1,
       )
       const messages = work.flatMap(({ effects }) => effects).filter(({ kind }) => kind === 'send').length
       const calls = events.filter(({ input }) => input.kind === 'call' && input.type === call).length
@@ -146,7 +146,11 @@ class LevelJudge {
       const trace = encodeTrace({ ...header, module: this.#judging.module }, counterexample.events)
       const { choices } = counterexample
       const steps = choices.length > toldStepsMax ? [] : [...replay(modelOf(variant), choices)]
-      yield this.#broken(claim, { text: [text, ...steps.map((step) => step.text)].join('\n  '), trace })
+      yield this.#broken(
+        claim,
+        { text: [text, ...steps.map((step) => step.text)].join('\n  '), trace },
+        counterexample.events,
+      )
     }
   }
 
@@ -171,7 +175,7 @@ class LevelJudge {
       const origin = { digest: report.digest, violation, module: this.#judging.module }
       const header = { kind: 'run', scenario: this.#nameFor(violation.claim), plan, ...origin } as const
       const trace = isSecret || isCut ? eventsText(events) : encodeTrace(header, events)
-      yield this.#broken(violation.claim, { text: violation.text, trace })
+      yield this.#broken(violation.claim, { text: violation.text, trace }, events)
     }
   }
 
@@ -202,11 +206,24 @@ class LevelJudge {
   }
 
   /** What breaks the rules for machines breaks every claim. */
-  #broken(claim: string, flaw: Flaw): Verdict {
+  #broken(claim: string, flaw: Flaw, events: readonly TraceEvent[]): Verdict {
     const lost = this.#open.includes(claim) ? [claim] : this.#open
     const cause = checkName(this.#level, this.#open.includes(claim) ? claim : 'rules')
     this.#open = this.#open.filter((each) => !lost.includes(each))
-    return { checks: lost.map((each) => checkName(this.#level, each)), flaw: { ...flaw, cause } }
+    const text = this.#withHints(flaw.text, events)
+    return { checks: lost.map((each) => checkName(this.#level, each)), flaw: { ...flaw, text, cause } }
+  }
+
+  /** Names the slips that look like a mistake of the algorithm. By themselves they cost nothing. */
+  #withHints(text: string, events: readonly TraceEvent[]): string {
+    const { outcomes } = this.#exercise
+    const unknown = events.flatMap(outcomesOf).find((kind) => !outcomes.includes(kind))
+    const line = this.#student.lineComparingCopies
+    const hints = [
+      unknown && `The outcome "${unknown}" is unknown. Its kind must be one of: ${outcomes.join(', ')}.`,
+      line && `Line ${line} compares an object with a copy of it, which is never identical. Compare their fields.`,
+    ]
+    return [text, ...hints.filter(Boolean)].join('\n')
   }
 
   #variant(claims: readonly string[], solution = this.#student.solution): Variant {
@@ -228,6 +245,6 @@ function isEndless({ text }: Pick<Flaw, 'text'>): boolean {
 }
 
 /** Notes for the trace are outcomes too, whose types end with a colon. */
-function hasOutcome({ effects }: TraceEvent): boolean {
-  return effects.some(({ kind, type }) => kind === 'outcome' && !type.endsWith(':'))
+function outcomesOf({ effects }: TraceEvent): string[] {
+  return effects.flatMap(({ kind, type }) => (kind === 'outcome' && !type.endsWith(':') ? type : []))
 }

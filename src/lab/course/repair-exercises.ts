@@ -31,6 +31,7 @@ export const repairExercises: readonly MachineExercise[] = [
       es: 'Los clientes envían trabajos al servidor m1 por enlaces que pierden, repiten y desordenan mensajes. A diferencia de la lección, un cliente puede reiniciarse; entonces context.life aumenta en uno. Ningún trabajo debe ejecutarse dos veces, y cada llamada debe devolver el resultado del suyo. A veces un trabajo se ejecuta dos veces. Encuentra la causa y corrígela.',
     },
     problem: posed(rpcProblem, 'job'),
+    outcomes: ['executed', 'returned'],
     levels: [
       level(
         {
@@ -65,6 +66,7 @@ export const repairExercises: readonly MachineExercise[] = [
       es: 'Esta versión toma dos instantáneas sobre canales FIFO: m1 recibe la segunda llamada en cuanto registra la primera. Cada miembro informa recorded para ambas, en orden. A veces una instantánea suma más dinero del que hay. Encuentra la causa y corrígela.',
     },
     problem: twoSnapshots,
+    outcomes: ['received', 'recorded'],
     levels: [
       level(
         {
@@ -112,6 +114,7 @@ export const repairExercises: readonly MachineExercise[] = [
       es: 'Esta versión de Ricart y Agrawala repite sus solicitudes, porque los enlaces pierden y repiten mensajes. A veces deja entrar a dos miembros, aunque ninguno cae. Encuentra la causa y corrígela.',
     },
     problem: posed(repeatedVisits),
+    outcomes: ['entered'],
     levels: [level(lossesOnly, { exclusion: 10, progress: 0 }, { exploration: { members: 2 } })],
     skeleton: edited(ricartAgrawalaText, [
       ['replies: number', 'missing: Set<string>'],
@@ -141,6 +144,7 @@ export const repairExercises: readonly MachineExercise[] = [
       es: 'Este grandulón se mudó a una red más lenta, donde un mensaje tarda hasta 80 ms. A veces gana un miembro aunque sigue vivo uno mayor. Y los sobrevivientes de una caída a veces nunca siguen al mayor de ellos, por más que llamen a elect. Un miembro caído no vuelve. Encuentra ambas causas y corrígelas.',
     },
     problem: electionProblem,
+    outcomes: ['elected'],
     levels: [
       level(synchronous, { agreement: 10, 'highest-leads': 0 }, { delay: { kind: 'uniform', minMs: 1, maxMs: 79 } }),
     ],
@@ -160,6 +164,7 @@ export const repairExercises: readonly MachineExercise[] = [
       es: 'A diferencia de la confirmación en dos fases de la lección, esta solo puede abortar tras un no o una caída, así que repite lo que pudo perderse. Tras un reinicio, un miembro a veces aborta una transacción que los demás confirman. Encuentra la causa y corrígela.',
     },
     problem: commitProblem,
+    outcomes: ['committed', 'aborted'],
     levels: [
       level(
         calm,
@@ -201,6 +206,7 @@ export const repairExercises: readonly MachineExercise[] = [
       es: 'Aquí todo miembro debe informar chosen, incluso el que nunca propone. Los mensajes pueden perderse, así que ese miembro pregunta a los demás. Este Paxos a veces elige dos valores, aunque ningún miembro se reinicia. Encuentra la causa y corrígela.',
     },
     problem: posed(consensusWithLearners, 'value'),
+    outcomes: ['chosen'],
     levels: [
       level(
         {

@@ -22,6 +22,8 @@ type Evaluate = (...globalObjects: readonly object[]) => Record<string, unknown>
 export class StudentModule {
   /** The machine, from a new copy of the module for each call. So it remembers nothing but its state. */
   readonly solution: AnySolution
+  /** Where it first tested whether two objects with the same fields are identical. */
+  lineComparingCopies?: number
   readonly #globals = globalsOfSolution()
   readonly #builtIns = new BuiltIns(this.#globals)
   readonly #evaluate: Evaluate
@@ -111,6 +113,7 @@ export class StudentModule {
   }
 
   #probe(): Probe {
+    let left: unknown
     return {
       step: (line) => {
         if (this.#callSteps === 0) this.#firstLine = line
@@ -122,6 +125,11 @@ export class StudentModule {
         this.#hasChangedBuiltIn = true
         throw new Offence('read-only-input', 'changes a built-in object')
       },
+      compared: (side, line) => {
+        if (line !== undefined && isCopy(left, side)) this.lineComparingCopies ??= line
+        left = line === undefined ? side : undefined
+        return side
+      },
       typeOf(read) {
         try {
           return read()
@@ -131,6 +139,15 @@ export class StudentModule {
       },
     }
   }
+}
+
+/** Looks at one level only, which is enough for a ballot, a stamp or a constant. */
+function isCopy(left: unknown, right: unknown): boolean {
+  if (left === right || typeof left !== 'object' || typeof right !== 'object' || !left || !right) return false
+  const fields = Object.entries(left)
+  return (
+    fields.length === Object.keys(right).length && fields.every(([key, value]) => Reflect.get(right, key) === value)
+  )
 }
 
 /** Parsers give `loc`, except Node's, whose stack begins with the line. */

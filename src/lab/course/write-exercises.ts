@@ -86,6 +86,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Tras la llamada send, cada miembro entrega el texto una vez, también el emisor. Si un miembro que sobrevive envió o entregó un texto, todos los sobrevivientes deben entregarlo. No hay dos textos iguales.\n\nUn miembro caído no vuelve, y los demás reciben la entrada down con su nombre en input.peer. Aquí la inundación cuesta demasiado y no resiste las pérdidas.',
     },
     problem: posed(broadcastProblem, 'text'),
+    outcomes: ['delivered'],
     skeleton: broadcastSkeleton,
     levels: [
       level(calm, broadcast(3), detector),
@@ -104,6 +105,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Cada miembro empieza con un saldo de 1000. La llamada transfer le resta un monto; envíalo e informa received donde llegue. m1 recibe una vez la llamada snapshot. Luego cada miembro informa recorded una vez, con su saldo y la suma que iba en camino hacia él.\n\nLos registros deben mostrar un corte consistente, no anterior a la llamada. En el segundo nivel, el dinero y los marcadores se adelantan entre sí.',
     },
     problem: snapshotProblem,
+    outcomes: ['received', 'recorded'],
     skeleton: skeleton(
       'SnapshotSolution',
       "{ kind: 'transfer', to, amount } | { kind: 'snapshot' }",
@@ -127,6 +129,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Responde a la llamada enter con el resultado entered. El miembro está dentro hasta la llamada leave o hasta que cae. Puede haber a lo sumo un miembro dentro, y todo el que lo pide debe entrar.\n\nLos enlaces son confiables y FIFO. Un miembro caído no vuelve, y los demás reciben la entrada down con su nombre en input.peer. Aquí preguntar a todos cuesta demasiado.',
     },
     problem: posed(exclusionProblem),
+    outcomes: ['entered'],
     skeleton: skeleton('ExclusionSolution', "{ kind: 'enter' } | { kind: 'leave' }", "{ kind: 'entered' }"),
     levels: [
       level(calm, exclusion(3), exclusive),
@@ -148,6 +151,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Tras la llamada elect en cualquier miembro, todos los miembros vivos deben nombrar al mayor de los vivos en el resultado elected. Ninguno puede nombrar a un líder menor que un miembro que nunca cayó.\n\nUn mensaje tarda a lo sumo 10 ms, así que un plazo vencido revela una caída; nada más lo hace. Un miembro caído no vuelve. Aquí el grandulón envía demasiados mensajes.',
     },
     problem: electionProblem,
+    outcomes: ['elected'],
     skeleton: skeleton('ElectionSolution', "{ kind: 'elect' }", "{ kind: 'elected', leader }"),
     // Without crashes a fixed leader is right, so that level has no points. The same goes for consensus and the store.
     levels: [level(calm, election(0), { exploration: timely }), level(synchronous, election(14))],
@@ -163,6 +167,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Cada miembro recibe una vez la llamada vote y debe informar committed o aborted. Todos deciden lo mismo, también los que caen después. Confirma solo si todos votan yes, y aborta solo tras un no o una caída.\n\nLos enlaces son confiables. Un miembro caído no vuelve, y los demás reciben la entrada down con su nombre en input.peer. Los sobrevivientes deben decidir aunque caiga m1, cosa que la confirmación en dos fases no logra.',
     },
     problem: commitProblem,
+    outcomes: ['committed', 'aborted'],
     skeleton: skeleton(
       'CommitSolution',
       "{ kind: 'vote', vote: 'yes' | 'no' }",
@@ -194,6 +199,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Todo miembro que recibe la llamada propose debe informar chosen. Solo puede elegirse un valor, y debe ser uno de los propuestos.\n\nEn el último nivel, los miembros se reinician con el estado vacío y vuelven a proponer. Su primera entrada es recovered, cuyos records son lo que pasaron a effects.persist. Los mensajes esperan a que los registros anteriores estén en disco.',
     },
     problem: posed(consensusProblem, 'value'),
+    outcomes: ['chosen'],
     skeleton: skeleton('ConsensusSolution', "{ kind: 'propose', value }", "{ kind: 'chosen', value }"),
     levels: [
       level(calm, consensus(0), paxosLike),
@@ -234,6 +240,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Los miembros guardan un texto, al principio "empty". Responde a la llamada write con written, y a read con text. Un miembro tiene una llamada a la vez.\n\nCada llamada debe parecer ocurrir en un instante anterior a su respuesta: si una lectura ya devolvió un texto nuevo, ninguna posterior puede devolver uno más viejo. Los quórums simples no lo garantizan. Puede caer una minoría, que no vuelve.',
     },
     problem: posed(busyStore, 'text'),
+    outcomes: ['text', 'written'],
     skeleton: skeleton(
       'StoreSolution',
       "{ kind: 'read' } | { kind: 'write', text }",
@@ -256,6 +263,7 @@ export const writeExercises: readonly MachineExercise[] = [
       es: 'Tras la llamada send, cada miembro entrega el texto una vez, también el emisor. Todos entregan los textos en el mismo orden. No hay dos textos iguales.\n\nNingún miembro cae. En el segundo nivel, los enlaces pierden y repiten mensajes, como le ocurre al secuenciador de Amoeba. También puede perderse el último mensaje.',
     },
     problem: posed(totalOrderProblem, 'text'),
+    outcomes: ['delivered'],
     skeleton: broadcastSkeleton,
     levels: [level(reordering, order(6)), level(lossesOnly, order(10))],
     budget: { members: 5, call: 'send', messagesPerCallMax: 10, points: 4 },

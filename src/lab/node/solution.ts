@@ -37,7 +37,8 @@ export function loadSolutionAsModule(file: string): void {
 }
 
 /** Node warns that its function is experimental, which a student cannot act on. */
-export function stripTypes(text: string): string {
+export function stripTypes(source: string): string {
+  const text = withTypeExportsMarked(source)
   const emitWarning: unknown = Reflect.get(process, 'emitWarning')
   process.emitWarning = () => undefined
   try {
@@ -52,6 +53,18 @@ export function stripTypes(text: string): string {
   } finally {
     Object.assign(process, { emitWarning })
   }
+}
+
+/** Adds the word `type` where a list of exports names a type of the file, because Node would look for a value. */
+function withTypeExportsMarked(source: string): string {
+  const declared = (keywords: string): Set<string | undefined> =>
+    new Set(source.matchAll(new RegExp(String.raw`\b(?:${keywords}) (\w+)`, 'g')).map(([, name]) => name))
+  const types = declared('type|interface').difference(declared('const|let|var|function|class|enum'))
+  return source.replace(/^export *\{[^{}]*/gm, (list) =>
+    list.replace(/([{,]\s*)(\w+)/g, (whole, before, name: string) =>
+      types.has(name) ? `${before}type ${name}` : whole,
+    ),
+  )
 }
 
 /** Uses the source map at the end of generated code. */
