@@ -179,7 +179,7 @@ const kinds = {
   'runs-failed': [
     'warning',
     (facts) => `Failed: ${many(facts, 'run')} of ${facts.subject}`,
-    'Mend the cause and retry them, or purge them.',
+    'Fix the cause and retry them, or purge them.',
   ],
 } as const satisfies Record<string, Kind>
 

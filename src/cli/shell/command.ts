@@ -126,7 +126,7 @@ export function timeOption<Flags extends string>(
 ): TypedOption<Flags, number> & AlwaysSet
 export function timeOption(flags: string, description: string, defaultMs?: number): Option {
   const made = option(flags, description, milliseconds)
-  return defaultMs === undefined ? made : made.default(defaultMs, duration(defaultMs))
+  return defaultMs === undefined ? made : made.default(defaultMs, duration(defaultMs).replace(/ 0 \w+$/, ''))
 }
 
 function milliseconds(text: string): number {
