@@ -58,6 +58,7 @@ const cases = exercises.flatMap((exercise): Case[] => {
   ]
   const unusual = `import { Claim } from 'cardumen/lab'
     enum Unused { one }
+    interface Shared {}\nexport { Shared }
     class Holder { constructor(private held = <Claim[]>[]) {} }`
   return [
     right,

@@ -158,7 +158,7 @@ export const repairExercises: readonly MachineExercise[] = [
     kind: 'repair',
     name: 'repair-commit',
     lesson: 7,
-    title: { en: 'A commit that forgets', es: 'Un compromiso que olvida' },
+    title: { en: 'A commit that forgets', es: 'Una confirmación que olvida' },
     statement: {
       en: 'Unlike the two-phase commit of the lesson, this one may abort only after a no or a crash, so it repeats what may have been lost. After a restart, a member sometimes aborts a transaction that the others commit. Find the cause, and correct it.',
       es: 'A diferencia de la confirmación en dos fases de la lección, esta solo puede abortar tras un no o una caída, así que repite lo que pudo perderse. Tras un reinicio, un miembro a veces aborta una transacción que los demás confirman. Encuentra la causa y corrígela.',

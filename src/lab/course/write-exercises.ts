@@ -161,7 +161,7 @@ export const writeExercises: readonly MachineExercise[] = [
     kind: 'write',
     name: 'write-commit',
     lesson: 7,
-    title: { en: 'A commit that does not block', es: 'Un compromiso que no se bloquea' },
+    title: { en: 'A commit that does not block', es: 'Una confirmación que no se bloquea' },
     statement: {
       en: 'Each member gets the call vote once, and must report committed or aborted. All decide the same, also those that crash later. Commit only if all vote yes, and abort only after a no or a crash.\n\nLinks are reliable. A crashed member stays down, and the others get the input down with its name in input.peer. The survivors must decide even if m1 crashes, which two-phase commit cannot do.',
       es: 'Cada miembro recibe una vez la llamada vote y debe informar committed o aborted. Todos deciden lo mismo, también los que caen después. Confirma solo si todos votan yes, y aborta solo tras un no o una caída.\n\nLos enlaces son confiables. Un miembro caído no vuelve, y los demás reciben la entrada down con su nombre en input.peer. Los sobrevivientes deben decidir aunque caiga m1, cosa que la confirmación en dos fases no logra.',

@@ -27,7 +27,7 @@ from here on the members can only repeat themselves: nothing that can happen lea
 # and # both hold the token of generation # => # y # tienen a la vez la ficha de la generación #
 # enters twice while # waits => # entra dos veces mientras # espera
 # enters with a new token, although no member has crashed => # entra con una ficha nueva, aunque ningún miembro se cayó
-# enters with the outdated fencing token # => # entra con la ficha vencida #
+# enters with the outdated fencing token # => # entra con el número de orden vencido #
 # gets an answer without having asked => # recibe una respuesta sin haber preguntado
 # is served before #, which was waiting when it came => # es atendido antes que #, que ya esperaba cuando llegó
 # stays below generation #, which was already used => # se queda por debajo de la generación #, que ya se usó
@@ -104,7 +104,7 @@ the sum is right, but no consistent cut since the call has these records => la s
 # gets * instead of * => # obtiene * en vez de *
 # gets # for # => # obtiene # para #
 # gets *, which is not in the space => # obtiene *, que no está en el espacio
-the members store # tuples instead of # => los miembros guardan # n-adas en vez de #
+the members store # tuples instead of # => los miembros guardan # tuplas en vez de #
 no order of these calls explains what the reads return: * => ningún orden de estas llamadas explica lo que devuelven las lecturas: *
 # reads "#" => # lee "#"
 # reads "#", * => # lee "#", *

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { lessons } from '../../../scripts/reference/lessons.ts'
+import { sourceFiles } from '../../../scripts/source-files.ts'
 import { root } from '../../../scripts/tools.ts'
 import { documentedPrograms } from './documented.ts'
 
@@ -47,6 +48,20 @@ describe('the pages for students', () => {
       ])
       assert.ok([1, 2].includes(text.split('```sh playground').length - 1))
     }
+  })
+
+  it("use the glossary's Spanish word for each concept, as the exercises and verdicts do", () => {
+    const withOtherMeanings = /^(?:proceso|registro|corte|nodo|sitio|acuerdo|precede|cabo|testigo|bloqueo|posibilidad)$/
+    const synonyms = [...read('docs/course/glossary.es.md').matchAll(/^\| [^|]+ \| (\w.*?) \|/gm)]
+      .flatMap(([, others = '']) => others.split(', '))
+      .filter((word) => !withOtherMeanings.test(word))
+    assert.ok(synonyms.includes('fallo') && synonyms.includes('rebasar'))
+    const pattern = new RegExp(String.raw`\b(?:${synonyms.join('|')})(?:e?s)?\b`, 'gi')
+    const folders = ['docs/course', 'docs/lab', 'src/lab/course', 'src/lab/spanish', 'site/playground']
+    const found = sourceFiles(root, folders, ['.es.md', '.ts', '.tsx'])
+      .filter(({ path }) => !path.includes('glossary'))
+      .flatMap(({ path, text }) => text.match(pattern)?.map((word) => `${path}: ${word}`) ?? [])
+    assert.deepEqual(found, [])
   })
 
   it('show every teaching program, each once', () => {

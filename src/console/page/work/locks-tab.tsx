@@ -38,7 +38,7 @@ const t = words(
     leads: 'lidera',
     waits: 'espera',
     priority: 'Prioridad',
-    token: 'Testigo',
+    token: 'Número de orden',
     asked: 'Desde que lo pidió',
     free: 'Ningún miembro lo tiene ni lo espera.',
     none: 'Aquí aparecen los cerrojos, semáforos y líderes mientras algún miembro los tiene. Para tomar uno en un programa:',
