@@ -19,7 +19,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   moving: 30,
   names: 8,
   neighbours: 16,
-  objects: 20,
+  objects: 22,
   queues: 32,
   'record-log': 20,
   revoking: 12,
