@@ -43,8 +43,8 @@ const sharingTrees = [
   ...['conformance', 'course', 'fuzz', 'mutants', 'problems', 'threads/registers', 'workflows'].map(
     (name) => `test/${name}/`,
   ),
-  ...['cli', 'console', 'engines', 'node'].map((name) => `src/${name}/`),
-  ...['data', 'deadlock', 'registers', 'waiting'].map((name) => `src/threads/${name}/`),
+  ...['admin', 'cli', 'console', 'engines', 'node'].map((name) => `src/${name}/`),
+  ...['data', 'deadlock', 'pools', 'registers', 'sending', 'waiting'].map((name) => `src/threads/${name}/`),
   ...['examples/', 'src/os/', 'test/documents/', 'test/threads/matrix-'],
 ]
 /** The tests in these folders start many members, so they run against the staged package. All others load the sources. */
