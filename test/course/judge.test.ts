@@ -83,6 +83,12 @@ it('a slip that breaks a claim is named beside it', async () => {
   }
 })
 
+it('a state that keeps growing is stopped by a count', slow, async () => {
+  const { text } = await firstFlaw(machine('(state.all ??= []).push(1, 2); fx.setTimer("again", 1)'), 0)
+  assert.match(text, /a state that keeps growing/)
+  assert.doesNotMatch(verdictInSpanish(text), english)
+})
+
 it('counting steps does not change what a module means', () => {
   const text = `import { Solution } from 'cardumen/lab'
     enum Kind { A = 2 }

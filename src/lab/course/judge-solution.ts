@@ -20,7 +20,7 @@ import type { Budget, Language, Level, MachineExercise } from './exercise.ts'
 import { checkName, eventsText, failure, type Flaw, type Verdict } from './grade.ts'
 import type { AnySolution } from '../problems/problem.ts'
 import { modelOf } from '../protocol/model.ts'
-import { functionsOf, withRules } from '../protocol/rules.ts'
+import { functionsOf, withRules, withValuesMax } from '../protocol/rules.ts'
 import { scenarioOf } from '../protocol/scenario.ts'
 import { type Variant, variantOf } from '../protocol/variant.ts'
 import { labModelPrefix, scheduleHeader } from '../saved-schedule.ts'
@@ -40,8 +40,10 @@ type Student = Omit<StudentModule, 'close'>
 /** The most events of all public, or all secret, seeds of one level, and of one seed. */
 const levelEventsMax = 1_000_000
 const seedEventsMax = 50_000
+const seedValuesMax = 10_000_000
 const budgetSeeds = 5
 const twinSeeds = 3
+const twinEventsMax = 2_000
 /** A longer counterexample is easier to follow in its replay. */
 const toldStepsMax = 24
 const shrinkTrialsMax = 60
@@ -93,7 +95,7 @@ class LevelJudge {
 
   async outsideVariableFlaw(): Promise<Flaw | undefined> {
     const runOf = async (solution: AnySolution, seed: number): Promise<string> => {
-      const scenario = scenarioOf(this.#variant([], solution), seedEventsMax)
+      const scenario = this.#scenario([], twinEventsMax, solution)
       return eventsText((await this.#traced(scenario, planOf(scenario, seed))).events)
     }
     for (let seed = 1; seed <= twinSeeds; seed++)
@@ -113,7 +115,7 @@ class LevelJudge {
   }
 
   async budgetVerdict({ members, call, messagesPerCallMax }: Budget): Promise<Verdict> {
-    const scenario = scenarioOf(this.#variant([]), seedEventsMax)
+    const scenario = this.#scenario([], seedEventsMax)
     for (let seed = 1; seed <= budgetSeeds; seed++) {
       const { events } = await this.#traced(scenario, planOf(scenario, seed, { members, faults: 'none' }))
       const work = events.slice(
@@ -134,7 +136,7 @@ class LevelJudge {
 
   *#explore(): Generator<Verdict, void, void> {
     while (this.#open.length > 0) {
-      const variant = this.#variant(this.#open)
+      const variant = this.#variant(this.#open, this.#student.solution, this.#student.invoke)
       const { counterexample } = explore(modelOf(variant), { nowMs: () => 0 })
       this.#student.endSearch()
       if (counterexample === undefined) return
@@ -158,7 +160,7 @@ class LevelJudge {
     let eventsLeft = levelEventsMax
     for (let seed = first; seed < first + this.#level.seeds && this.#open.length > 0; ) {
       const eventsMax = Math.min(eventsLeft, seedEventsMax)
-      const scenario = scenarioOf(this.#variant(this.#open), eventsMax)
+      const scenario = this.#scenario(this.#open, eventsMax)
       const drawn = this.#level.plan(scenario, seed)
       const found = await scenario.run(drawn, surroundings)
       const [broken] = found.violations
@@ -226,11 +228,18 @@ class LevelJudge {
     return [text, ...hints.filter(Boolean)].join('\n')
   }
 
-  #variant(claims: readonly string[], solution = this.#student.solution): Variant {
+  /** Each run starts a new count of values. */
+  #scenario(claims: readonly string[], eventsMax: number, solution = this.#student.solution): Scenario {
+    const counted = (): Scenario =>
+      scenarioOf(this.#variant(claims, solution, withValuesMax(this.#student.invoke, seedValuesMax)), eventsMax)
+    return { ...counted(), run: (...args) => counted().run(...args) }
+  }
+
+  #variant(claims: readonly string[], solution: AnySolution, invoke: Student['invoke']): Variant {
     const variant = variantOf(algorithmAt(this.#exercise, solution, this.#level, claims))
     const own = functionsOf(solution)
     const trusted = new Set(functionsOf(variant.algorithm).filter((code) => !own.includes(code)))
-    return { ...variant, algorithm: withRules(variant.algorithm, trusted, this.#student.invoke) }
+    return { ...variant, algorithm: withRules(variant.algorithm, trusted, invoke) }
   }
 
   /** A replay checks only the broken claim, because another may break earlier in the same run. */

@@ -25,6 +25,7 @@ const inputLengthMax = 120
 
 /** Steps never overlap, so one counter serves all machines. */
 let effectsLeft = effectsMax
+let checkedValues = 0
 
 const resultChecks: Readonly<Record<string, ResultCheck>> = {
   // Copied, so that the state shares nothing with the setup or with other members.
@@ -72,6 +73,20 @@ export function withRules(
     checked.start = (state, context, effects) => begin(state, undefined, context, effects)
   }
   return checked
+}
+
+/** Each step copies and checks the whole state. If that grows, a limit on events alone does not bound the work of a run. */
+export function withValuesMax(invoke: Invoke, valuesMax: number): Invoke {
+  let values = 0
+  return (invocation, call) => {
+    const before = checkedValues
+    const result = invoke(invocation, call)
+    values += checkedValues - before
+    if (values <= valuesMax) return result
+    throw new Error(
+      `The rule "ends" is broken: the steps of one run handle over ${valuesMax} values. Look for a state that keeps growing.`,
+    )
+  }
 }
 
 /** All functions that `withRules` looks at. */
@@ -229,6 +244,7 @@ interface Flaw {
 }
 
 function flawIn(value: unknown, depth: number): Flaw | undefined {
+  checkedValues++
   if (typeof value === 'function' || typeof value === 'symbol') return { what: `a ${typeof value}`, path: [] }
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return undefined
   if (depth > depthMax) return { what: `a cycle, or over ${depthMax} levels,`, path: [] }
