@@ -88,7 +88,7 @@ describe('an exported trace', withBrowser, () => {
     assert.equal(await page.locator('.cross').count(), 0)
     await picture.press('Home')
     await details.getByText('call enter').waitFor()
-    await details.getByText('Lamport time 1').waitFor()
+    assert.equal(await details.getByText('Lamport time').count(), 0)
     await details.getByRole('button', { name: 'Go to the arrival' }).press('Enter')
     await details.getByText('receives from m1#1: read number[1]').waitFor()
     await page.keyboard.press('ArrowUp')
@@ -131,6 +131,12 @@ describe('an exported trace', withBrowser, () => {
     await page.getByRole('checkbox', { name: 'start-up' }).check()
     await starts.first().waitFor()
     assert.equal(await page.locator('.cross, .fault').count(), 0)
+    await page.reload()
+    await page.locator('.row.step', { hasText: 'REQ tally.' }).locator('.node').first().click()
+    await page
+      .getByRole('status')
+      .getByText(/Lamport time \d/)
+      .waitFor()
     const faulty = await exported(save('faulty.trace', generatedTrace({ seed: 3, members: 5, events: 2_500 })))
     await faulty.getByRole('searchbox').fill('crash')
     await faulty
