@@ -116,6 +116,16 @@ export function withoutUnusedImports(source: string): string {
   return text
 }
 
+/** Adds the word `type` where a list of exports names a type of the file, so that it is stripped too. */
+export function withTypeExportsMarked(source: string): string {
+  const declared = (pattern: RegExp): Set<string> => new Set(source.match(pattern))
+  const types = declared(/(?<=\b(?:type|interface) )\w+/g)
+  const values = declared(/(?<=\b(?:const|let|var|function|class|enum) )\w+/g)
+  const marked = (whole: string, before: string, name: string): string =>
+    types.has(name) && !values.has(name) ? `${before}type ${name}` : whole
+  return source.replace(/^export *\{[^{}]*/gm, (list) => list.replace(/([{,]\s*)(\w+)/g, marked))
+}
+
 /** Lines count from 0. The code must have all its semicolons, as generated code does, because lines may be joined. */
 export function withLinesMoved(code: string, lineFor: (line: number, column: number) => number): string {
   const tokens: Token[] = []

@@ -3,7 +3,7 @@ import { asError, headlineOf, isError } from '../../base/thrown.ts'
 import type { AnySolution } from '../problems/problem.ts'
 import { checkedCall, type Invoke, Offence, refuse } from '../protocol/invocation.ts'
 import { BuiltIns, globalsOfSolution } from './built-ins.ts'
-import { countedScript, importRefused, type Probe, probeName } from './counted-script.ts'
+import { countedScript, importRefused, type Probe, probeName, withTypeExportsMarked } from './counted-script.ts'
 import { forwardingTo, solutionIn } from './solution.ts'
 
 /** A step is a call of a function or a turn of a loop. */
@@ -36,7 +36,7 @@ export class StudentModule {
   /** @throws an error for the student. */
   constructor(text: string, stripTypes: (text: string) => string) {
     try {
-      this.#evaluate = this.#compiled(stripTypes(text))
+      this.#evaluate = this.#compiled(stripTypes(withTypeExportsMarked(text)))
     } catch (thrown) {
       throw notLoaded(thrown)
     }

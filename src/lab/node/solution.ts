@@ -6,7 +6,7 @@ import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { attempt } from '../../base/thrown.ts'
 import { PieceDecoder } from '../../os/text-decoding.ts'
-import { withLinesMoved, withoutUnusedImports } from '../course/counted-script.ts'
+import { withLinesMoved, withoutUnusedImports, withTypeExportsMarked } from '../course/counted-script.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
 import { cleaned } from '../course/judge.ts'
 
@@ -26,7 +26,7 @@ export function loadSolutionAsModule(file: string): void {
   // If this fails, Node's own loader reports why.
   const source = attempt(() => {
     const text = solutionText(readFileSync(file))
-    return text && withoutUnusedImports(stripTypes(cleaned(text)))
+    return text && withoutUnusedImports(stripTypes(withTypeExportsMarked(cleaned(text))))
   })
   nodeModule.registerHooks({
     load(url, context, next) {
@@ -37,8 +37,7 @@ export function loadSolutionAsModule(file: string): void {
 }
 
 /** Node warns that its function is experimental, which a student cannot act on. */
-export function stripTypes(source: string): string {
-  const text = withTypeExportsMarked(source)
+export function stripTypes(text: string): string {
   const emitWarning: unknown = Reflect.get(process, 'emitWarning')
   process.emitWarning = () => undefined
   try {
@@ -53,18 +52,6 @@ export function stripTypes(source: string): string {
   } finally {
     Object.assign(process, { emitWarning })
   }
-}
-
-/** Adds the word `type` where a list of exports names a type of the file, because Node would look for a value. */
-function withTypeExportsMarked(source: string): string {
-  const declared = (keywords: string): Set<string | undefined> =>
-    new Set(source.matchAll(new RegExp(String.raw`\b(?:${keywords}) (\w+)`, 'g')).map(([, name]) => name))
-  const types = declared('type|interface').difference(declared('const|let|var|function|class|enum'))
-  return source.replace(/^export *\{[^{}]*/gm, (list) =>
-    list.replace(/([{,]\s*)(\w+)/g, (whole, before, name: string) =>
-      types.has(name) ? `${before}type ${name}` : whole,
-    ),
-  )
 }
 
 /** Uses the source map at the end of generated code. */
