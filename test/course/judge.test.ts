@@ -20,8 +20,8 @@ const english =
 const machine = (step: string): string =>
   `export default { initial: () => ({}),\nstep(state, input, context, fx) { ${step} } }`
 
-async function firstFlaw(text: string, statesMax = 50): Promise<Flaw> {
-  const exercise = exercises.find(({ name }) => name === 'write-exclusion')
+async function firstFlaw(text: string, statesMax = 50, wanted = 'write-exclusion'): Promise<Flaw> {
+  const exercise = exercises.find(({ name }) => name === wanted)
   assert.ok(exercise?.kind === 'write')
   const levels = [{ ...exercise.levels[0], statesMax }] as const
   for await (const { flaw } of judge({ ...exercise, levels }, text, 'en', { stripTypes })) if (flaw) return flaw
@@ -87,6 +87,15 @@ it('a state that keeps growing is stopped by a count', slow, async () => {
   const { text } = await firstFlaw(machine('(state.all ??= []).push(1, 2); fx.setTimer("again", 1)'), 0)
   assert.match(text, /a state that keeps growing/)
   assert.doesNotMatch(verdictInSpanish(text), english)
+})
+
+it('the explorer stops a machine that persists in a loop', async () => {
+  const loops = {
+    'fx.persist(1)': /records without end/,
+    'if (input.kind !== "persisted") { fx.persist(1); fx.send(context.self, 1) }': /more than 10000 effects/,
+  }
+  for (const [code, why] of Object.entries(loops))
+    assert.match((await firstFlaw(machine(code), 50, 'write-consensus')).text, why)
 })
 
 it('counting steps does not change what a module means', () => {

@@ -11,6 +11,7 @@ The rule # is broken at *: *. The types of cardumen/lab say what is expected. =>
 The rule # is broken: over # events happen in one millisecond. Look for a timer that is always set to 0. => La regla # se rompe: ocurren más de # eventos en un milisegundo. Busca un temporizador que siempre se fije en 0.
 The rule # is broken: over # events are pending. Look for a message that always causes several others. => La regla # se rompe: hay más de # eventos pendientes. Busca un mensaje que siempre cause varios más.
 The rule # is broken: the steps of one run handle over # values. Look for a state that keeps growing. => La regla # se rompe: los pasos de una ejecución manejan más de # valores. Busca un estado que no deje de crecer.
+It persists records without end. => Guarda registros sin fin.
 The runs have too many events: send less, or set longer timers. => Las ejecuciones tienen demasiados eventos: envía menos, o usa temporizadores más largos.
 # sends messages to itself without end. => # se envía mensajes a sí mismo sin fin.
 line # => la línea #

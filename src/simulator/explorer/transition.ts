@@ -39,7 +39,7 @@ type FlightChoice = Extract<Choice, { readonly kind: 'deliver' | 'duplicate' | '
 type Movement = Omit<FlightChoice, 'what' | 'drawn'>
 type Fault = Exclude<keyof Spent, 'forms'>
 
-/** The largest number of `arrivesAtOnce` messages delivered after one choice. */
+/** The largest number of `arrivesAtOnce` messages delivered, or of records written at once, after one choice. */
 const atOnceMax = 1_000
 
 export class Transitions implements Effects<unknown, unknown, unknown, unknown> {
@@ -59,6 +59,7 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
   #outcomes: unknown[] = []
   #isHistoryEdited = false
   #broken: string | undefined
+  #writesAtOnce = 0
 
   constructor(model: AnyModel, recorder?: TraceRecorder) {
     this.#model = model
@@ -76,6 +77,7 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
     this.#edited = []
     this.#isHistoryEdited = false
     this.#broken = undefined
+    this.#writesAtOnce = 0
     this.#recorder?.advance()
     this.#random.begin(choice.drawn)
     this.#execute(choice)
@@ -251,7 +253,9 @@ export class Transitions implements Effects<unknown, unknown, unknown, unknown> 
     if (this.#trace !== undefined) this.#recorder?.end(this.#trace, input, lamport, member.state)
     this.#self = undefined
     for (const outcome of this.#outcomes) this.#tell(member.address, outcome)
-    if (this.#model.writesEnd === 'at-once' && member.outbox.length > 0) this.#onWritten(member)
+    if (this.#model.writesEnd !== 'at-once' || member.outbox.length === 0) return
+    if (++this.#writesAtOnce > atOnceMax) this.#broken ??= `${member.address} threw: It persists records without end.`
+    if (this.#broken === undefined) this.#onWritten(member)
   }
 
   #tell(from: Address, outcome: unknown): void {
