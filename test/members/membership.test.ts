@@ -86,9 +86,9 @@ describe('a member', () => {
 
   it('that is stopped for longer than its lease is taken for dead, and learns it', slow, async () => {
     const server = await test.startServer('server')
-    const stopped = await test.startCaller('stopped', { leaseTtlMs: 500 })
+    const stopped = await test.startCaller('stopped', { leaseTtlMs: 3_000 })
     const stoppedServer = await test.startServer('stopped-server', {
-      join: { leaseTtlMs: 500 },
+      join: { leaseTtlMs: 3_000 },
       serve: { name: 'stopped-probe' },
     })
     stopped.call({ id: 'of-stopped', behaviour: 'hold' })
