@@ -17,7 +17,7 @@ function flawsOf(answer: Answer, text: string): (string | undefined)[] {
 const kinds: readonly (readonly [Answer, right: string[], wrong: string[], unclear: string[]])[] = [
   [
     60,
-    ['60', '60.0', '60 hops', '15*4 = 60', '60 = 15 * 4', '15x4=60'],
+    ['60', '60.0', '60 hops', '15*4 = 60', '60 = 15 * 4', '15x4=60', '4 * (16 - 1) = 60'],
     ['6', '-60', '60.5', '60 / 2 = 30'],
     ['60 61'],
   ],

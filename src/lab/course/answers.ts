@@ -54,9 +54,9 @@ function formOf(right: ReturnType<Question['answer']>): Form {
   return { value: numeral, count: right.length, en: `${right.length} numbers`, es: `${right.length} números` }
 }
 
-/** A remark follows the answer. Of the sides of an equation, the last that has the form counts. */
+/** A bracket begins a remark, unless it closes before an `=`. Of the sides of an equation, the last that has the form counts. */
 function answerIn(text: string, form: Form): string | undefined {
-  const [stated = ''] = text.split(/\(|\/\/|\b(?:because|since|porque|pues)\b/, 1)
+  const [stated = ''] = text.split(/\((?![^=]{0,80}\)[^()=]{0,80}=)|\/\/|\b(?:because|since|porque|pues)\b/, 1)
   const readings = [stated, text].flatMap((each) => (negation.test(each) ? [] : [...each.split('=').reverse(), each]))
   return readings.map((each) => valuesIn(each, form)).find((values) => values !== undefined)
 }
