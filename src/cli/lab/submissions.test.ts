@@ -83,6 +83,7 @@ const layouts: Readonly<Record<string, readonly [Files, ...rows: string[]]>> = {
   ],
   "a teacher's notes": [{ 'notes.txt': 'Due on Monday', 'ana/write-store.ts': '' }, 'ana: write-store'],
   'stray answers': [{ 'eva.txt': 'a = 4', 'ana/write-store.ts': '' }, 'class: ?', 'ana: write-store'],
+  'a stray schedule in Spanish': [{ 'eva.txt': 'llama m1', 'ana/write-store.ts': '' }, 'class: ?', 'ana: write-store'],
   'a deep folder': [
     named('ana/a/b/c/d/e/write-store.ts', 'eva/write-store.ts'),
     'ana: write-store',

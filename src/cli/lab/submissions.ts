@@ -165,7 +165,7 @@ function isLikely(file: HandedIn): boolean {
 /** A text beside the students' folders is the teacher's, unless it has code, a step or an answer. */
 function isStrayWork(file: HandedIn): boolean {
   const text = /\.txt$/i.test(file.path) ? file.text?.() : undefined
-  return text === undefined ? isLikely(file) : /\bexport |\b(?:call|deliver) m\d|^[ (]*a *[=:).]/im.test(text)
+  return text === undefined ? isLikely(file) : /\bexport |\bm\d|^[ (]*[a-z] *[=:).]/im.test(text)
 }
 
 function workOf(name: string, files: readonly Found[]): StudentWork {
