@@ -105,6 +105,10 @@ export const parts: Readonly<Record<string, Part>> = {
       ...['apps', 'console-servers', 'tutorials', 'ways-to-install'].map((name) => `test/package/${name}`),
     ],
   },
+  'previous-release': {
+    about: "a rolling upgrade from the previous release, and its own tests against today's package",
+    stages: [script('test:previous-release')],
+  },
   'newer-etcd': {
     about: 'what depends most on the version of etcd',
     stages: [

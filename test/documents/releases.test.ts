@@ -1,0 +1,45 @@
+/** Each release has one version, which the table of releases, the changelog and the package agree on. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { earlierReleases, releasesPage } from '../../scripts/releases.ts'
+import { sourceFiles } from '../../scripts/source-files.ts'
+import { root } from '../../scripts/tools.ts'
+import { corrections } from '../previous-release/corrections.ts'
+
+/** A little over two minutes of reading. */
+const sectionWordsMax = 550
+
+const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+const sections = read('CHANGELOG.md').split(/^## /m).slice(1)
+
+it('the changelog has a section for the package and for each earlier release, and no two share a version', () => {
+  const { version } = JSON.parse(read('package.json')) as { version: string }
+  const versions = [version, ...earlierReleases().map((release) => release.version)]
+  const titles = sections.map((section) => section.split('\n')[0])
+  assert.deepEqual(titles, versions)
+  assert.equal(new Set(versions).size, versions.length)
+  assert.ok(read(releasesPage).includes(`| ${version} | this one |`))
+})
+
+it('each section of the changelog is short', () => {
+  for (const section of sections) {
+    const words = section.split(/\s+/).filter((word) => /\w/.test(word))
+    assert.ok(words.length <= sectionWordsMax, `${words[0]} has ${words.length} words.`)
+  }
+})
+
+it('the changelog announces each corrected result of the previous release', () => {
+  for (const { changelog } of corrections) assert.ok(changelog !== '' && sections[0]?.includes(changelog), changelog)
+})
+
+it('only the table of releases names a commit', () => {
+  const released = earlierReleases().map(({ commit }) => commit.slice(0, 7))
+  const anyCommit = new RegExp([...released, '\\bcommit `?[\\da-f]{7,40}\\b'].join('|'), 'gi')
+  const named = sourceFiles(root, ['.'], ['.md']).flatMap(({ path, text }) =>
+    Array.from(text.matchAll(anyCommit), ([commit]) => `${path}: ${commit}`),
+  )
+  const expected = released.map((commit) => `${releasesPage}: ${commit}`)
+  assert.deepEqual(named, expected)
+})

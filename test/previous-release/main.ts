@@ -1,0 +1,40 @@
+/**
+ * Checks this checkout's package against the real previous release: `npm run test:previous-release -- [--package=TARBALL] [WORD...]`.
+ *
+ * Words select the checks that have one of them in their name: `rolling`, `SQLite`, or a part of a test's path. `--package` checks another
+ * tarball. With the previous release's own, from build/releases, it shows whether a failure is a difference at all.
+ */
+import { resolve } from 'node:path'
+import process from 'node:process'
+import { parseArgs } from 'node:util'
+import { makePackage } from '../../scripts/package.ts'
+import { earlierReleases, releasesPage } from '../../scripts/releases.ts'
+import { messageOf } from '../../src/base/thrown.ts'
+import { packRelease } from './checkout.ts'
+import { corrections, differences } from './corrections.ts'
+import { runOwnTests } from './own-tests.ts'
+import { runRollingUpgrades } from './rolling-upgrade.ts'
+
+async function check(): Promise<readonly string[]> {
+  const { values, positionals: words } = parseArgs({ options: { package: { type: 'string' } }, allowPositionals: true })
+  const isSelected = (name: string): boolean => words.length === 0 || words.some((word) => name.includes(word))
+  const [release] = earlierReleases()
+  if (release === undefined) throw new Error(`${releasesPage} lists no release with a commit.`)
+  console.log(`The previous release is ${release.version}.`)
+  const previous = await packRelease(release)
+  const current = values.package === undefined ? await makePackage() : resolve(values.package)
+  const outcomes = [
+    ...(await runRollingUpgrades({ previous, current }, isSelected)),
+    ...(await runOwnTests(release, current, isSelected)),
+  ]
+  if (outcomes.length === 0) throw new Error(`No check has ${words.join(' or ')} in its name.`)
+  const listed = corrections.filter(({ file }) => isSelected(file))
+  const found = differences(outcomes, listed)
+  const passed = outcomes.filter(({ failure }) => failure === undefined)
+  console.log(`${passed.length} passed, ${found.length} failed, ${listed.length} listed as corrected`)
+  return found
+}
+
+const failures = await check().catch((error: unknown) => [messageOf(error)])
+for (const failure of failures) console.log(`✖ ${failure.replaceAll('\n', '\n    ')}`)
+process.exitCode = failures.length === 0 ? 0 : 1

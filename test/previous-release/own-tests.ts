@@ -1,0 +1,132 @@
+/**
+ * Runs a release's own examples, manual programs and tests of public behaviour against another package.
+ *
+ * Its checkout becomes a user's project: the package is installed, the paths of entry points lead there, and the release's own sources are
+ * deleted, so that no test can pass on them. A test is of public behaviour if it needs none of the deleted files.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join, relative } from 'node:path'
+import process from 'node:process'
+import { run } from 'node:test'
+import type { TestEvent } from 'node:test/reporters'
+import { inspect } from 'node:util'
+import { isTest } from '../../scripts/layers.ts'
+import type { Release } from '../../scripts/releases.ts'
+import { codeFiles, testFiles } from '../../scripts/source-files.ts'
+import { referencesOf } from '../../scripts/test-imports.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { checkOut, install } from './checkout.ts'
+import type { Outcome } from './corrections.ts'
+
+/** The files whose paths start like this run with their slow tests, in this order. The others run as in `npm test`. */
+const thorough = [
+  'test/documents/snippets',
+  'examples/',
+  'test/testing/',
+  'test/http/',
+  'test/cli/tour',
+  'test/cli/work-',
+  'test/durable/controls',
+  'test/durable/failure-lines',
+  'test/durable/late-import',
+  'test/durable/object-state',
+  'test/durable/schedules',
+  'test/durable/step-system',
+  'test/durable/transaction-receipts',
+  'test/durable/work',
+]
+/** These test how the checkout is built, or take minutes. */
+const leftOut = ['test/package/', 'test/install/', 'test/platforms/', 'test/hosts/', 'test/campaign/']
+/** Fixtures start and inspect etcd with these, and the manual's programs are compiled with the last. */
+const testTools = ['src/engines/etcd/client.ts', 'src/engines/etcd/kv.ts', 'src/base/codec/msgpackr.d.ts']
+const entryPoint = /^src\/(?:\w+|cli\/main|cli\/command-line)\.ts$/
+const testMsMax = 300_000
+
+export async function runOwnTests(
+  release: Release,
+  tarball: string,
+  isSelected: (path: string) => boolean,
+): Promise<readonly Outcome[]> {
+  using project = temporaryFolder('cardumen-release-')
+  await checkOut(release, project.path)
+  const { tests, sources } = survey(project.path)
+  for (const path of sources) rmSync(join(project.path, path))
+  await dependOn(tarball, project.path)
+  const slow = thorough.flatMap((start) => {
+    const found = tests.filter((path) => path.startsWith(start))
+    if (found.length === 0) throw new Error(`${release.version} has no test of public behaviour at ${start}.`)
+    return found
+  })
+  const others = tests.filter((path) => !slow.includes(path))
+  return [
+    ...(await runFiles(project.path, slow.filter(isSelected), { THOROUGH: '1' })),
+    ...(await runFiles(project.path, others.filter(isSelected), { THOROUGH: '' })),
+  ]
+}
+
+/** Finds the tests of public behaviour, and the sources that they must do without. */
+function survey(project: string): { tests: readonly string[]; sources: readonly string[] } {
+  const files = new Map(codeFiles(project).map((file) => [file.path, file]))
+  const references = new Map<string, readonly string[]>()
+  const reachedFrom = (starts: readonly string[], isEnd?: (path: string) => boolean): readonly string[] => {
+    const reached = new Set(starts)
+    for (const path of reached) {
+      const file = files.get(path)
+      if (file === undefined || isEnd?.(path)) continue
+      if (!references.has(path)) references.set(path, referencesOf(file))
+      for (const next of references.get(path) ?? []) reached.add(next)
+    }
+    return [...reached]
+  }
+  const tools = new Set(reachedFrom(testTools))
+  const isSource = (path: string): boolean =>
+    files.has(path) && path.startsWith('src/') && !isTest(path) && !tools.has(path)
+  const tests = testFiles(project).filter((path) => {
+    if (!/^(?:test|examples)\//.test(path) || leftOut.some((start) => path.startsWith(start))) return false
+    const used = reachedFrom([path], isSource).filter(isSource)
+    return used.every((source) => entryPoint.test(source)) && (used.length > 0 || path.startsWith('examples/'))
+  })
+  return { tests, sources: [...files.keys()].filter(isSource) }
+}
+
+async function dependOn(tarball: string, project: string): Promise<void> {
+  for (const { path, text } of codeFiles(project)) {
+    const redirected = text
+      .replace(/from '(?:\.\.\/)+src\/cardumen\.ts'/g, "from 'cardumen'")
+      .replace(/from '(?:\.\.\/)+src\/(\w+)\.ts'/g, "from 'cardumen/$1'")
+      .replace(/\bsrc\/([\w/-]+)\.ts\b/g, (source, name: string) =>
+        entryPoint.test(source) ? `node_modules/cardumen/dist/${name}.js` : source,
+      )
+    if (redirected !== text) writeFileSync(join(project, path), redirected)
+  }
+  const path = join(project, 'package.json')
+  const manifest = JSON.parse(readFileSync(path, 'utf8')) as object
+  writeFileSync(path, JSON.stringify({ ...manifest, name: 'application', exports: undefined, scripts: undefined }))
+  await install(project, tarball)
+}
+
+async function runFiles(project: string, files: readonly string[], effort: NodeJS.ProcessEnv): Promise<Outcome[]> {
+  const events: AsyncIterable<TestEvent> = run({
+    files,
+    cwd: project,
+    concurrency: Math.min(6, availableParallelism() + 2),
+    execArgv: [`--test-timeout=${testMsMax}`],
+    env: { ...process.env, ...effort, LC_ALL: undefined, LC_MESSAGES: undefined, LANG: 'C.UTF-8' },
+  })
+  const outcomes: Outcome[] = []
+  for await (const { type, data } of events) {
+    if (type === 'test:stderr') process.stderr.write(data.message)
+    if (type !== 'test:complete' || data.skip !== undefined) continue
+    const file = relative(project, data.file ?? project)
+    const { error, duration_ms: durationMs } = data.details
+    // Node reports each file as a test with its name.
+    const isFile = data.name.endsWith(file)
+    if (isFile) console.log(`${(durationMs / 1_000).toFixed(0).padStart(4)} s  ${file}`)
+    if (error === undefined) {
+      if (!isFile && data.details.type !== 'suite') outcomes.push({ file, test: data.name })
+    } else if (!('failureType' in error) || error.failureType !== 'subtestsFailed')
+      outcomes.push({ file, test: data.name, failure: inspect(error.cause ?? error) })
+  }
+  return outcomes
+}

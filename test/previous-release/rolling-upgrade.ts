@@ -1,0 +1,158 @@
+/**
+ * Upgrades a busy system one process at a time, with a rollback and a crash on the way. Each process runs `fixtures/application.ts` on the
+ * installed package of its release, and both starts and executes work.
+ */
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { cpSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import process from 'node:process'
+import { messageOf } from '../../src/base/thrown.ts'
+import { TestPostgres } from '../support/postgres.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+import { install } from './checkout.ts'
+import type { Outcome } from './corrections.ts'
+import { append, type Entry, readLedger, violations } from './ledger.ts'
+
+/** A path for each of the two releases. */
+interface Paths {
+  readonly previous: string
+  readonly current: string
+}
+
+const application = 'fixtures/application.ts'
+/** In each phase, every process must get so many results of each load, and execute so many queued jobs. */
+const resultsPerPhase = 5
+const loads = ['job', 'bulk', 'shared', 'order', 'count', 'lock']
+const phaseMsMax = 120_000
+
+export async function runRollingUpgrades(
+  tarballs: Paths,
+  isSelected: (name: string) => boolean,
+): Promise<readonly Outcome[]> {
+  const tests = ['SQLite', 'PostgreSQL'].map((engine) => `a rolling upgrade on ${engine}`).filter(isSelected)
+  if (tests.length === 0) return []
+  using previous = temporaryFolder()
+  using current = temporaryFolder()
+  await Promise.all([deploy(tarballs.previous, previous.path), deploy(tarballs.current, current.path)])
+  const file = 'test/previous-release/rolling-upgrade.ts'
+  const outcomes: Outcome[] = []
+  for (const test of tests)
+    try {
+      await using database = test.endsWith('PostgreSQL') ? await TestPostgres.start() : undefined
+      using fleet = new Fleet({ previous: previous.path, current: current.path }, database?.url)
+      await upgrade(fleet)
+      console.log(`${test}: ${fleet.entries().filter(({ kind }) => kind === 'ended').length} executions`)
+      outcomes.push({ file, test })
+    } catch (error) {
+      outcomes.push({ file, test, failure: messageOf(error) })
+    }
+  return outcomes
+}
+
+async function deploy(tarball: string, project: string): Promise<void> {
+  for (const path of [application, 'ledger.ts']) cpSync(join(import.meta.dirname, path), join(project, path))
+  writeFileSync(join(project, 'package.json'), '{ "name": "shop", "type": "module", "private": true }\n')
+  await install(project, tarball, 'zod@4')
+}
+
+async function upgrade(fleet: Fleet): Promise<void> {
+  const first = await fleet.start('previous')
+  const second = await fleet.start('previous')
+  const canary = await fleet.start('current')
+  await fleet.stop(first)
+  await fleet.stop(second)
+
+  const rolledBack = await fleet.start('previous')
+  await fleet.stop(canary)
+
+  const upgraded = await fleet.start('current')
+  const last = await fleet.start('current')
+  await fleet.kill(rolledBack)
+  await fleet.stop(upgraded)
+  await fleet.stop(last, 'audit')
+  assert.deepEqual(violations(fleet.entries()), [])
+}
+
+/** The processes of one system. Each change resolves when all of them have made progress after it. */
+class Fleet {
+  readonly #folder = temporaryFolder()
+  readonly #ledger = join(this.#folder.path, 'ledger')
+  readonly #serving = new Map<string, ChildProcess>()
+  readonly #started: ChildProcess[] = []
+  readonly #projects: Paths
+  readonly #engine: string | undefined
+
+  constructor(projects: Paths, engine: string | undefined) {
+    this.#projects = projects
+    this.#engine = engine
+    writeFileSync(this.#ledger, '')
+  }
+
+  entries(): readonly Entry[] {
+    return readLedger(this.#ledger)
+  }
+
+  async start(release: keyof Paths): Promise<string> {
+    const name = `${release}-${this.#started.length + 1}`
+    const child = spawn(process.execPath, [application, name, this.#ledger], {
+      cwd: this.#projects[release],
+      env: { ...process.env, CARDUMEN_HOME: join(this.#folder.path, 'state'), CARDUMEN_ENGINE: this.#engine },
+      stdio: ['pipe', 'inherit', 'inherit'],
+    })
+    this.#started.push(child)
+    this.#serving.set(name, child)
+    await this.#progress(`the start of ${name}`)
+    return name
+  }
+
+  async stop(name: string, order: 'close' | 'audit' = 'close'): Promise<void> {
+    const child = this.#remove(name)
+    child.stdin?.end(order)
+    await until(() => hasEnded(child), `${name} ends after "${order}"`, phaseMsMax)
+    assert.equal(child.exitCode, 0, `${name} has failed after "${order}". Its error is above.`)
+    await this.#progress(`the end of ${name}`)
+  }
+
+  async kill(name: string): Promise<void> {
+    append(this.#ledger, { kind: 'killed', by: name })
+    this.#remove(name).kill('SIGKILL')
+    await this.#progress(`the crash of ${name}`)
+  }
+
+  [Symbol.dispose](): void {
+    for (const child of this.#started) child.kill('SIGKILL')
+    this.#folder[Symbol.dispose]()
+  }
+
+  #remove(name: string): ChildProcess {
+    const child = this.#serving.get(name) ?? assert.fail(`${name} is not serving.`)
+    this.#serving.delete(name)
+    return child
+  }
+
+  async #progress(change: string): Promise<void> {
+    const start = this.entries().length
+    const wait = (name: string, kind: 'confirmed' | 'ended', load: string): Promise<void> =>
+      until(
+        () => {
+          for (const [each, child] of this.#serving) assert.ok(!hasEnded(child), `${each} has failed after ${change}.`)
+          const since = this.entries().slice(start)
+          const found = since.filter((entry) => entry.by === name && entry.kind === kind && entry.id.startsWith(load))
+          // A promise is polled less often.
+          return Promise.resolve(found.length >= resultsPerPhase)
+        },
+        `${name} has ${kind} work of the load "${load}" after ${change}`,
+        phaseMsMax,
+      )
+    for (const name of this.#serving.keys()) {
+      for (const load of loads) await wait(name, 'confirmed', load)
+      await wait(name, 'ended', 'job')
+    }
+  }
+}
+
+function hasEnded(child: ChildProcess): boolean {
+  return child.exitCode !== null || child.signalCode !== null
+}
