@@ -97,6 +97,9 @@ export const errorCodes = {
   // [restore or migration](docs/guides/operations/back-up-and-restore.md) that was interrupted.
   'state-in-use':
     'The state cannot be replaced or opened: members are running, it belongs to another system, or it has moved.',
+  // Stop or upgrade the member that the message names; `cardumen status` lists all of them. To skip a release, stop every
+  // member first. Stored data needs no step.
+  'release-mismatch': 'A live member runs a release of Cardumen that is not a neighbour of this one.',
   // Make room; in etcd, with [`cardumen work runs --purge`](docs/guides/operations/run-in-production.md#space-in-etcd).
   // Existing data stays readable, and leases are still renewed.
   'disk-full': 'The disk of the state folder is full, or the engine is out of space.',

@@ -425,6 +425,11 @@ export class Member implements AsyncDisposable {
     return this.#membership.members()
   }
 
+  /** The level of a live member's release, as far as its row tells. */
+  levelOf(member: Address): number | undefined {
+    return this.#membership.levelOf(member)
+  }
+
   get ports(): Pick<Ports, 'located' | 'hasLeft'> {
     return this.#ports
   }

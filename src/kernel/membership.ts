@@ -22,6 +22,7 @@ import {
 } from '../base/identifiers.ts'
 import { isName } from '../base/name.ts'
 import { fromUtf8, toUtf8 } from '../base/text.ts'
+import { levelOf, ownLevel } from '../base/version.ts'
 import { claimRow, pagesOf, rowFormat } from './engine-rows.ts'
 import { follow, type Following, type FollowingMember } from './follow.ts'
 import type { PeerRecord } from './links/link-opening.ts'
@@ -81,10 +82,13 @@ interface Row {
   readonly tags: Tags
   /** The latest format of rows that the member reads. Missing for 1. */
   readonly format?: number
+  /** The level of its release. Read it with `levelOf`. */
+  readonly level?: number
 }
 
 interface Known extends PeerRecord {
   entry: MemberEntry
+  readonly level: number
   readonly leaseId: string | undefined
 }
 
@@ -160,7 +164,13 @@ export class Membership {
     const { engine } = this.#options
     if (engine.inheritedLeases !== undefined) this.#inherited = await engine.inheritedLeases()
     const { id, publicKey, ...rest } = claim
-    const row: Row = { ...rest, publicKey: toHex(publicKey), joinedMs: this.#options.clock.wallMs(), format }
+    const row: Row = {
+      ...rest,
+      publicKey: toHex(publicKey),
+      joinedMs: this.#options.clock.wallMs(),
+      format,
+      level: ownLevel,
+    }
     const put = { kind: 'put' as const, key: prefix + id, value: toUtf8(JSON.stringify(row)), lease: lease.id }
     if (typeof (await claimRow(this.#options, put.key, [put])) === 'number') return address(id, claim.incarnation)
     throw new CardumenError('name-taken', `The name "${id}" is taken by a live member.`, {
@@ -193,6 +203,10 @@ export class Membership {
 
   isLive(of: Address): boolean {
     return this.#known.has(of)
+  }
+
+  levelOf(of: Address): number | undefined {
+    return this.#known.get(of)?.level
   }
 
   leaseOf(of: Address): string | undefined {
@@ -336,6 +350,7 @@ function readRow(key: string, value: Uint8Array, leaseId: string | undefined): K
     endpoints,
     publicKey,
     leaseId,
+    level: levelOf(row),
     entry: { id, address: at, pid, host, ...site, user, joinedMs, state: 'live', ...mark, tags: tags ?? {}, publicKey },
   }
 }

@@ -99,9 +99,10 @@ export class Ownership {
    * Writes a row under the lease if it is free. Otherwise returns the row that is in the way, if it could be read.
    * @throws CardumenError what the engine throws. The row then does not stay.
    */
-  async tryClaim({ key, value, also = [], mayReplace }: Claim): Promise<Owned | Entry | undefined> {
+  async tryClaim(claim: Claim): Promise<Owned | Entry | undefined> {
+    const { key, value, also = [] } = claim
     const puts = [{ key, value }, ...also].map((row): Operation => ({ kind: 'put', ...row, lease: this.leaseId }))
-    const isFree = (row: Entry): boolean => this.#abandoned.has(row) || mayReplace?.(row) === true
+    const isFree = (row: Entry): boolean => this.#isFree(claim, row)
     const claimed = await this.#claiming({ key, value, also }, () => claimRow(this.#options, key, puts, isFree))
     return typeof claimed === 'number' ? this.adopt(key, claimed) : claimed
   }
@@ -130,7 +131,7 @@ export class Ownership {
   async claim(claim: Claim, signal: Signal): Promise<Owned> {
     for (let attempt = 0; ; attempt++) {
       try {
-        const isFree = await untilDeleted(this.#options.engine, claim.key, signal, (row) => this.#abandoned.has(row))
+        const isFree = await untilDeleted(this.#options.engine, claim.key, signal, (row) => this.#isFree(claim, row))
         const claimed = isFree && (await this.tryClaim(claim))
         if (claimed instanceof Owned) return claimed
         attempt = 0
@@ -218,6 +219,10 @@ export class Ownership {
         this.removeLater({ kind: 'value', key, equals: value }, [key, ...also.map((row) => row.key)])
       throw error
     }
+  }
+
+  #isFree({ mayReplace }: Claim, row: Entry): boolean {
+    return this.#abandoned.has(row) || mayReplace?.(row) === true
   }
 
   #mayRetry(error: unknown): error is CardumenError {

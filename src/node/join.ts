@@ -137,7 +137,7 @@ export interface JoinOptions extends SystemLocation {
  * the member that is there already, unless the options ask for a different one. A call that a dev server evaluates again
  * gets the member that it got before.
  * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
- * `capability-invalid` (in the capabilities that the process was started with); with PostgreSQL or etcd also `engine-failed`,
+ * `release-mismatch`, `capability-invalid` (in the capabilities that the process was started with); with PostgreSQL or etcd also `engine-failed`,
  * `engine-refused` and `option-invalid`; in a user process, `right-missing`.
  */
 export async function join(options: JoinOptions = {}): Promise<System> {
@@ -314,6 +314,7 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
         processes: processesOf(folder, address, host?.name, password),
         warn: log.warn,
         logFailure: options.tags?.['command'] === undefined ? log.error : undefined,
+        joinsAnyRelease: options.tags?.['command'] !== undefined,
         Wiring,
         workers,
         onImported,

@@ -73,6 +73,7 @@ import type { CronClass } from './durable/schedules/calendar.ts'
 import { ScheduleClient } from './durable/schedules/client.ts'
 import { ScheduleServer } from './durable/schedules/server.ts'
 import { removeTopic, Topics } from './coordination/topics/client.ts'
+import { checkReleases, warnOfMismatches } from './other-releases.ts'
 import type { System } from './system.ts'
 import { lent } from './lent-system.ts'
 
@@ -129,6 +130,8 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly project?: Project
   /** The release of its code that the program has stated. */
   readonly release?: string | undefined
+  /** Set for a command, which must be able to show and stop members of any release, and for the member of a job's thread. */
+  readonly joinsAnyRelease?: boolean
   /** Set in a process that runs sent code with few rights. */
   readonly isConfined?: boolean
   /** The member belongs to a thread that executes the bundle of an earlier release. */
@@ -316,8 +319,14 @@ export class Wiring {
     })
   }
 
+  /** Only the first member of a system asks: one that joins again must not be locked out. @throws CardumenError `release-mismatch` */
+  async checkReleases(signal: Signal | undefined): Promise<void> {
+    if (this.#machine.joinsAnyRelease !== true) await checkReleases(this.member, signal)
+  }
+
   /** Serves the operations that every member has, such as its status. */
   async serveMember(onStop: ServeMemberOptions['onStop']): Promise<void> {
+    if (this.#machine.joinsAnyRelease !== true) warnOfMismatches(this.member, this.runners)
     if (this.member.engine.staging !== undefined) await this.#followStaging()
     else
       this.member.onceInUse(

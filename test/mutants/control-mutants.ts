@@ -20,7 +20,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'controls-trigger-joins-begun-run',
     breaks: 'A trigger gives its arguments to a run that has begun.',
     file: 'src/services/durable/runs/start/triggers.ts',
-    find: ' && (await isPending(engine, latest))',
+    find: ' && isPending(latest.row)',
     replace: " && latest.row.state.kind !== 'done'",
   },
   {

@@ -3,6 +3,7 @@ import { hostReports, lendingRows } from '../../node/hosts/host-rows.ts'
 import { isEnrolled } from '../../node/state-folder.ts'
 import { shellWord } from '../../os/command-word.ts'
 import { type Death, readDeaths } from '../../services/members/metrics/inspect.ts'
+import { findMismatches } from '../../services/other-releases.ts'
 import type { System } from '../../services/system.ts'
 import type { MemberReport } from '../member-reports.ts'
 import { isSuspected, waitsOfMembers } from '../member-waits.ts'
@@ -23,6 +24,12 @@ export function memberProblems(reports: readonly MemberReport[]): Problem[] {
     const why = `Another host cannot dial ${subject}, so it leaves the system's roles to others.`
     return problem('member-unreachable', { subject, sinceMs: joinedMs, why, commands: ['cardumen doctor'] })
   })
+}
+
+export async function releaseProblems(system: System): Promise<Problem[]> {
+  return (await findMismatches(system.internals.member)).map(({ entry, why, cure }) =>
+    problem('release-mismatch', { subject: entry.id, sinceMs: entry.joinedMs, why, next: cure }),
+  )
 }
 
 export async function deathProblems(system: System, nowMs: number): Promise<Found<Death>> {

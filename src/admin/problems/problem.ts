@@ -51,6 +51,11 @@ const kinds = {
     ({ subject }) => `The workstation ${subject} cannot be lent`,
     'Mend its idle command or its disk. Lending then continues by itself.',
   ],
+  'release-mismatch': [
+    'error',
+    ({ subject }) => `The member ${subject} runs an incompatible release of Cardumen`,
+    'Stop it, or upgrade one release at a time.',
+  ],
   'member-dead': [
     'warning',
     ({ subject }) => `The member ${subject} has died`,

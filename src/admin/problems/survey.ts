@@ -12,7 +12,7 @@ import type { Death } from '../../services/members/metrics/inspect.ts'
 import type { System } from '../../services/system.ts'
 import { type MemberReport, reportsOf } from '../member-reports.ts'
 import { type EngineFacts, type EngineReader, openEngineReader } from './engine.ts'
-import { deadlockProblems, deathProblems, lendingProblems, memberProblems } from './members.ts'
+import { deadlockProblems, deathProblems, lendingProblems, memberProblems, releaseProblems } from './members.ts'
 import { byUrgency, type Problem, problem } from './problem.ts'
 import { failingStepProblems, slowStepProblems } from './steps.ts'
 import { togetherProblems } from './together.ts'
@@ -106,6 +106,7 @@ export class Surveyor implements AsyncDisposable {
       inSystem('buckets', bucketProblems),
       inSystem('segments', segmentProblems),
       inSystem('workstations', lendingProblems),
+      inSystem('releases', releaseProblems),
       inSystem('waits', deadlockProblems),
       inSystem('members', async (joined) => {
         const all = await membersOf(joined)

@@ -57,6 +57,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `La estación de trabajo ${subject} no se puede prestar`,
     'Repare su comando de inactividad o su disco. El préstamo continúa entonces por sí solo.',
   ],
+  'release-mismatch': ({ subject }) => [
+    `El miembro ${subject} ejecuta una versión incompatible de Cardumen`,
+    'Deténgalo, o actualice de versión en versión: solo las versiones consecutivas funcionan juntas.',
+  ],
   'member-dead': ({ subject }) => [
     `El miembro ${subject} ha muerto`,
     'Su trabajo ha pasado a otros. Busque la causa en su registro e inícielo de nuevo.',

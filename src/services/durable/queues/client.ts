@@ -41,17 +41,15 @@ import { Removal } from './removal.ts'
 import { forgetGroupStarts } from './group-rates.ts'
 import type { Rate } from './rate.ts'
 import {
-  countOfJobs,
   ownerKeyOf,
   pauseOf,
   queuesFeature,
-  readBatch,
   registryPrefix,
   runsUnder,
   settingKeyOf,
   unfinishedStates,
 } from './rows.ts'
-import { askForTally, countRow, noJobs, withRunning } from './tally.ts'
+import { askForTally, countRow, noJobs } from './tally.ts'
 import { originalOf } from '../../../base/view.ts'
 import { entriesBelow, pagesOf } from '../../../kernel/engine-rows.ts'
 
@@ -289,10 +287,7 @@ class QueueClient implements Queue {
     // Only the owner knows which of the ready jobs have begun.
     if (!isAsked && counts.ready > 0 && marks.some(isSessionKey))
       tally = await askForTally(member, queue.id, options.signal)
-    return await askAbout(member, queue, options, async () => {
-      const batches = await Promise.all(marks.map((mark) => readBatch(engine, mark)))
-      return await describeQueue(engine, queue, tally ?? counts, countOfJobs(batches.flat()))
-    })
+    return await askAbout(member, queue, options, () => describeQueue(engine, queue, tally ?? counts))
   }
 
   async *failed(options: RunCallOptions = {}): AsyncGenerator<FailedJob> {
@@ -422,7 +417,6 @@ export async function describeQueue(
   engine: Engine,
   { id, path }: ListedQueue,
   counts: QueueCounts,
-  jobsInBatches: number,
 ): Promise<QueueDescription> {
   const keys = [settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused'), ownerKeyOf(id)]
   const [limits, paused, owner] = await Promise.all(keys.map((key) => engine.get(key)))
@@ -432,7 +426,7 @@ export async function describeQueue(
     path,
     isPaused: paused !== undefined,
     ...(pausedUntilMs < Infinity && { pausedUntilMs }),
-    ...withRunning(counts, jobsInBatches),
+    ...counts,
     ...(flaw === undefined
       ? limits && decodeRow(limits)
       : { problem: `It starts no jobs until its limits are declared again. ${flaw.message}` }),

@@ -1,16 +1,26 @@
 /** The batches that the workers of a queue have: how they get there, what workers report of them, and how they come back. */
-import type { Address } from '../../../base/identifiers.ts'
+import { type Address, memberOf } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { WatchBatch } from '../../../platform/engine.ts'
-import { type Channels, concurrencyOf, type KnownRunner, readRunnerRow, type Runners } from '../runs/client.ts'
+import {
+  afterMemberLoss,
+  type Channels,
+  concurrencyOf,
+  type KnownRunner,
+  readRun,
+  readRunnerRow,
+  runnerKeyOf,
+  type Runners,
+  unlessUnreadable,
+  updateOf,
+} from '../runs/client.ts'
 import type { BatchEnd, BatchPace, SessionReport } from '../runs/state/interface.ts'
 import { queuePrefixOf, runnerJobsMax, runnerOfMark, sessionKeyOf } from '../runs/state/queue-rows.ts'
 import type { Feed } from './feed.ts'
-import { takeBack, takeBackUnseen } from './lost-batches.ts'
 import { Paces, withSteppedAsReturned } from './paces.ts'
 import type { PlannedBatch } from './plan.ts'
 import type { QueueState } from './queue-state.ts'
-import { type ReadyJob, readyRowsAt, readySinceMs } from './rows.ts'
+import { type ReadyJob, readyRowsAt, readySinceMs, runOfJobKey } from './rows.ts'
 import type { Session, Sessions } from './sessions.ts'
 
 /** A worker that has refused jobs, or is silent, is considered again after this long. */
@@ -19,8 +29,7 @@ const restMs = 250
 interface HandOut {
   readonly batch: PlannedBatch
   readonly atMs: number
-  /** Undefined for a stored batch. */
-  readonly session: Session | undefined
+  readonly session: Session
   /** Takes back the starts of jobs that have not begun. */
   refund(this: void, jobs: readonly ReadyJob[]): void
   isRecalled?: true
@@ -46,8 +55,6 @@ export class HandOuts {
   readonly refused: string[] = []
   readonly #parts: Parts
   readonly #byName = new Map<string, HandOut>()
-  /** The marks of the stored batches, also those of former owners, and whether each may still have to be taken back. */
-  readonly #stored = new Map<string, boolean>()
   /** The batches of former owners that blocked workers have. */
   readonly #adopted = new Map<string, Session>()
   /** After a worker has died with unknown jobs, so many of those from before this time are claimed before they begin. */
@@ -55,7 +62,6 @@ export class HandOuts {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    for (const mark of parts.state.batches.keys()) this.#stored.set(mark, true)
   }
 
   get batches(): PlannedBatch[] {
@@ -70,7 +76,7 @@ export class HandOuts {
   /** About how many jobs are running in sessions without a claim. */
   get runningCount(): number {
     const { state, runners, id } = this.#parts
-    const busy = [...this.#byName.values()].filter(({ session, batch }) => session !== undefined && !batch.isIdle)
+    const busy = [...this.#byName.values()].filter(({ batch }) => !batch.isIdle)
     const countOf = ({ batch: { name, runner, module } }: HandOut): number =>
       Math.min(state.slotsOf(name), concurrencyOf(runners.known(runner), module, id))
     return busy.reduce((sum, each) => sum + countOf(each), 0)
@@ -88,15 +94,13 @@ export class HandOuts {
     })
   }
 
-  /** Sends the batch in its session, or notes that it was stored. */
-  add(batch: PlannedBatch, session: Session | undefined, refund: HandOut['refund']): void {
+  add(batch: PlannedBatch, session: Session, refund: HandOut['refund']): void {
     const { member, id, runners, sessions, feed } = this.#parts
     const { name, runner, module, priority, width, isAhead } = batch
     const atMs = member.clock.now()
     const jobs = batch.jobs.map(({ key }) => key)
     const rows = jobs.map((key) => feed.takeRow(key))
     this.#byName.set(name, { batch, atMs, session, refund })
-    if (session === undefined) return void this.#stored.set(name, true)
     const suspects = this.#suspects
     const claimsFirst = suspects.count > 0 && jobs.some((key) => readySinceMs(key) <= suspects.beforeMs)
     if (claimsFirst) suspects.count -= batch.jobCount
@@ -111,16 +115,15 @@ export class HandOuts {
     })
   }
 
-  /** A stored batch ends by itself within about a second. */
   readonly recall = (name: string, run?: string): void => {
     const handOut = this.#byName.get(name)
-    if (handOut?.session === undefined || (handOut.isRecalled === true && run === undefined)) return
+    if (handOut === undefined || (handOut.isRecalled === true && run === undefined)) return
     handOut.isRecalled = true
     this.#parts.sessions.send(handOut.session, { kind: 'recall', name, run })
   }
 
   readonly isBlocked = (name: string): boolean =>
-    this.#stored.get(name) === false || this.#parts.sessions.byRunner.get(runnerOfMark(name))?.state === 'blocked'
+    this.#parts.sessions.byRunner.get(runnerOfMark(name))?.state === 'blocked'
 
   onReport(report: SessionReport, from: Address): void {
     const { state, sessions, feed } = this.#parts
@@ -142,20 +145,8 @@ export class HandOuts {
   }
 
   onChanges(changes: WatchBatch): void {
-    const { state, sessions, runners, id } = this.#parts
-    state.onChanges(changes, (mark, left, claimed) => {
-      const handOut = this.#byName.get(mark)
-      this.#stored.delete(mark)
-      if (handOut === undefined) return
-      const { runner, module, jobCount } = handOut.batch
-      if (left.length === 0)
-        this.#measure(handOut, { claimed, returned: jobCount - claimed, busyMs: Infinity, isGivingBack: false })
-      // A worker with a concurrency gives back the jobs for which it has no slot.
-      this.#end(handOut, {
-        hasRefused: true,
-        hasLostWork: concurrencyOf(runners.known(runner), module, id) === Infinity,
-      })
-    })
+    const { state, sessions } = this.#parts
+    state.onChanges(changes)
     for (const session of sessions.onChanges(changes)) {
       for (const handOut of this.#of(session))
         this.#end(handOut, handOut.end ?? { hasRefused: false, hasLostWork: true })
@@ -172,13 +163,7 @@ export class HandOuts {
   }
 
   async takeBackLost(): Promise<void> {
-    const { member, runners, sessions } = this.#parts
-    for (const [mark, isOpen] of this.#stored) {
-      const runner = runners.known(runnerOfMark(mark))
-      if (runner === undefined) await takeBack(member, mark)
-      else if (isOpen && runner.blockedAfter !== undefined)
-        this.#stored.set(mark, !(await takeBackUnseen(member, mark)))
-    }
+    const { runners, sessions } = this.#parts
     for (const session of sessions.byRunner.values()) {
       const runner = runners.known(session.runner)
       if (runner === undefined && session.state !== 'lost') await this.#takeBackFromDead(session)
@@ -191,7 +176,9 @@ export class HandOuts {
     const { member, id, state } = this.#parts
     const names = [...state.batches.keys()].filter((name) => runnerOfMark(name) === session.runner)
     const jobs = names.flatMap((name) => [...(state.batches.get(name)?.jobs.values() ?? [])])
-    if (!(await takeBack(member, sessionKeyOf(id, session.runner), jobs))) return
+    if ((await member.engine.get(runnerKeyOf(session.runner))) !== undefined) return
+    await Promise.all(jobs.map((job) => countLoss(member, job, session.runner)))
+    await member.engine.delete(sessionKeyOf(id, session.runner))
     // A job that ends its process would otherwise never count a loss.
     if (session.state === 'inherited') this.#suspects = { count: runnerJobsMax, beforeMs: member.clock.wallMs() }
     else session.state = 'lost'
@@ -234,4 +221,12 @@ export class HandOuts {
     this.refused.push(...left.map(({ key }) => key))
     this.restsUntilMs.set(batch.runner, member.clock.now() + restMs)
   }
+}
+
+/** The job may have caused the loss. It stays ready, and so keeps its position in its group. */
+async function countLoss({ engine, clock }: Member, { key }: ReadyJob, runner: Address): Promise<void> {
+  const run = await readRun(engine, runOfJobKey(key)).catch(unlessUnreadable)
+  if (run?.row.state.kind !== 'ready' || run.segment !== undefined) return
+  const { losses, memberLosses } = afterMemberLoss(run.row, memberOf(runner), clock.wallMs())
+  await engine.transact(updateOf(run, { losses, memberLosses }))
 }

@@ -14,7 +14,6 @@ import {
   countOfJobs,
   ownerKeyOf,
   pagesOfQueues,
-  readBatch,
   readySinceMs,
   registryPrefix,
   runsOfJobKey,
@@ -54,16 +53,14 @@ export async function readyRunsOf(
 }
 
 export async function surveyQueue({ engine, clock }: Reader, queue: ListedQueue, entriesMax: number) {
-  const list = (part: keyof QueueCounts | 'batch') => engine.list(queuePrefixOf(queue.id, part), { entriesMax })
-  const [listings, marks] = await Promise.all([Promise.all(states.map(list)), list('batch')])
+  const listings = await Promise.all(states.map((state) => engine.list(queuePrefixOf(queue.id, state), { entriesMax })))
   const ready = listings[states.indexOf('ready')] as Listing
-  const batches = await Promise.all(marks.entries.map(({ key }) => readBatch(engine, key)))
-  const handedOut = new Set(batches.flat().map(({ key }) => key))
-  const sinceMs = [...ready.entries, ...(await laterHeadsOf(engine, queue.id, ready))]
-    .filter(({ key }) => !handedOut.has(key))
-    .reduce((oldestMs, { key }) => Math.min(oldestMs, readySinceMs(key)), Infinity)
+  const sinceMs = [...ready.entries, ...(await laterHeadsOf(engine, queue.id, ready))].reduce(
+    (oldestMs, { key }) => Math.min(oldestMs, readySinceMs(key)),
+    Infinity,
+  )
   return {
-    ...(await describeQueue(engine, queue, countsOf(listings), countOfJobs(batches.flat()))),
+    ...(await describeQueue(engine, queue, countsOf(listings))),
     id: queue.id,
     /** The counts of these states are lower bounds; with `ready`, so is the oldest wait. */
     cutStates: states.filter((_, index) => listings[index]?.more === true),

@@ -6,7 +6,7 @@
  */
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
-import { type EarlierMembers, mergingOf } from '../runs/client.ts'
+import { mergingOf } from '../runs/client.ts'
 import { queuePrefixOf, runOfJobKey } from '../runs/state/queue-rows.ts'
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 
@@ -21,7 +21,6 @@ export interface MergerParts {
   readonly member: Member
   readonly id: string
   readonly owned: Owned
-  readonly earlierMembers: EarlierMembers
   drawKey(this: void): string
 }
 
@@ -59,11 +58,11 @@ export class Merger {
   }
 
   async #merge(after: string | undefined): Promise<number> {
-    const { member, id, owned, earlierMembers, drawKey } = this.#parts
+    const { member, id, owned, drawKey } = this.#parts
     const { engine } = member
     const prefix = queuePrefixOf(id, 'ready')
     const { entries, more } = await engine.list(prefix, { after: after ?? prefix, entriesMax: rowsPerStep })
-    if (entries.length === 0 || (await earlierMembers.isAnyLive())) return 0
+    if (entries.length === 0) return 0
     this.#rowsLeft += entries.length
     const keys = entries.map(({ key }) => runOfJobKey(key))
     const writes = (await mergingOf(engine, keys, drawKey)).map(async ({ conditions, then }) => {

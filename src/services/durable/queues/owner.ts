@@ -13,6 +13,7 @@ import { type Address, type Revision, revision as revisionOf } from '../../../ba
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { attempt } from '../../../base/thrown.ts'
+import { levels } from '../../../base/version.ts'
 import { beyond, entriesBelow, entriesOf, partsUnder } from '../../../kernel/engine-rows.ts'
 import { untilDeleted } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -25,24 +26,18 @@ import {
   type Channels,
   delayedState,
   enter,
+  guardOf,
   readRun,
   runnerKeyOf,
   type Runners,
   unfinishedRun,
   unlessUnreadable,
+  untilBatchEnded,
   untilFinished,
   updateOf,
 } from '../runs/client.ts'
 import type { SessionReport } from '../runs/state/interface.ts'
-import {
-  type Batch,
-  batchKeyOf,
-  isSessionKey,
-  jobCountAt,
-  jobKeyOf,
-  queuePrefixOf,
-  sessionKeyOf,
-} from '../runs/state/queue-rows.ts'
+import { isSessionKey, jobKeyOf, queuePrefixOf, sessionKeyOf } from '../runs/state/queue-rows.ts'
 import type { QueueOptions } from '../types.ts'
 import { Feed } from './feed.ts'
 import { forgetGroupStarts, GroupRates } from './group-rates.ts'
@@ -56,7 +51,6 @@ import { nextStartAtMs, onOtherClock, type Starts, startsLeft, withoutStarts, wi
 import {
   countOfJobs,
   pauseOf,
-  readBatch,
   readyDescendants,
   type ReadyJob,
   readyRowOf,
@@ -138,12 +132,12 @@ async function takeOver(parts: OwnerParts): Promise<EmptyQueue | undefined> {
   const { engine } = parts.member
   const { id, owned } = parts
   const state = new QueueState(id, owned.revision)
-  // Batches come first: a job that begins to run meanwhile is then counted twice for a moment, and never missed.
+  // Sessions come first: a job that begins to run meanwhile is then counted twice for a moment, and never missed.
   const marks = await entriesBelow(engine, queuePrefixOf(id, 'batch'))
   const queue = marks.length === 0 ? await readIfEmpty(parts) : undefined
   // The starts of groups may still have to be swept.
   if (queue !== undefined) return queue.limits.ratePerGroup === undefined ? queue : await wake(parts, queue)
-  for (const { key } of marks) if (!isSessionKey(key)) state.hold(key, await readBatch(engine, key))
+  for (const { key } of marks) if (!isSessionKey(key)) await untilBatchEnded(parts.member, key, parts.signal)
   for await (const entry of entriesOf(engine, queuePrefixOf(id, 'running'))) state.onChange({ kind: 'put', ...entry })
   const [starts, ...settings] = await Promise.all(
     (['starts', 'limits', 'paused'] as const).map((name) => engine.get(settingKeyOf(id, name))),
@@ -236,15 +230,11 @@ class Owner {
     }
   }
 
-  /** A member of an earlier release knows nothing of sessions, and may become the owner. */
-  get #storesBatches(): boolean {
-    return this.#parts.runners.all().some(({ hasChannel }) => !hasChannel)
-  }
-
   async #closeSessions(): Promise<void> {
-    const { member, id } = this.#parts
+    const { member, id, runners } = this.#parts
     this.#sessions.closeAll()
-    if (!this.#storesBatches) return
+    // Fallback for level 4: its sessions have no guard, so they must end before an outdated runner can claim the queue.
+    if (!runners.isAnyOutdated) return
     using wait = linkedSignal(undefined)
     const ends = [...this.#sessions.byRunner.keys()].map((runner) =>
       untilDeleted(member.engine, sessionKeyOf(id, runner), wait.signal),
@@ -423,8 +413,7 @@ class Owner {
     const { id, runners } = this.#parts
     const { rate, ratePerGroup } = state.limits
     state.resumeGroups(nowMs)
-    const sessions = this.#storesBatches ? undefined : this.#sessions.byRunner
-    if (sessions === undefined) this.#sessions.closeAll()
+    const sessions = this.#sessions.byRunner
     if (state.isEmpty) {
       handOuts.restsUntilMs.clear()
       return { batches: [], segments: [] }
@@ -502,7 +491,7 @@ class Owner {
     this.#state.onListing(read, await this.#parts.member.engine.list(prefix, { after, entriesMax }))
   }
 
-  /** Only rates, kept slots and stored batches need a write. */
+  /** Only rates and kept slots need a write. */
   async #handOut(batches: readonly PlannedBatch[]): Promise<void> {
     const { member, id } = this.#parts
     const { clock, engine } = member
@@ -519,8 +508,9 @@ class Owner {
     const written = isCurrent ? await Promise.all(batches.map((batch) => this.#write(batch, writesWith(batch)))) : []
     const [handedOut, atMs] = [batches.filter((_, index) => written[index]), clock.now()]
     for (const [index, batch] of batches.entries()) {
-      const session = batch.isStored ? undefined : this.#sessions.byRunner.get(batch.runner)
-      if (written[index] === true) this.#handOuts.add(batch, session, (jobs) => this.#refund(jobs, atMs, limits))
+      const session = this.#sessions.byRunner.get(batch.runner)
+      if (written[index] === true && session !== undefined)
+        this.#handOuts.add(batch, session, (jobs) => this.#refund(jobs, atMs, limits))
       else {
         this.#state.release(batch.kept.map(runOfJobKey))
         this.#state.endBatch(batch.name)
@@ -546,18 +536,15 @@ class Owner {
    * it uses that. Resolves to false if they have outdated the plan.
    */
   async #openSessions(batches: readonly PlannedBatch[]): Promise<boolean> {
-    const { member, id, signal } = this.#parts
-    const [state, sessions] = [this.#state, this.#sessions]
-    const lacking = batches.filter(({ runner, isStored }) => !isStored && !sessions.byRunner.has(runner))
+    const { signal } = this.#parts
+    const state = this.#state
+    const sessions = this.#sessions
+    const lacking = batches.filter(({ runner }) => !sessions.byRunner.has(runner))
     if (lacking.length === 0) return true
     const { limits } = state
-    const open = async (key: string): Promise<number> => {
-      const { revision } = await this.#commit({ then: [{ kind: 'put', key, value: empty }] })
-      sessions.add({ key, revision }, 'open', member.clock.now())
-      return revision
-    }
-    const keys = new Set(lacking.map(({ runner }) => sessionKeyOf(id, runner)))
-    await this.#untilSeen(Math.max(...(await Promise.all(Array.from(keys, open)))), Infinity)
+    const workers = new Set(lacking.map(({ runner }) => runner))
+    const revisions = await Promise.all(Array.from(workers, (worker) => this.#openSession(worker)))
+    await this.#untilSeen(Math.max(...revisions), Infinity)
     const isAsPlanned = ({ name, runner, jobs }: PlannedBatch): boolean =>
       sessions.byRunner.has(runner) && jobs.every(({ key }) => state.batches.get(name)?.jobs.has(key) === true)
     return (
@@ -569,24 +556,25 @@ class Owner {
     )
   }
 
-  async #write(
-    { name, runner, module, jobs, kept, isStored }: PlannedBatch,
-    also: readonly Operation[],
-  ): Promise<boolean> {
+  /** Resolves to the revision of the session, or to 0 if the worker has gone. */
+  async #openSession(worker: Address): Promise<number> {
+    const { member, id, runners } = this.#parts
+    const key = sessionKeyOf(id, worker)
+    const then: Operation[] = [{ kind: 'put', key, value: empty }]
+    const runner = runners.known(worker)
+    // Fallback for level 4: its worker would take the guard for a stored batch, and delete the session with it.
+    if (runner?.lease !== undefined && runner.level > levels['0.2.1']) then.push(guardOf(key, runner.lease))
+    const { succeeded, revision } = await this.#commit({
+      conditions: [{ kind: 'present', key: runnerKeyOf(worker) }],
+      then,
+    })
+    if (!succeeded) return 0
+    this.#sessions.add({ key, revision }, 'open', member.clock.now())
+    return revision
+  }
+
+  async #write({ runner, jobs, kept }: PlannedBatch, also: readonly Operation[]): Promise<boolean> {
     const then: Operation[] = [...kept.map((key) => ({ kind: 'put', key, value: empty }) as const), ...also]
-    if (isStored) {
-      const segments = segmentsAmong(jobs)
-      const batch: Batch = {
-        module,
-        keys: jobs.flatMap(({ key }) => (jobCountAt(key) > 1 ? [] : runOfJobKey(key))),
-        ...(segments.length > 0 && { segments }),
-        ...(also.length > 0 && { isRated: true }),
-      }
-      then.push(
-        { kind: 'put', key: batchKeyOf(name), value: encodeRow(batch) },
-        { kind: 'put', key: name, value: empty },
-      )
-    }
     if (then.length === 0) return true
     const conditions = [
       { kind: 'absent', key: settingKeyOf(this.#parts.id, 'paused') },

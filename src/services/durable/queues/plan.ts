@@ -20,12 +20,11 @@ const batchJobsMax = 480
 const quickJobLoad = 1 / 6
 
 export interface PlannedBatch {
-  /** The key that its mark has, or would have if it were stored. */
+  /** It has the form `queue/ID/batch/ADDRESS/NUMBER`, but is not stored. */
   readonly name: string
   readonly runner: Address
   readonly module: string
   readonly priority: number
-  readonly isStored: boolean
   readonly jobs: ReadyJob[]
   /** The rows of the slots that its jobs begin to keep. */
   readonly kept: string[]
@@ -46,8 +45,7 @@ export interface PlanParts {
   readonly runners: Runners
   /** The workers that may get jobs, the one whose turn it is first. */
   readonly workers: readonly KnownRunner[]
-  /** Undefined if batches are stored. */
-  readonly sessions: ReadonlyMap<Address, Session> | undefined
+  readonly sessions: ReadonlyMap<Address, Session>
   /** The batches that workers have already. */
   readonly handedOut: readonly PlannedBatch[]
   nameFor(this: void, runner: Address): string
@@ -97,7 +95,7 @@ export class Plan {
 
   /** Takes a job that was just admitted. */
   add(module: string, job: ReadyJob): void {
-    const { state, paces, sessions, nameFor } = this.#parts
+    const { state, paces, nameFor } = this.#parts
     const count = jobCountAt(job.key)
     const taker = this.#choose(this.#takersOf(module), job, count)
     let batch = this.#openBatchOf(taker, job)
@@ -109,7 +107,6 @@ export class Plan {
         runner,
         module,
         priority,
-        isStored: sessions === undefined,
         jobs: [],
         kept: [],
         jobCount: 0,
@@ -122,7 +119,7 @@ export class Plan {
       taker.batches.push(batch)
       this.batches.push(batch)
     }
-    const isBounded = taker.concurrency < Infinity && sessions !== undefined
+    const isBounded = taker.concurrency < Infinity
     const load =
       count > 1 && (isBounded || paces.of(job.functionName).jobsPerTurn >= batchJobsMax) ? count * quickJobLoad : count
     const width = Math.max(0, Math.min(count, state.freeSlots))
@@ -145,7 +142,7 @@ export class Plan {
       const own = handedOut.filter((batch) => batch.runner === runner.address && batch.module === module)
       const load = own.reduce((sum, batch) => sum + batch.load, 0)
       const concurrency = concurrencyOf(runner, module, id)
-      const rooms = concurrency === Infinity ? undefined : sessions?.get(runner.address)?.rooms
+      const rooms = concurrency === Infinity ? undefined : sessions.get(runner.address)?.rooms
       const room = rooms?.get(module) ?? { free: concurrency - load, state: 'guessed' }
       rooms?.set(module, room)
       return { runner, concurrency, room, batches: own.filter(({ isIdle }) => !isIdle), load, filling: undefined }
@@ -176,16 +173,15 @@ export class Plan {
   }
 
   #jobsAhead({ functionName }: ReadyJob, slots: number): number {
-    const { state, paces, sessions } = this.#parts
-    return sessions === undefined || state.isStrict ? 0 : jobsAheadOf(paces.of(functionName), slots)
+    const { state, paces } = this.#parts
+    return state.isStrict ? 0 : jobsAheadOf(paces.of(functionName), slots)
   }
 
   /** Jobs that may be slow are dealt out singly, unless there are enough for every worker to get a segment. */
   #mayStayWhole(job: ReadyJob, takers: readonly Taker[]): boolean {
     const { state, paces } = this.#parts
     const [count, { jobsPerTurn, isSlow }] = [jobCountAt(job.key), paces.of(job.functionName)]
-    if (count > this.startsLeft || !state.allowsWhole(job) || takers.some(({ runner }) => !runner.sharesDuties))
-      return false
+    if (count > this.startsLeft || !state.allowsWhole(job)) return false
     const slots = Math.min(
       state.limits.concurrency ?? Infinity,
       Math.max(...takers.map(({ concurrency }) => concurrency)),

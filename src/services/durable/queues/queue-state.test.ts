@@ -58,7 +58,7 @@ class Model {
 
   giveBack(key: string): void {
     this.out.delete(key)
-    this.#write({ kind: 'delete', key: `batch ${key}` })
+    this.state.endBatch(`batch ${key}`)
   }
 
   catchUp(): void {

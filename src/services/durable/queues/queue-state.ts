@@ -44,9 +44,6 @@ export type NextWork =
   /** The next job is in a segment that cannot start as a whole. It is the first of these rows of its group. */
   | { readonly kind: 'unpack'; readonly rows: readonly ReadyJob[] }
 
-/** `left` has the jobs that the runner has given back, and `claimed` counts those that became running runs. */
-type OnBatchEnded = (mark: string, left: readonly ReadyJob[], claimed: number) => void
-
 interface Slot {
   readonly group: string
   /** A segment occupies one for each job. */
@@ -90,8 +87,6 @@ export class QueueState {
   readonly #kept = new KeptSlots()
   /** The groups that have used up their rate, and until when. */
   readonly #spentUntilMs = new Map<string, number>()
-  /** By the key of a batch's mark, how many of its jobs were claimed. */
-  readonly #claimed = new Map<string, number>()
 
   /** @param at - `onChanges` gets all changes after this revision. */
   constructor(id: string, at: Revision, bounds = windowBounds) {
@@ -141,21 +136,15 @@ export class QueueState {
     return this.#sources.some(({ window }) => window.hasAtLeast(count))
   }
 
-  onChanges({ revision, changes }: WatchBatch, onBatchEnded?: OnBatchEnded): void {
+  onChanges({ revision, changes }: WatchBatch): void {
     this.revision = revision
-    this.#countClaims(changes)
-    const ended: string[] = []
     // These come last, so that a group whose segment is unpacked keeps its turn.
     const segments = changes.filter(({ kind, key }) => kind === 'delete' && jobCountAt(key) > 1)
     for (const change of changes) {
       if (change.kind === 'put') this.#holdIfUnpacked(change.key, segments)
-      if (change.kind === 'delete' && this.batches.has(change.key)) ended.push(change.key)
-      else if (!segments.includes(change)) this.onChange(change)
+      if (!segments.includes(change)) this.onChange(change)
     }
     for (const change of segments) this.onChange(change)
-    for (const mark of ended)
-      onBatchEnded?.(mark, [...(this.batches.get(mark)?.jobs.values() ?? [])], this.#claimed.get(mark) ?? 0)
-    for (const mark of ended) this.endBatch(mark)
     if (this.#kept.groups.size === 0) return
     if (this.limits.keepSlot === true) this.leftKept.push(...this.#leftIn(changes))
     else this.release([...this.#kept.groups.keys()])
@@ -166,16 +155,6 @@ export class QueueState {
     const source = segments.find((each) => this.#slots.has(each.key) && isUnpackedFrom(each.key, key))
     const mark = source && this.#slots.get(source.key)?.mark
     if (mark !== undefined && jobCountAt(key) === 1) this.hold(mark, [{ key, revision: this.revision }])
-  }
-
-  #countClaims(changes: readonly Change[]): void {
-    const claims = changes.filter(({ kind, key }) => kind === 'put' && key.startsWith(this.#runningPrefix))
-    if (claims.length === 0) return
-    const runs = new Set(claims.map(({ key }) => runOfJobKey(key)))
-    for (const { key } of changes) {
-      const mark = this.#slots.get(key)?.mark
-      if (mark !== undefined && runs.has(runOfJobKey(key))) this.#claimed.set(mark, (this.#claimed.get(mark) ?? 0) + 1)
-    }
   }
 
   /** Also takes the settings and running jobs that exist at the beginning. */
@@ -314,7 +293,6 @@ export class QueueState {
       this.addReady(job)
     }
     this.batches.delete(mark)
-    this.#claimed.delete(mark)
     return left
   }
 

@@ -5,7 +5,7 @@
  * A ready job may be running, so it is cancelled only under a hold of the queue (`../runs/state/holds.ts`).
  */
 import { chunksBySize } from '../../../base/chunks.ts'
-import { entriesAt, entriesBelow } from '../../../kernel/engine-rows.ts'
+import { entriesAt } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry } from '../../../platform/engine.ts'
 import type { WriteGuard } from '../../../store/request.ts'
@@ -24,13 +24,14 @@ import {
   queueOf,
   readableRunsAt,
   readRunnerRow,
+  runnersWithJobs,
   type RunRow,
   type StoredRun,
   wholeRunsAt,
 } from '../runs/client.ts'
-import { isUnpackedFrom, jobCountAt, jobKeyOf, queuePrefixOf, runnerOfMark } from '../runs/state/queue-rows.ts'
+import { isUnpackedFrom, jobCountAt, jobKeyOf, queuePrefixOf } from '../runs/state/queue-rows.ts'
 import { type Ask, finishedJobs } from './finished-jobs.ts'
-import { readBatch, runOfJobKey } from './rows.ts'
+import { runOfJobKey } from './rows.ts'
 
 /** A row may be a segment with 64 KiB of inputs. */
 const rowsPerPage = 256
@@ -149,14 +150,14 @@ export class Removal {
     return { runs: runs.filter(({ row }) => this.#isOwn(row)), isAnyMoved }
   }
 
-  /** A hold does not wait for a worker that is blocked or of an earlier release, so the jobs that those have count as running. */
+  /** A hold does not wait for a worker that is blocked, so the jobs that it has count as running. */
   async #queuedAmong(runs: readonly StoredRun[]): Promise<StoredRun[]> {
     const { engine } = this.#parts.member
     const queued = runs.filter(({ row }) => isQueued(row))
     if (queued.every(({ row }) => row.state.kind !== 'ready')) return queued
-    const reads = (await entriesBelow(engine, queuePrefixOf(this.#id, 'batch'))).map(async ({ key: mark }) => {
-      const [batch, runner] = await Promise.all([readBatch(engine, mark), readRunnerRow(engine, runnerOfMark(mark))])
-      return runner === undefined ? [] : [...batch.map(({ key }) => key), ...Object.values(runner.held ?? {}).flat()]
+    const reads = (await runnersWithJobs(engine, this.#id)).map(async (address) => {
+      const runner = await readRunnerRow(engine, address)
+      return Object.values(runner?.held ?? {}).flat()
     })
     const handedOut = new Set((await Promise.all(reads)).flat())
     const segments = [...handedOut].filter((key) => jobCountAt(key) > 1)

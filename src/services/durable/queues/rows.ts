@@ -16,10 +16,7 @@ import { sortableDigits } from '../../../base/sortable-number.ts'
 import { beyond, entriesAt, entriesBelow, entriesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
 import {
-  batchKeyOf,
-  batchOf,
   functionNameIn,
-  isSessionKey,
   isUnpackedFrom,
   jobCountAt,
   jobKeyOf,
@@ -31,7 +28,6 @@ import {
   drawnKeysOf,
   keysOfJobs,
   readableRunOf,
-  readableRunsAt,
   readRun,
   repairIndexRows,
   runKeyOf,
@@ -73,17 +69,6 @@ export function keptKeyOf(id: string, group: string, run: string): string {
 export function readySinceMs(jobKey: string): number {
   const start = jobKey.lastIndexOf('/', jobKey.length - runOfJobKey(jobKey).length - 2) + 1
   return Number(jobKey.slice(start, start + sortableDigits))
-}
-
-/** The index rows of the jobs and segments that are still in a batch. */
-export async function readBatch(engine: Engine, mark: string): Promise<readonly ReadyJob[]> {
-  const entry = await (isSessionKey(mark) ? undefined : engine.get(batchKeyOf(mark)))
-  if (entry === undefined) return []
-  const { keys = [], segments = [] } = batchOf(entry) ?? {}
-  const jobKeys = (await readableRunsAt(engine, keys))
-    .filter(({ revision, row }) => revision < entry.revision && row.state.kind === 'ready')
-    .flatMap(({ key, row }) => jobKeyOf(key, row) ?? [])
-  return await readyRowsAt(engine, [...jobKeys, ...segments])
 }
 
 /** Those of the index rows that still exist, or have taken the place of a segment. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
+import { toUtf8 } from '../../../base/text.ts'
 import type { VirtualEngine } from '../../../simulator/engine/virtual-engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
@@ -266,24 +267,64 @@ describe('a worker with a concurrency', notQuick, () => {
       assert.equal(new Set(begun.slice(-4).map(({ member }) => member)).size, 2)
     }),
   )
+})
 
-  it('gets stored batches while a runner of an earlier release lives', slow, () =>
+describe('beside a worker of 0.2.0', notQuick, () => {
+  const outdated = 'outdated#1'
+  const runnerKey = `durable/runner/${outdated}`
+
+  async function addOutdated({ internals: { member } }: System): Promise<void> {
+    const [runner] = (await member.engine.list('durable/runner/')).entries
+    assert.ok(runner)
+    await member.engine.put(runnerKey, encodeRow({ ...decodeRow(runner), level: undefined, hasChannel: undefined }))
+  }
+
+  /** Resolves to the keys of the batch. */
+  async function storeBatch({ internals: { member, queues } }: System, runner: string): Promise<string[]> {
+    const id = await queues.idOf(queue)
+    const keys = [`durable/batch/${runner}/${id}/1`, `queue/${id}/batch/${runner}/1`]
+    await member.engine.transact({ then: keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0) })) })
+    return keys
+  }
+
+  it('the other workers get all jobs, and a session has a guard until it ends', () =>
     play(async ({ world, system, begun, serve, burst }) => {
       const { engine } = system.internals.member
       await serve('m1', { concurrency: 2 })
+      await addOutdated(system)
       await burst(10)
-      const [runner] = (await engine.list('durable/runner/')).entries
-      assert.ok(runner)
-      await engine.put(
-        'durable/runner/earlier#1',
-        encodeRow({ ...decodeRow(runner), hasChannel: undefined, modules: [], code: {} }),
-      )
-      await world.sleep(500)
-      await burst(10)
-      assert.equal(begun.length, 20)
-      assert.ok((await engine.list('queue/')).entries.every(({ key }) => !key.endsWith('/session')))
-    }),
-  )
+      assert.equal(begun.length, 10)
+      const [guard] = (await engine.list('durable/batch/')).entries
+      assert.equal(guard?.lease, world.system('m1').internals.member.ownership.leaseId)
+      await world.sleep(20_000)
+      assert.deepEqual((await engine.list('durable/batch/')).entries, [])
+    }))
+
+  it('a worker gives a stored batch back', () =>
+    play(async ({ world, system, serve }) => {
+      await serve('m1')
+      await addOutdated(system)
+      const keys = await storeBatch(system, world.system('m1').internals.member.address)
+      await world.sleep(1_000)
+      for (const key of keys) assert.equal(await system.internals.member.engine.get(key), undefined)
+    }))
+
+  for (const end of ['ends its batch', 'dies'])
+    it(`a queue is taken from it, and starts no job until it ${end}`, () =>
+      play(async ({ world, system, begun, serve, add }) => {
+        const { engine } = system.internals.member
+        const job = await add('once')
+        const keys = await storeBatch(system, outdated)
+        await engine.put(`queue-owner/${await system.internals.queues.idOf(queue)}`, toUtf8(outdated))
+        await serve('m1')
+        await addOutdated(system)
+        await world.sleep(2_000)
+        assert.equal((await system.queue(queue).describe()).owner, 'm1')
+        assert.equal(begun.length, 0)
+        for (const key of end === 'dies' ? [runnerKey] : keys) await engine.delete(key)
+        await job.result({ timeoutMs: 2_000 })
+        for (const key of keys) assert.equal(await engine.get(key), undefined)
+      }))
 })
 
 it('a job that ends the only worker before any write is stopped in the end', slow, () =>

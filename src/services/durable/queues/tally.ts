@@ -2,7 +2,7 @@
  * Counts the jobs of a large queue without reading them all: its owner scans the index once, and then applies its watch.
  *
  * A member asks by writing the row `count` empty, and the owner writes the answer into it. The question arrives in the
- * same watch as the jobs, so the answer includes every change before it. An owner of an earlier release ignores it.
+ * same watch as the jobs, so the answer includes every change before it.
  */
 import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
@@ -20,7 +20,7 @@ import { ownerKeyOf, settingKeyOf } from './rows.ts'
 /** A queue that has grown by this many rows gets a tally before any question, while its scan is still short. */
 const grownRowsMin = 2_000
 const answerWaitMs = 1_000
-/** An earlier release does not mark an index row that it writes again, so that row counts twice until the next scan. */
+/** An outdated member does not mark an index row that it writes again, so that row counts twice until the next scan. */
 const rescanMs = 600_000
 
 type Counts = Record<keyof QueueCounts, number>
@@ -48,7 +48,7 @@ export function noJobs(): Counts {
 }
 
 /** Counts so many of the ready jobs as running. */
-export function withRunning(counts: QueueCounts, count: number): QueueCounts {
+function withRunning(counts: QueueCounts, count: number): QueueCounts {
   const moved = Math.min(counts.ready, count)
   return { ...counts, ready: counts.ready - moved, running: counts.running + moved }
 }

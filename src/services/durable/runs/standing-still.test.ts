@@ -390,7 +390,7 @@ describe('a row that cannot be read', () => {
       assert.match((await listed?.describe())?.path ?? '', /unreadable row queues\//)
       await engine.put('queue/other/limits', laterRow)
       const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
-      assert.match((await describeQueue(engine, { id: 'other', path: '' }, counts, 0)).problem ?? '', /other\/limits/)
+      assert.match((await describeQueue(engine, { id: 'other', path: '' }, counts)).problem ?? '', /other\/limits/)
     }))
 })
 

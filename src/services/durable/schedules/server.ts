@@ -63,13 +63,8 @@ export class ScheduleServer {
 
   #review(): void {
     const { member, runners } = this.#parts
-    // A runner of an earlier release may take the duty too, but cannot fire a schedule with an interval or an end.
     const isMine = (module: string): boolean =>
-      !this.#isClosed &&
-      shareOf(
-        member.address,
-        this.#runnersOf(module).filter(({ hasChannel }) => hasChannel),
-      )(`schedules ${module}`)
+      !this.#isClosed && shareOf(member.address, this.#runnersOf(module))(`schedules ${module}`)
     const modules = [...(runners.all().find(({ address }) => address === member.address)?.modules ?? [])].filter(isMine)
     this.#setModules(modules)
     this.#setAdvancing(modules.length > 0 ? ['backlogs'] : [])

@@ -12,7 +12,7 @@ const range = (length: number): number[] => Array.from({ length }, (_, index) =>
 const duties = range(300).map((number) => `queue ${number}`)
 
 function runner(number: number, fields: Partial<KnownRunner> = {}): KnownRunner {
-  const usual = { modules: new Set(['work.ts']), bundles: new Map(), isUnreachable: () => false, sharesDuties: true }
+  const usual = { modules: new Set(['work.ts']), bundles: new Map(), isUnreachable: () => false, isOutdated: false }
   return { address: address(memberId(`m${number}`), incarnation(number)), ...usual, ...fields } as KnownRunner
 }
 
@@ -54,8 +54,8 @@ describe('duties', () => {
       assert.equal(takers([unfit]).flat().length, duties.length)
     })
 
-  it('are never left to a runner of an earlier release, which may not know of them', () => {
-    const runners = [runner(1, { wasBlocked: true }), runner(2, { sharesDuties: false })]
+  it('are never left to an outdated runner', () => {
+    const runners = [runner(1, { wasBlocked: true }), runner(2, { isOutdated: true })]
     assert.deepEqual(
       takers(runners).flat(),
       duties.map(() => 0),

@@ -18,9 +18,8 @@ const preferences: readonly ((runner: KnownRunner) => boolean)[] = [
   ({ wasBlocked }) => !wasBlocked,
 ]
 
-/** Runners of earlier releases get no duty: their oldest takes all of them unasked, and the others none. */
 function fittestOf(runners: readonly KnownRunner[]): readonly KnownRunner[] {
-  const sharing: readonly KnownRunner[] = runners.filter(({ sharesDuties }) => sharesDuties)
+  const sharing: readonly KnownRunner[] = runners.filter(({ isOutdated }) => !isOutdated)
   return preferences.reduce(preferring, sharing)
 }
 

@@ -13,7 +13,6 @@ import type { Participant } from '../../../../store/participant.ts'
 import { noChange, together, updateOf } from '../state/changes.ts'
 import { type Hold, holdQueue } from '../state/holds.ts'
 import { modulePrefix } from '../state/interface.ts'
-import { batchOf, isInBatch } from '../state/queue-rows.ts'
 import { releasesPrefix } from './release-order.ts'
 import {
   countOfRuns,
@@ -114,12 +113,10 @@ export async function moveRuns(member: Participant, runs: readonly StoredRun[], 
     holds.set(queue, hold)
     return hold
   }
-  const batches = (await entriesBelow(engine, 'durable/batch/')).flatMap((entry) => batchOf(entry) ?? [])
-  const isHandedOut = ({ key, row }: StoredRun): boolean => batches.some((batch) => isInBatch(batch, key, row))
   const move = async (first: StoredRun): Promise<boolean> => {
     for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {
       const { state, job } = run.row
-      if (state.kind === 'running' || (state.kind === 'ready' && isHandedOut(run))) return false
+      if (state.kind === 'running') return false
       if ((pinOf(run.row) ?? run.segment) !== undefined) return false
       // Index rows are rewritten only with a new state, and only these have the module in their key.
       const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)

@@ -1,12 +1,12 @@
 /**
  * Writes this member's row as a runner, and has the engine mark it if the member's event loop gets blocked.
  *
- * The mark takes the member's duties away, and lets queues take back the batches that it has not begun. So it names the latest
- * stored batch that was begun, and those of its sessions. No batch begins until the mark is gone, and the sessions end.
- * Its condition is the row's value, which is never the same
- * twice: a late mark cannot replace a later row.
+ * The mark takes the member's duties away, and lets queues take back the batches that it has not begun. So it lists the
+ * batches of its sessions. No batch begins until the mark is gone, and the sessions end. Its condition is the row's value,
+ * which is never the same twice: a late mark cannot replace a later row.
  */
 import { toUtf8 } from '../../../../base/text.ts'
+import { ownLevel } from '../../../../base/version.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Entry, StandingWrite } from '../../../../platform/engine.ts'
@@ -34,10 +34,8 @@ export class OwnRow {
   /** The edition that was the latest when a mark was last noticed. */
   #markedEdition = 0
   #markedAtMs = Number.NEGATIVE_INFINITY
-  #clearing: PromiseWithResolvers<void> | undefined
+  #isMarked = false
   #clearedRevision = 0
-  #begunRevision = 0
-  #hasPeers = false
   #isClosed = false
 
   constructor(member: Member) {
@@ -47,7 +45,7 @@ export class OwnRow {
   }
 
   get isMarked(): boolean {
-    return this.#clearing !== undefined
+    return this.#isMarked
   }
 
   /** The rest of the probation. */
@@ -59,7 +57,8 @@ export class OwnRow {
   async write(content: RunnerRow): Promise<Pick<Entry, 'key' | 'value' | 'lease'>> {
     const { engine, ownership } = this.#member
     const edition = ++this.#edition
-    const row = { ...content, edition, hasChannel: true }
+    // Fallback for level 4: its owners open sessions only if every runner has `hasChannel`.
+    const row = { ...content, edition, level: ownLevel, hasChannel: true }
     const written = { row, value: encodeRow(row) }
     // Many failed writes in a row are an outage, in which no mark could be written either.
     this.#candidates = [...this.#candidates.slice(0, 1), ...this.#candidates.slice(1).slice(-1), written]
@@ -67,28 +66,11 @@ export class OwnRow {
     const revision = await engine.put(this.#key, written.value, { lease: ownership.leaseId })
     this.#candidates = [written]
     this.#renewMarks()
-    if (this.#clearing !== undefined && this.#markedEdition < edition) {
+    if (this.#isMarked && this.#markedEdition < edition) {
       this.#clearedRevision = revision
-      this.#clearing.resolve()
-      this.#clearing = undefined
+      this.#isMarked = false
     }
     return { key: this.#key, value: written.value, lease: ownership.leaseId }
-  }
-
-  /** Without peers nothing can be taken back, so a batch costs no new mark. */
-  onPeers(hasPeers: boolean): void {
-    if (hasPeers === this.#hasPeers) return
-    this.#hasPeers = hasPeers
-    this.#renewMarks()
-  }
-
-  /** Call this before a batch begins. If it returns a promise, the batch may have been taken back: await it, and read the batch again. */
-  beforeBatch(revision: number): Promise<void> | undefined {
-    if (revision > this.#begunRevision) {
-      this.#begunRevision = revision
-      if (this.#hasPeers) this.#renewMarks()
-    }
-    return this.#clearing?.promise ?? (revision <= this.#clearedRevision ? Promise.resolve() : undefined)
   }
 
   /** Notes a batch of a session, or without jobs its end. */
@@ -116,7 +98,6 @@ export class OwnRow {
   close(): void {
     this.#isClosed = true
     for (const mark of this.#marks.splice(0)) mark.cancel()
-    this.#clearing?.resolve()
   }
 
   #takeHeld(): Uint8Array {
@@ -129,7 +110,7 @@ export class OwnRow {
     if (this.#isClosed) return
     const { engine, ownership } = this.#member
     const wereMade = this.#marks.filter((mark) => !mark.cancel()).length > 0
-    const [key, blockedAfter] = [this.#key, this.#hasPeers ? this.#begunRevision : Number.MAX_SAFE_INTEGER]
+    const key = this.#key
     const [held, lease] = [this.#takeHeld(), ownership.leaseId]
     this.#roomBytes = 2 * held.length
     this.#marks = this.#candidates.flatMap(
@@ -138,7 +119,7 @@ export class OwnRow {
           {
             conditions: [{ kind: 'value', key, equals: value }],
             then: [
-              { kind: 'put', key, value: encodeRow({ ...row, blockedAfter }), lease },
+              { kind: 'put', key, value: encodeRow({ ...row, blockedAfter: 0 }), lease },
               { kind: 'put', key: heldKeyOf(this.#member.address), value: held, lease },
             ],
           },
@@ -149,7 +130,7 @@ export class OwnRow {
     if (!wereMade) return
     this.#markedEdition = this.#edition
     this.#markedAtMs = this.#member.clock.now()
-    this.#clearing ??= Promise.withResolvers()
+    this.#isMarked = true
     this.marked.tell()
   }
 }

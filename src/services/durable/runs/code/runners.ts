@@ -9,13 +9,14 @@ import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import { levelOf, oldestLevel } from '../../../../base/version.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Client } from '../../../../kernel/service.ts'
-import type { Condition, Engine, Entry, LeaseId } from '../../../../platform/engine.ts'
+import type { Engine, Entry, LeaseId } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { type Announcement, Runner } from '../state/interface.ts'
@@ -54,18 +55,19 @@ export interface RunnerRow {
   readonly capability: Capability
   /** The modules for which it does not only stand by. Empty while it is leaving. */
   readonly modules: readonly string[]
-  /** The version of each module. Earlier releases leave it out. */
+  /** The version of each module. */
   readonly code?: Readonly<Record<string, LiveCode>>
   readonly offersThreads?: boolean
   /** By module, the versions that it would execute from their bundles. */
   readonly bundles?: Readonly<Record<string, readonly string[]>> | undefined
   /** The limits of each work, by its module. */
   readonly limits?: Readonly<Record<string, WorkerLimits>>
-  /** Counts the writes of the row. Earlier releases leave it out. */
+  /** Counts the writes of the row. */
   readonly edition?: number
-  /** Set while its event loop is blocked: it has begun no batch of jobs with a later revision (`own-row.ts`). */
+  /** Set while its event loop is blocked (`own-row.ts`). The number no longer matters. */
   readonly blockedAfter?: number
-  /** It takes part in sessions. Earlier releases leave it out. */
+  /** The level of its release. Read it with `levelOf`. */
+  readonly level?: number
   readonly hasChannel?: boolean
   /** Its event loop was blocked a short while ago. */
   readonly wasBlocked?: boolean
@@ -81,10 +83,10 @@ export interface KnownRunner {
   readonly client: Client<(typeof Runner)['operations']>
   readonly blockedAfter: number | undefined
   readonly wasBlocked: boolean
-  readonly hasChannel: boolean
+  readonly level: number
   readonly lease: LeaseId | undefined
-  /** Whether it takes part in the sharing of duties. A runner of an earlier release does not (`duties.ts`). */
-  readonly sharesDuties: boolean
+  /** Its release is too old. It counts as having no code, so it gets no work and no duty, but keeps the runs that it has. */
+  readonly isOutdated: boolean
   isUnreachable(): boolean
   /** How many runs it had when it last answered a start, and when it was last sent one. */
   readonly load: { runs: number; askedAtMs: number }
@@ -103,7 +105,7 @@ export function heldKeyOf(address: Address): string {
 }
 
 interface StoredRunner extends RunnerRow {
-  readonly isUnchanged: Condition
+  readonly level: number
   /** While it is blocked: by name, the index keys of the batches that it has got in sessions. */
   readonly held: Readonly<Record<string, readonly string[]>> | undefined
 }
@@ -115,7 +117,7 @@ export async function readRunnerRow(engine: Engine, address: Address): Promise<S
   // A later mark lists fewer batches, but only those that have ended are missing.
   const list = row?.blockedAfter === undefined ? undefined : await engine.get(heldKeyOf(address))
   const held = list && attempt(() => JSON.parse(fromUtf8(list.value) ?? '') as StoredRunner['held'])
-  return row && { ...row, held, isUnchanged: asRead(runnerKeyOf(address), entry) }
+  return row && { ...row, level: levelOf(row), held }
 }
 
 /** The serving that gets a job: the latest that names its queue, or else the latest that names none, or else the latest. */
@@ -173,6 +175,10 @@ export class Runners {
 
   get hasPeers(): boolean {
     return this.all().some(({ address }) => address !== this.#member.address)
+  }
+
+  get isAnyOutdated(): boolean {
+    return this.all().some(({ isOutdated }) => isOutdated)
   }
 
   get canCall(): boolean {
@@ -333,8 +339,7 @@ export class Runners {
     return {
       start: async (key, spec) => onAnswer(await client.start({ key, spec }, shortCut)),
       deliver: async ({ run: { key, row, revision }, ...rest }) => {
-        // The releases without a channel also lack this operation.
-        if (!next.hasChannel || next.isUnreachable()) return false
+        if (next.isUnreachable()) return false
         const run = { key: runKeyOf(key), value: encodeRun(row), revision }
         return onAnswer(await client.deliver({ ...rest, run }, { timeoutMs: deliveryMsMax }))
       },
@@ -354,23 +359,24 @@ export class Runners {
   /** A row in a later format is ignored. */
   #runnerOf(entry: Pick<Entry, 'key' | 'value' | 'lease'>): KnownRunner | undefined {
     try {
-      const row = decodeRow(entry) as RunnerRow
-      const { capability, modules, code } = row
+      const stored = decodeRow(entry) as RunnerRow
+      const { capability } = stored
+      const level = levelOf(stored)
+      const isOutdated = level < oldestLevel
+      const row: RunnerRow = isOutdated ? { capability, modules: [] } : stored
       const address = entry.key.slice(runnerPrefix.length) as Address
       return {
         address,
-        modules: new Set(modules),
-        code: new Map(
-          code === undefined ? modules.map((module) => [module, { version: '', rank: 0 }]) : Object.entries(code),
-        ),
+        modules: new Set(row.modules),
+        code: new Map(Object.entries(row.code ?? {})),
         offersThreads: row.offersThreads ?? false,
         bundles: new Map(Object.entries(row.bundles ?? {})),
         limits: row.limits ?? {},
         blockedAfter: row.blockedAfter,
         wasBlocked: row.wasBlocked ?? false,
-        hasChannel: row.hasChannel === true && row.edition !== undefined,
+        level,
         lease: entry.lease,
-        sharesDuties: row.edition !== undefined,
+        isOutdated,
         client: this.#known.get(entry.key)?.client ?? (this.#caller?.open(Runner, capability) as KnownRunner['client']),
         isUnreachable: () => this.#caller?.reach.isUnreachable(address) ?? true,
         load: { runs: 0, askedAtMs: 0 },

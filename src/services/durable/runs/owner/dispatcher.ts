@@ -54,8 +54,8 @@ export class Dispatcher {
     const all = this.#context.runners.all()
     const modules = new Set(all.flatMap((runner) => [...runner.modules, ...runner.bundles.keys()]))
     const isMine = (module: string): boolean => {
-      const hosts = all.filter((each) => each.sharesDuties && (each.modules.has(module) || each.bundles.has(module)))
-      return shareOf(address, hosts.length > 0 ? hosts : all)(`runs ${module}`)
+      const hosts = all.filter((each) => each.modules.has(module) || each.bundles.has(module))
+      return shareOf(address, hosts)(`runs ${module}`)
     }
     this.#setModules([...modules].filter(isMine))
     if (seniorAmong(all) !== address) return this.#endUpkeep()

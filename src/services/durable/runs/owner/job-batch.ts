@@ -50,7 +50,7 @@ export interface BatchSource extends BatchTerms {
   /** Leaves out the jobs that have changed since their hand-out, or cannot be read. */
   load(this: void): Promise<readonly StoredRun[]>
   /** Called when no job waits or is executed without a claim any more. */
-  onIdle?(pace: BatchPace): void
+  onIdle(pace: BatchPace): void
 }
 
 interface Job {
@@ -433,7 +433,7 @@ export class JobBatch {
       this.#cancelTimer?.()
       this.#outcomes.flush()
       const pace = { claimed: this.#claimedCount, returned: this.#returnedCount, busyMs: this.#busyMs }
-      this.#source.onIdle?.({ ...pace, stepped: this.#stepped, isGivingBack: this.isGivingBack })
+      this.#source.onIdle({ ...pace, stepped: this.#stepped, isGivingBack: this.isGivingBack })
     }
     if (this.#pendingCount > 0) return
     this.#unwatchLease?.()

@@ -1,37 +1,24 @@
 /**
- * The worker's side of queues: takes the batches that their owners send in a session or store as rows (`queue-rows.ts`),
+ * The worker's side of queues: takes the batches that their owners send in a session (`queue-rows.ts`),
  * puts each into its line, and reports back.
  */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
-import { follow, type Following } from '../../../../kernel/follow.ts'
-import { sleep } from '../../../../kernel/sleep.ts'
-import type { Entry } from '../../../../platform/engine.ts'
+import type { Following } from '../../../../kernel/follow.ts'
 import type { Channels } from '../code/channels.ts'
 import type { Report, ToWorker } from '../state/interface.ts'
-import {
-  batchOf,
-  batchPrefixOf,
-  endOfBatch,
-  jobCountAt,
-  jobKeyOf,
-  runOfJobKey,
-  sessionKeyOf,
-} from '../state/queue-rows.ts'
+import { jobCountAt, jobKeyOf, runOfJobKey, sessionKeyOf } from '../state/queue-rows.ts'
 import { readableRunOf, readableRunsAt, runKeyOf, type StoredRun } from '../state/rows.ts'
-import { isSegmentKey, jobCountOf } from '../state/segment-keys.ts'
+import { deletionOf, followStoredBatches } from '../state/stored-batches.ts'
 import { type BatchSource, JobBatch } from './job-batch.ts'
-import { JobLine, type LineEvents } from './job-line.ts'
+import { JobLine } from './job-line.ts'
 import type { RunContext } from './run-record.ts'
 import type { RunTable } from './run-table.ts'
 import { Slots } from './slots.ts'
 
-/** The jobs of a stored batch that this member could not take go back after this long, since they may well come again. */
-const refusalMs = 100
 const closedSessionsMax = 16_384
 
-type BatchRow = Pick<Entry, 'key' | 'value' | 'revision'>
 type SentBatch = Extract<ToWorker, { readonly kind: 'batch' }>
 
 interface Session {
@@ -53,13 +40,9 @@ export class JobBatches {
   /** By queue, the open sessions, and the revision of the latest that was closed. */
   readonly #sessions = new Map<string, Session>()
   readonly #closed = new BoundedMap<string, Revision>(closedSessionsMax)
-  /** The lines of the stored batches, by queue and module. */
-  readonly #storedLines = new Map<string, JobLine>()
   /** Each resolves when the row of a stored batch or of a closed session is deleted. */
   readonly #endings = new Set<Promise<unknown>>()
-  /** The keys of the rows that exist as far as the watch has reported, since a new listing shows them again. */
-  #seen = new Set<string>()
-  #following: Following | undefined
+  #storedBatches: Promise<Following> | undefined
   #isLeaving = false
 
   constructor(context: RunContext, table: RunTable, channels: Channels) {
@@ -72,22 +55,17 @@ export class JobBatches {
     context.member.left.add(({ address }) => this.#closeSessions(address))
     context.runners.changed.add(() => {
       for (const session of this.#sessions.values()) if (this.#hasOtherSlots(session)) this.#close(session)
+      this.#declineStoredBatches()
     })
   }
 
-  /** May be called again after it has failed. */
-  async start(): Promise<void> {
-    const { member } = this.#context
-    this.#following ??= await follow(member, batchPrefixOf(member.address), {
-      onListing: (entries) => {
-        for (const entry of entries) this.#onRow(entry)
-        this.#seen = new Set(entries.map(({ key }) => key))
-      },
-      onChange: (change, revision) => {
-        if (change.kind === 'put') this.#onRow({ ...change, revision })
-        else this.#seen.delete(change.key)
-      },
-    })
+  /** Beside an outdated runner, an owner of another release may store batches for this member. Their jobs must go back. */
+  #declineStoredBatches(): void {
+    const { member, engine, runners, retry, closed } = this.#context
+    if (this.#storedBatches !== undefined || !runners.isAnyOutdated || closed.aborted) return
+    const decline = (mark: string): void => this.#track(retry(() => engine.transact({ then: deletionOf(mark) })))
+    this.#storedBatches = retry(() => followStoredBatches(member, decline))
+    this.#track(this.#storedBatches)
   }
 
   notifyInboxChanged(key: string): void {
@@ -103,7 +81,8 @@ export class JobBatches {
 
   async close(): Promise<void> {
     for (const batch of this.#batches) batch.abandon()
-    await this.#following?.close()
+    const following = await this.#storedBatches?.catch(() => undefined)
+    await following?.close()
   }
 
   #onMessage(message: ToWorker, owner: Address): void {
@@ -157,12 +136,18 @@ export class JobBatches {
     this.#channels.send(owner, { to: 'owner', queue, session: revision, ...report })
   }
 
+  /** A work that is served again has other slots, and so gets another line. */
   #lineOf(session: Session, module: string): JobLine {
     const { queue, lines, revision } = session
-    return this.#lineIn(lines, module, this.#slotsOf(module, queue), {
+    const slots = this.#slotsOf(module, queue)
+    const known = lines.get(module)
+    if (known?.slots === slots) return known
+    const line = new JobLine(this.#context, slots, {
       mayBegin: () => !this.#context.offer.row.wasBlockedAfter(revision) && this.#sessions.get(queue) === session,
       onReserved: (count) => this.#report(session, { kind: 'slots', module, count }),
     })
+    lines.set(module, line)
+    return line
   }
 
   #slotsOf(module: string, queue: string): Slots {
@@ -172,16 +157,6 @@ export class JobBatches {
   /** Whether its jobs now go to another serving. The owner would otherwise keep waiting for a slot of the former. */
   #hasOtherSlots({ queue, lines }: Session): boolean {
     return [...lines].some(([module, { slots }]) => slots !== this.#slotsOf(module, queue))
-  }
-
-  /** A work that is served again has other slots, and so gets another line. */
-  #lineIn(lines: Map<string, JobLine>, key: string, slots: Slots, events: LineEvents): JobLine {
-    let line = lines.get(key)
-    if (line?.slots !== slots) {
-      line = new JobLine(this.#context, slots, events)
-      lines.set(key, line)
-    }
-    return line
   }
 
   #add(line: JobLine, source: BatchSource): JobBatch {
@@ -206,7 +181,7 @@ export class JobBatches {
     for (const batch of batches.values()) batch.recall()
     const deletion = {
       conditions: [{ kind: 'revision', key, equals: revision }],
-      then: [{ kind: 'delete', key }],
+      then: deletionOf(key),
     } as const
     const ended = Promise.all(Array.from(batches.values(), (batch) => batch.ended))
     this.#track(ended.then(() => retry(() => engine.transact(deletion))))
@@ -215,36 +190,5 @@ export class JobBatches {
   #track(work: Promise<unknown>): void {
     const ending: Promise<unknown> = work.catch(ignoreCardumenError).finally(() => this.#endings.delete(ending))
     this.#endings.add(ending)
-  }
-
-  #onRow(row: BatchRow): void {
-    if (!this.#seen.has(row.key)) this.#track(this.#executeStored(row))
-    this.#seen.add(row.key)
-  }
-
-  async #executeStored(row: BatchRow): Promise<void> {
-    const { member, engine, closed, retry, offer } = this.#context
-    const cleared = offer.row.beforeBatch(row.revision)
-    if (cleared !== undefined) {
-      await cleared
-      if ((await retry(() => engine.get(row.key))) === undefined) return
-    }
-    const stored = batchOf(row)
-    if (stored !== undefined) {
-      const { module, keys, segments = [], isRated } = stored
-      const queue = row.key.split('/')[3] as string
-      const all = [...keys.filter((key) => !isSegmentKey(key)), ...segments.map(runOfJobKey)]
-      const jobCount = all.reduce((sum, key) => sum + jobCountOf(key), 0)
-      const isHanded = (run: StoredRun): boolean => run.revision < row.revision && run.row.state.kind === 'ready'
-      const load = async (): Promise<StoredRun[]> => (await readableRunsAt(engine, all)).filter(isHanded)
-      const terms = { module, priority: 0, width: jobCount, mayWait: isRated !== true, claimsFirst: false }
-      const line = this.#lineIn(this.#storedLines, queue + module, this.#slotsOf(module, queue), {
-        mayBegin: () => true,
-      })
-      const { hasRefused } = await this.#add(line, { ...terms, queue, jobCount, load }).ended
-      if (line.batches.length === 0) this.#storedLines.delete(queue + module)
-      if (hasRefused) await sleep(member.clock, refusalMs, closed)
-    }
-    await retry(() => engine.transact({ then: endOfBatch(row.key) }))
   }
 }

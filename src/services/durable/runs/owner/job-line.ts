@@ -16,10 +16,10 @@ const sliceJobsMax = 768
 /** No further batch begins while the outcomes of an earlier one have waited this long for the engine. */
 const unstoredMsMax = 500
 
-export interface LineEvents {
+interface LineEvents {
   /** Asked before each job. If it returns false, the jobs that wait are given back. */
   mayBegin(): boolean
-  onReserved?(count: number): void
+  onReserved(count: number): void
 }
 
 export class JobLine implements BatchHost {
@@ -116,7 +116,7 @@ export class JobLine implements BatchHost {
     if (!this.#isAsked || this.#reserved === 0) return
     this.#isAsked = false
     this.#cancelExpiry = clock.after(reservedMsMax, () => this.onAnswer(false), { background: true })
-    this.#events.onReserved?.(this.#reserved)
+    this.#events.onReserved(this.#reserved)
   }
 
   /** Returns false if its slice is over. */

@@ -81,7 +81,7 @@ export class DurableServer {
       table.notifyInboxChanged(key)
       this.#batches.notifyInboxChanged(key)
     })
-    await Promise.all([this.#batches.start(), this.channels.start()])
+    await this.channels.start()
     const served = await member.serve(
       Runner,
       {
@@ -127,7 +127,6 @@ export class DurableServer {
   }
 
   #onRunnersChanged(): void {
-    this.offer.row.onPeers(this.#context.runners.hasPeers)
     if (this.#isLeaving || this.#closing.signal.aborted) this.#dispatcher.close()
     else this.#dispatcher.onRunnersChanged()
   }

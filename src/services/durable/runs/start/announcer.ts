@@ -44,7 +44,7 @@ export class Announcer {
     // A program that adds one job and ends has no use for the runners.
     if (after > 0) runners.start().catch(ignoreCardumenError)
     const owner = holderOf(queue, runners.all())
-    if (owner?.hasChannel !== true || clock.now() < known.pausedUntilMs) return
+    if (owner === undefined || clock.now() < known.pausedUntilMs) return
     if (this.#calls >= callsMax) return
     const rows = new Map(puts.map(({ key, value }) => [key, value]))
     const jobs = ready.map(({ key, value }) => ({

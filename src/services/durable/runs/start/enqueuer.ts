@@ -11,7 +11,6 @@ import { inlineBytesMax } from '../../../contents/interface.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
 import { commitBytesMax } from '../state/decisions.ts'
 import { type WriteGuard, request } from '../../../../store/request.ts'
-import { EarlierMembers } from '../code/earlier-members.ts'
 import type { Runners } from '../code/runners.ts'
 import { Announcer } from './announcer.ts'
 import { instanceOf, operationsPerReplacementMax, withInstance } from '../state/key-reuse.ts'
@@ -54,7 +53,6 @@ export class Enqueuer {
   readonly #parts: StartParts
   readonly #starts: Starts
   readonly #announcer: Announcer
-  readonly #earlierMembers: EarlierMembers
   /** Each queue's promise resolves when its latest batch has been sent or has failed. The next one must not overtake it. */
   readonly #sent = new Map<unknown, Promise<void>>()
   #open: { readonly first: PlannedStart; readonly jobs: Job[]; readonly givenKeys: Set<string> } | undefined
@@ -63,7 +61,6 @@ export class Enqueuer {
     this.#announcer = new Announcer(parts.member, parts.runners)
     this.#parts = parts
     this.#starts = starts
-    this.#earlierMembers = new EarlierMembers(parts.member)
   }
 
   add(plan: PlannedStart): Promise<Enqueued> {
@@ -86,17 +83,10 @@ export class Enqueuer {
     const earlier = this.#sent.get(queue)
     const { promise: sent, resolve: onSent } = Promise.withResolvers<void>()
     this.#sent.set(queue, sent)
-    let batches: (readonly Unit[])[] | undefined
     try {
       await request(this.#parts.member, { subject: `enqueue ${functionName}`, signal, timeoutMs }, async (guard) => {
-        const [destination, mustSplit] = await Promise.all([
-          this.#starts.destinationOf(first),
-          jobs.length > units.length && this.#earlierMembers.isAnyLive(),
-          earlier,
-        ])
-        batches ??= mustSplit ? batchesOf(jobs.map(unitOf)) : [units]
-        for (let batch = batches[0]; batch !== undefined; batch = (batches = batches.slice(1))[0])
-          await this.#store(batch, destination, guard, batches.length === 1 ? onSent : undefined)
+        const [destination] = await Promise.all([this.#starts.destinationOf(first), earlier])
+        await this.#store(units, destination, guard, onSent)
       })
       for (const { plan, key, clash, resolve, reject } of jobs)
         if (clash instanceof Error) reject(clash)
@@ -109,12 +99,7 @@ export class Enqueuer {
     }
   }
 
-  async #store(
-    units: readonly Unit[],
-    destination: Destination,
-    guard: WriteGuard,
-    onSent: (() => void) | undefined,
-  ): Promise<void> {
+  async #store(units: readonly Unit[], destination: Destination, guard: WriteGuard, onSent: () => void): Promise<void> {
     const { member, contents } = this.#parts
     const nowMs = member.clock.wallMs()
     // Each unit has the spec of its first job.
@@ -147,7 +132,7 @@ export class Enqueuer {
       if (changes.length === 0) return
       const change = together(...changes)
       const committed = guard.transact(change)
-      if (mayBeOvertaken) onSent?.()
+      if (mayBeOvertaken) onSent()
       const { succeeded, revision } = await committed
       if (succeeded) return this.#announcer.onStored(destination.queueId, change.then, revision)
       replacements.clear()

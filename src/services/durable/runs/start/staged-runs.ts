@@ -114,7 +114,7 @@ async function wouldCreate(
   const { key, replace } = claim
   const run = await readRun(engine, key)
   if (run === undefined || isFree(run, clock.wallMs(), replace ?? (hasMessage ? ['ended'] : []))) return true
-  if (replace?.includes('pending') === true && (await isPending(engine, run))) return true
+  if (replace?.includes('pending') === true && isPending(run.row)) return true
   const bytes = unmarked(template.input)
   const input =
     bytes.length <= inlineBytesMax ? bytes : { digest: toHex(crypto.sha256(bytes)), sizeBytes: bytes.length }

@@ -252,7 +252,7 @@ export class Starts {
       await vacate({ engine, contents }, existing, claim, clock.wallMs())
       return undefined
     }
-    if (replace?.includes('pending') === true && (await isPending(engine, existing))) {
+    if (replace?.includes('pending') === true && isPending(existing.row)) {
       if (existing.segment !== undefined) return void (await unpack(engine, existing.segment))
       const hold = await holdJob(member, existing, { withinMs: holdMsMax })
       if (hold !== undefined)

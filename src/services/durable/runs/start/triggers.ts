@@ -87,7 +87,7 @@ export async function startTriggered(
     if (last?.start === plan.key) return last.run
     if (guard.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key
     const latest = last && (await readRun(engine, last.run).catch(unlessUnreadable))
-    const mayBePending = latest !== undefined && (await isPending(engine, latest))
+    const mayBePending = latest !== undefined && isPending(latest.row)
     const hold = mayBePending ? await holdJob(member, latest, { withinMs: holdMsMax }) : undefined
     const pending = hold && latest
     const run = pending?.key ?? plan.key

@@ -9,7 +9,6 @@
 import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
-import { fromUtf8 } from '../../../../base/text.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { untilChanged } from '../../../../kernel/follow.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
@@ -18,7 +17,7 @@ import type { Participant } from '../../../../store/participant.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { readRunnerRow } from '../code/runners.ts'
 import { noChange, type RunChange } from './changes.ts'
-import { type HoldRow, isUnpackedFrom, jobKeyOf, ownerKeyOf, queuePrefixOf, runnerOfMark } from './queue-rows.ts'
+import { type HoldRow, isUnpackedFrom, jobKeyOf, queuePrefixOf, runnerOfMark } from './queue-rows.ts'
 import type { StoredRun } from './rows.ts'
 
 const checkEveryMs = 250
@@ -28,7 +27,7 @@ type Asker = Pick<Participant, 'engine' | 'clock' | 'address'>
 
 /** Commit this with the change, which ends the hold. The owner ends a hold that is left over after some seconds. */
 export interface Hold extends RunChange {
-  /** Unset if no owner had to answer. A worker that is blocked, or of an earlier release, may then have the job. */
+  /** Unset if no owner had to answer. A worker that is blocked may then have the job. */
   readonly isGranted?: true
   release(this: void): Promise<unknown>
 }
@@ -71,16 +70,13 @@ export async function holdQueue(asker: Asker, queue: string, wait: Wait, job?: s
   return undefined
 }
 
-/** The runners that have a session or a stored batch of the queue. */
+/** The runners that have a session of the queue. */
 export async function runnersWithJobs(engine: Engine, queue: string): Promise<Address[]> {
   return [...new Set((await entriesBelow(engine, queuePrefixOf(queue, 'batch'))).map(({ key }) => runnerOfMark(key)))]
 }
 
-/** An owner of an earlier release grants nothing, and a queue without live workers may have no owner. */
+/** A queue without live workers may have no owner. */
 async function needsGrant(engine: Engine, queue: string, job: string | undefined): Promise<boolean> {
-  const claim = await engine.get(ownerKeyOf(queue))
-  const owner = claim && (await readRunnerRow(engine, fromUtf8(claim.value) as Address))
-  if (owner !== undefined && owner.hasChannel !== true) return false
   const workers = await Promise.all((await runnersWithJobs(engine, queue)).map((each) => readRunnerRow(engine, each)))
   const isAskedFor = (held: string): boolean => job !== undefined && isUnpackedFrom(held, job)
   return workers.some(

@@ -12,14 +12,12 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { CardumenError, invalidOption, recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { retentionMsDefault, shortestRetentionMs } from '../../../../platform/run-retention.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { firstRow, type RunChange, unchanged, writesOf } from './changes.ts'
-import { batchKeyOf, batchOf, isInBatch, isSessionKey, queuePrefixOf } from './queue-rows.ts'
 import { removeRun, type ReplacedRow } from './retention.ts'
 import {
   cancelItem,
@@ -121,21 +119,12 @@ export async function vacate(
   await removeRun(engine, run, [...releasesOf(key, values), ...(kept === undefined ? [] : [kept])])
 }
 
-/** A job in a stored batch counts as begun. Only a hold tells whether one has begun in a session. */
-export async function isPending(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
-  const { state, versions, tail, losses, failures, continuation, hasOutput, job } = row
+/** Whether the run has not begun, as far as its row tells. A ready job may have, unless it is held (`holds.ts`). */
+export function isPending(row: RunRow): boolean {
+  const { state, versions, tail, losses, failures, continuation, hasOutput } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false
   if (!isUntouched(row) || versions.length + tail.length + losses > 0) return false
-  if ((failures ?? continuation ?? hasOutput) !== undefined) return false
-  if (job === undefined || state.kind === 'waiting') return true
-  for await (const { entries } of pagesOf(engine, queuePrefixOf(job.queue, 'batch'))) {
-    const batches = await Promise.all(
-      entries.filter((mark) => !isSessionKey(mark.key)).map((mark) => engine.get(batchKeyOf(mark.key))),
-    )
-    if (batches.flatMap((entry) => (entry && batchOf(entry)) ?? []).some((batch) => isInBatch(batch, key, row)))
-      return false
-  }
-  return true
+  return (failures ?? continuation ?? hasOutput) === undefined
 }
 
 /** The start that overwrites a run that has not begun. */

@@ -17,20 +17,13 @@
  *     queue/ID/batch/ADDRESS/session        empty; the runner may have jobs of the queue
  *     queue/ID/hold/NAME                    a `HoldRow`, which the owner writes again to grant it (`holds.ts`)
  *
- * While a runner of an earlier release is alive, each batch is stored instead, and its runner deletes it when it is through:
- *
- *     durable/batch/ADDRESS/ID/NAME         a `Batch`; the runner watches these
- *     queue/ID/batch/ADDRESS/NAME           empty; shows the owner its end, in order with the changes of its jobs
- *
- * A job belongs to a stored batch while it is ready and its rows are older than the batch. So a job without steps needs no
- * write of its own before its outcome. Jobs that are unpacked from a segment of a batch stay in the batch.
+ * A job stays ready while it is in a batch, so one without steps needs no write of its own before its outcome. Jobs that
+ * are unpacked from a segment of a batch stay in the batch.
  */
 import type { Address } from '../../../../base/identifiers.ts'
 import { sortableNumber } from '../../../../base/sortable-number.ts'
-import { attempt } from '../../../../base/thrown.ts'
 import type { Priority } from '../../../../kernel/service.ts'
-import type { Engine, Operation } from '../../../../platform/engine.ts'
-import { decodeRow, type Row } from '../../../../store/rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { jobCountOf } from './segment-keys.ts'
 import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
 import { partsUnder } from '../../../../kernel/engine-rows.ts'
@@ -60,16 +53,6 @@ export interface IndexedRun {
     | { readonly kind: 'waiting'; readonly wakeAtMs: number | undefined }
     | { readonly kind: 'running' }
     | { readonly kind: 'stopped' | 'failed' | 'done' | 'cancelled'; readonly atMs: number }
-}
-
-export interface Batch {
-  readonly module: string
-  /** The keys of the runs. */
-  readonly keys: readonly string[]
-  /** The index keys of its segments. */
-  readonly segments?: readonly string[]
-  /** Its queue has a rate. */
-  readonly isRated?: true
 }
 
 export interface HoldRow {
@@ -174,11 +157,6 @@ export function isUnpackedFrom(segmentKey: string, jobKey: string): boolean {
   return own.prefix === first.prefix && own.order >= first.order && own.order < first.order + jobCountAt(segmentKey)
 }
 
-/** Whether a run that is ready belongs to the batch. */
-export function isInBatch({ keys, segments = [] }: Batch, key: string, run: IndexedRun): boolean {
-  return keys.includes(key) || segments.some((segment) => isUnpackedFrom(segment, jobKeyOf(key, run) ?? ''))
-}
-
 export function readyPrefixOf(module: string, { queue, priority, group }: Omit<JobPlacement, 'order'>): string {
   return `${queuePrefixOf(queue, 'ready')}${JSON.stringify(module)}/${priority}/${JSON.stringify(group)}/`
 }
@@ -202,30 +180,6 @@ export function isSessionKey(key: string): boolean {
 /** @param mark - the key of a session, or the name of a batch. */
 export function runnerOfMark(mark: string): Address {
   return mark.split('/', 4)[3] as Address
-}
-
-export function batchPrefixOf(runner: Address): string {
-  return `durable/batch/${runner}/`
-}
-
-/** @param mark - the key of the row that stands for the batch in its queue. */
-export function batchKeyOf(mark: string): string {
-  const [, id, , runner, name] = mark.split('/')
-  return `${batchPrefixOf(runner as Address)}${id}/${name}`
-}
-
-/** Undefined if the row cannot be read. Such a batch has no jobs: it is ended, and the queue hands them out again. */
-export function batchOf(row: Row): Batch | undefined {
-  const batch = attempt(() => decodeRow(row) as Partial<Batch>)
-  return typeof batch?.module === 'string' && Array.isArray(batch.keys) && Array.isArray(batch.segments ?? [])
-    ? (batch as Batch)
-    : undefined
-}
-
-/** Ends a batch. Those of its jobs that are still ready are handed out again. */
-export function endOfBatch(batchKey: string): Operation[] {
-  const [runner, id = '', name] = batchKey.split('/').slice(2)
-  return [batchKey, `${queuePrefixOf(id, 'batch')}${runner}/${name}`].map((key) => ({ kind: 'delete', key }))
 }
 
 /** The length comes first, so that the texts sort like the numbers. */

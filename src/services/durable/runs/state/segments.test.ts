@@ -2,19 +2,17 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../../test/support/effort.ts'
-import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../../simulator/members/world.ts'
-import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { System } from '../../../system.ts'
 import type { Queue, QueueOptions, RunFilter, StartedRun, StartOptions } from '../../types.ts'
 import { purgeMatching, unreadableRows } from '../read/inspect.ts'
 import { readRun, runKeyOf } from './rows.ts'
-import { batchKeyOf, queuePrefixOf, runOfJobKey } from './queue-rows.ts'
+import { queuePrefixOf, runOfJobKey } from './queue-rows.ts'
 import { unfinishedJobs } from '../../queues/client.ts'
-import { countOfJobs, readBatch, runsUnder } from '../../queues/rows.ts'
+import { countOfJobs, readyRowsAt, runsUnder } from '../../queues/rows.ts'
 import { mergingOf, unpackedJobsOf } from './segments.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -177,13 +175,11 @@ describe('a segment', notQuick, () => {
     play({ concurrency: 1 }, async ({ system, engine, queue, add, rows }) => {
       const jobs = await add(range(60))
       const id = await system.internals.queues.idOf(queue)
-      const [first] = await rows(queuePrefixOf(id, 'ready'))
-      const mark = `${queuePrefixOf(id, 'batch')}gone#1/1`
-      await engine.put(batchKeyOf(mark), encodeRow({ module: 'work.ts', keys: [], segments: [first] }))
-      assert.equal(countOfJobs(await readBatch(engine, mark)), 40)
+      const [first = ''] = await rows(queuePrefixOf(id, 'ready'))
+      assert.equal(countOfJobs(await readyRowsAt(engine, [first])), 40)
       await Promise.all([jobs[7]?.cancel(), jobs[47]?.cancel()])
       assert.deepEqual(
-        (await readBatch(engine, mark)).map(({ key }) => runOfJobKey(key)),
+        (await readyRowsAt(engine, [first])).map(({ key }) => runOfJobKey(key)),
         jobs
           .slice(0, 40)
           .toSpliced(7, 1)
@@ -275,50 +271,6 @@ describe('a segment', notQuick, () => {
       for (const table of ['run', 'inbox', 'sent']) assert.deepEqual(await rows(`durable/${table}/`), [])
     }),
   )
-
-  it('is not written while a member of an earlier release lives, and is unpacked for its runner', () =>
-    play({}, async ({ world, engine, add, rows }) => {
-      await add(range(40))
-      await world.sleep(1_000)
-      const [member, runner] = await Promise.all(
-        ['member/', 'durable/runner/'].map(async (prefix) => (await engine.list(prefix)).entries[0]),
-      )
-      assert.ok(member && runner)
-      const { format: _, ...earlier } = JSON.parse(fromUtf8(member.value) ?? '')
-      await engine.put('member/earlier', toUtf8(JSON.stringify(earlier)))
-      await world.sleep(1_500)
-      await add(range(100))
-      await world.sleep(1_000)
-      assert.equal((await rows('durable/run/')).length, 101)
-      await engine.put('durable/runner/earlier#1', encodeRow({ ...decodeRow(runner), edition: undefined }))
-      await world.sleep(1_000)
-      assert.equal((await rows('durable/run/')).length, 140)
-    }))
-
-  it('is unpacked for a runner of an earlier release before its owner leaves', (context) =>
-    play({}, async ({ world, engine, queue, add, rows }) => {
-      await add(range(80))
-      const [member] = (await engine.list('member/')).entries
-      assert.ok(member)
-      const { format: _, ...earlier } = JSON.parse(fromUtf8(member.value) ?? '')
-      await engine.put('member/earlier', toUtf8(JSON.stringify(earlier)))
-      await world.sleep(2_000)
-      const owner = world.system((await queue.describe()).owner ?? '')
-      const slowEngine = owner.internals.member.engine
-      const get = slowEngine.get.bind(slowEngine)
-      context.mock.method(slowEngine, 'get', async (key: string) => {
-        if (key.endsWith('/')) await world.sleep(2_000)
-        return await get(key)
-      })
-      // No other member may take the queue and do the work.
-      for (const name of ['m1', 'm2', 'm3']) if (name !== owner.name) world.pause(name)
-      const [runner] = (await engine.list('durable/runner/')).entries
-      assert.ok(runner)
-      await engine.put('durable/runner/earlier#1', encodeRow({ ...decodeRow(runner), edition: undefined }))
-      await world.sleep(500)
-      await world.on(owner.name, (system) => system.close())
-      assert.equal((await rows('durable/run/')).length, 80)
-    }))
 
   it('that is damaged is reported, holds up no other, and frees its keys when it is removed', slow, () =>
     play({}, async ({ system, engine, queue, add }) => {

@@ -1,0 +1,22 @@
+/** The sources of earlier releases, from the history of this clone. They run with today's packages. */
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { root } from '../../scripts/tools.ts'
+
+export const releaseCommits = {
+  '0.1.0': '6a9344e',
+  '0.1.1': 'e04848e4',
+  '0.2.0': '8aeaee55',
+  '0.2.1': 'cd460bcb',
+} as const
+
+/** Returns the new folder in `parent` that has the commit's `src`, or these parts of it. */
+export function extractSources(commit: string, parent: string, parts: readonly string[] = ['src']): string {
+  const folder = join(parent, commit)
+  mkdirSync(folder)
+  const input = execFileSync('git', ['archive', commit, 'package.json', ...parts], { cwd: root, maxBuffer: 2 ** 26 })
+  execFileSync('tar', ['x', '-C', folder], { input })
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+  return folder
+}
