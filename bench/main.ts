@@ -1,5 +1,5 @@
 /**
- * `npm run bench`: runs the suites, prints every figure with its bound beside it, and fails if one is missed.
+ * `npm run bench`: runs the suites, prints every figure with its bound beside it, and fails if one is broken. A missed goal is only shown.
  *
  * Each suite gets two folders, removed afterwards: one with a short path under the system's temporary folder, which may
  * be memory, and one on the checkout's disk. Progress goes to stderr, the tables to stdout, so that
@@ -13,6 +13,7 @@ import { bulkSuite } from './bulk/suite.ts'
 import { callsSuite } from './calls/suite.ts'
 import { capabilitiesSuite } from './capabilities/suite.ts'
 import { consoleSuite } from './console/suite.ts'
+import { daySuite } from './day/suite.ts'
 import { durableSuite } from './durable/suite.ts'
 import { engineSuite } from './engine/suite.ts'
 import { filesSuite } from './files/suite.ts'
@@ -39,9 +40,28 @@ import { startSuite } from './start/suite.ts'
 import { tasksSuite } from './tasks/suite.ts'
 
 const SUITES: readonly Suite[] = [
-  ...[callsSuite, bulkSuite, tasksSuite, engineSuite, startSuite, growthSuite, jobSuite, hostsSuite, durableSuite],
-  ...[simSuite, floodsSuite, capabilitiesSuite, locksSuite, poolsSuite, processesSuite],
-  ...[consoleSuite, servicesSuite, filesSuite, memorySuite, postgresSuite, gradeSuite],
+  daySuite,
+  callsSuite,
+  bulkSuite,
+  tasksSuite,
+  engineSuite,
+  startSuite,
+  growthSuite,
+  jobSuite,
+  hostsSuite,
+  durableSuite,
+  simSuite,
+  floodsSuite,
+  capabilitiesSuite,
+  locksSuite,
+  poolsSuite,
+  processesSuite,
+  consoleSuite,
+  servicesSuite,
+  filesSuite,
+  memorySuite,
+  postgresSuite,
+  gradeSuite,
 ]
 
 const PARTS = SUITES.flatMap(partsOf)
@@ -93,7 +113,7 @@ async function runSuites(parts: readonly Part[], options: Options, earlier: Run 
   const machine = thisMachine()
   console.log(`${machineLine(machine)}, ${machine.date}`)
   const suites: Run['suites'][number][] = []
-  let broken = 0
+  let aborted = 0
   let worse = 0
   for (const part of parts) {
     try {
@@ -111,13 +131,13 @@ async function runSuites(parts: readonly Part[], options: Options, earlier: Run 
       for (const [what, change] of losses) console.log(`  WORSE: ${what}: ${change}`)
       worse += losses.size
     } catch (error) {
-      broken++
+      aborted++
       console.error(`\n${part.name} broke off:`, error)
     }
   }
-  const missed = printSummary(suites)
+  const brokenBounds = printSummary(suites)
   if (earlier !== undefined) console.log(`ratios that got worse: ${worse}`)
-  return broken > 0 || worse > 0 || (missed > 0 && options.failOnMiss) ? 1 : 0
+  return aborted > 0 || worse > 0 || (brokenBounds > 0 && options.failOnBound) ? 1 : 0
 }
 
 async function runSuite(suite: Part, options: Options): Promise<SuiteResult> {

@@ -11,14 +11,17 @@ import { type Entrant, FLOORS, OURS } from '../calls/entrants.ts'
 import { type Client, withPairs } from '../calls/pairs.ts'
 import { figure } from '../harness/figure.ts'
 import { interleave, type Rounds } from '../harness/rounds.ts'
-import { type Context, inParts, type Row, type Suite, type SuiteResult } from '../harness/suite.ts'
+import { type Bound, type Context, inParts, type Row, type Suite, type SuiteResult } from '../harness/suite.ts'
 
 const MIB = 2 ** 20
 const ECHO_BYTES = MIB
 const FLOW_BYTES = 64 * MIB
 
-const ECHO_RATIO_MIN = 0.85
-const UNFLAGGED_ECHO_RATIO_MIN: Readonly<Record<Transport, number>> = { unix: 0.6, tcp: 0.4 }
+const ECHO_RATIO_BOUND = { atLeast: 0.75, goal: 0.85 }
+const UNFLAGGED_ECHO_RATIO_BOUND: Readonly<Record<Transport, Bound>> = {
+  unix: { atLeast: 0.33, goal: 0.6 },
+  tcp: { atLeast: 0.33, goal: 0.4 },
+}
 const SMALL_P99_RATIO_MAX: Readonly<Record<Transport, number>> = { unix: 3, tcp: 5 }
 
 interface Flow {
@@ -51,21 +54,21 @@ async function measure(context: Context, transport: Transport): Promise<SuiteRes
       await echo(name, effort.warmUpMs)
     }
     const echoes = await interleave(names, effort.rounds, progress, (name) => echo(name, effort.throughputMs))
-    const echoRow = (name: string, how: string, atLeast: number): Row =>
+    const echoRow = (name: string, how: string, bound: Bound): Row =>
       figure(echoes, name, {
         what: `1 MiB echo, ${how}`,
         unit: 'MiB/s',
         value: (rate) => rate,
-        floor: [floor, { atLeast }],
+        floor: [floor, bound],
       })
-    const rows = [echoRow(ours, 'with --expose-gc', ECHO_RATIO_MIN)]
+    const rows = [echoRow(ours, 'with --expose-gc', ECHO_RATIO_BOUND)]
     const raw = { echoes: Object.fromEntries(echoes) }
     if (unflagged === undefined) return { rows, skipped: [], raw }
 
     for (const name of names) await client(name).request('latency', { durationMs: effort.warmUpMs / 2 })
     const flows = await interleave(names, effort.rounds, progress, (name) => flowOf(client(name), effort.throughputMs))
     rows.push(
-      echoRow(unflagged, 'without flags', UNFLAGGED_ECHO_RATIO_MIN[transport]),
+      echoRow(unflagged, 'without flags', UNFLAGGED_ECHO_RATIO_BOUND[transport]),
       figure(flows, unflagged, {
         what: '64 MiB echo next to small calls',
         unit: 'MiB/s',

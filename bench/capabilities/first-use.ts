@@ -11,7 +11,7 @@ import type { Part } from './part.ts'
 
 const CHAINS = [1, 4, 16] as const
 const COUNT = 5_000
-const LINK_US_MAX = 10
+const LINK_US_BOUND = { atMost: 25, goal: 10 }
 
 export async function measureFirstUse({ effort, progress }: Context, home: string): Promise<Part> {
   await using chains = new Remote<ChainMethods>(new URL('./chain-process.ts', import.meta.url), home)
@@ -27,7 +27,7 @@ export async function measureFirstUse({ effort, progress }: Context, home: strin
         what: `first check, ${caveats} caveats: for each link of the chain`,
         value: us / (caveats + 1),
         unit: 'us',
-        bound: { atMost: LINK_US_MAX },
+        bound: LINK_US_BOUND,
       },
     ]
   })

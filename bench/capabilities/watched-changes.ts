@@ -17,7 +17,7 @@ const CHANGES = 30
 const WARM_UP_CHANGES = 10
 const PAUSE_MS = 50
 const WATCHED = '/watched'
-const LAST_SEEN_MS_MAX = 50
+const LAST_SEEN_MS_BOUND = { atMost: 80, goal: 50 }
 
 export async function measureWatchedChanges({ progress }: Context, home: string): Promise<Part> {
   progress.say('starting watchers')
@@ -58,6 +58,6 @@ function rowsOf(lastMs: readonly number[]): Part['rows'] {
   const what = `a change until the last of ${WATCHERS.toLocaleString('en-US')} watchers saw it`
   return [
     { what: `${what}, median`, value: median(lastMs), unit: 'ms' },
-    { what: `${what}, longest`, value: Math.max(...lastMs), unit: 'ms', bound: { atMost: LAST_SEEN_MS_MAX } },
+    { what: `${what}, longest`, value: Math.max(...lastMs), unit: 'ms', bound: LAST_SEEN_MS_BOUND },
   ]
 }

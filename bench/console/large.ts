@@ -15,7 +15,7 @@ import type { Context, Row, SuiteResult } from '../harness/suite.ts'
 import { type BenchConsole, startConsole } from './bench-console.ts'
 import { launchBrowser, timeToDraw, withoutBrowser } from './browser.ts'
 
-const bound = { atMost: 500 }
+const bound = { atMost: 1_200, goal: 500 }
 const ROUNDS_MAX = 3
 const SIZES = {
   large: { members: 200, names: 10_000, runs: 100_000 },

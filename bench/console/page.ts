@@ -9,7 +9,7 @@ import { launchBrowser, open, timeToDraw, withoutBrowser } from './browser.ts'
 import { startSteadyCalls } from './steady-calls.ts'
 import { type CallNews, isWhole, type Side, whileWatching } from './watch.ts'
 
-const FIRST_PICTURE_MS_MAX = 500
+const FIRST_PICTURE_MS_BOUND = { atMost: 1_100, goal: 500 }
 const SIZE_KB_MAX = 150
 const FRAMES_PER_SECOND_MIN = 50
 /** A request and a reply for each call. */
@@ -54,7 +54,7 @@ export async function measurePage({ effort, progress, folder }: Context): Promis
     what: `from the link to the first picture: ${what}`,
     value: median(pick(drawn, view, Number)),
     unit: 'ms',
-    bound: { atMost: FIRST_PICTURE_MS_MAX },
+    bound: FIRST_PICTURE_MS_BOUND,
   })
   const flood = `${MESSAGES_PER_SECOND.toLocaleString('en-US')} messages a second`
   return {

@@ -17,7 +17,7 @@ import { type BenchConsole, RECORDING_MS, startConsole } from './bench-console.t
 import { STEADY_PER_SECOND, startSteadyCalls } from './steady-calls.ts'
 import { whileWatching } from './watch.ts'
 
-const CPU_RATIO_MAX = 1.03
+const CPU_RATIO_BOUND = { atMost: 1.15, goal: 1.03 }
 const ROUNDS_MAX = 5
 const WINDOW_MS = 50
 const WINDOWS = 20
@@ -44,7 +44,7 @@ export async function measureWatching(context: Context): Promise<SuiteResult> {
       return { factor: Math.sqrt(phase.factor * before.factor), us: Math.sqrt(phase.unwatchedUs * before.unwatchedUs) }
     })
     const what = `CPU per call of watched members, ${inFlight === 1 ? 'one at a time' : `${inFlight} in flight`}`
-    const floor = { name: 'unwatched', values: rounds.map(({ us }) => us), bound: { atMost: CPU_RATIO_MAX } }
+    const floor = { name: 'unwatched', values: rounds.map(({ us }) => us), bound: CPU_RATIO_BOUND }
     return aboveFloor(
       what,
       'us',

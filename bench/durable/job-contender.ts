@@ -1,10 +1,10 @@
 /** What the process of each queue answers. Jobs do nothing, and are added while no worker takes them. */
-import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { monotonicMs } from '../harness/monotonic.ts'
 import { median } from '../harness/statistics.ts'
 
-/** How the jobs of a backlog are added. All but `single` are added in batches. */
-export type Backlog = 'plain' | 'keyed' | 'grouped' | 'single'
+/** The options with which the jobs of a backlog are added. */
+export type Backlog = 'plain' | 'keyed' | 'grouped'
 
 export type JobMethods = {
   /** Resolves to jobs a second. */
@@ -36,9 +36,9 @@ export interface IdleWorker {
 const JOBS_PER_ADD = 500
 const ADDS_IN_FLIGHT = 2
 const POLL_MS = 5
-export const IDLE_JOBS = 61
+const IDLE_JOBS = 61
 const IDLE_JOBS_TO_WARM_UP = 20
-export const IDLE_MS = 20
+const IDLE_MS = 20
 
 /** It has the form of a UUID, because pg-boss takes no other id. */
 export function keyOf(input: number): string {
@@ -47,14 +47,6 @@ export function keyOf(input: number): string {
 
 export function jobMethods(queue: JobQueue): JobMethods {
   let next = 0
-  const addSingly = async (inputs: readonly number[]): Promise<void> => {
-    const added: Promise<unknown>[] = []
-    for (const input of inputs) {
-      added.push(queue.add([input], 'single'))
-      await nextTurn()
-    }
-    await Promise.all(added)
-  }
   return {
     async add({ count, backlog }) {
       const startMs = performance.now()
@@ -62,11 +54,10 @@ export function jobMethods(queue: JobQueue): JobMethods {
       const loop = async (): Promise<void> => {
         while (next < end) {
           const inputs = Array.from({ length: Math.min(JOBS_PER_ADD, end - next) }, () => next++)
-          await (backlog === 'single' ? addSingly(inputs) : queue.add(inputs, backlog))
+          await queue.add(inputs, backlog)
         }
       }
-      // The single calls of two loops would share their turns.
-      await Promise.all(Array.from({ length: backlog === 'single' ? 1 : ADDS_IN_FLIGHT }, loop))
+      await Promise.all(Array.from({ length: ADDS_IN_FLIGHT }, loop))
       return (1_000 * count) / (performance.now() - startMs)
     },
     async work(count) {

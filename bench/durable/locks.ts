@@ -41,7 +41,12 @@ export async function measureLocks({ effort, progress, diskFolder }: Context): P
         unit: 'ms',
         floor: ratio('one durable write', [free.lockMs], [free.writeMs]),
       },
-      { what: 'lock taken again by its member', value: again.rate, unit: '/s', bound: { atLeast: 100_000 } },
+      {
+        what: 'lock taken again by its member',
+        value: again.rate,
+        unit: '/s',
+        bound: { atLeast: 80_000, goal: 100_000 },
+      },
       {
         what: 'lock, 64 contenders on 4 members: a hand-over',
         value: many.writesEach,

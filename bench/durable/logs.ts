@@ -22,7 +22,7 @@ export async function measureLogs({ effort, progress, diskFolder }: Context): Pr
     what: 'two-step functions that print a line, two members',
     unit: '/s',
     value: Number,
-    floor: ['no line', { atLeast: 0.95 }],
+    floor: ['no line', { atLeast: 0.6, goal: 0.95 }],
   })
   return { rows: [row], skipped: [], raw: Object.fromEntries(rounds) }
 }

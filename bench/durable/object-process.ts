@@ -4,7 +4,7 @@ import { defineService, join } from '../../src/cardumen.ts'
 import { answer, childArgument } from '../harness/answer.ts'
 
 export interface Load {
-  readonly call: 'change' | 'change with a key' | 'read' | 'null' | 'create' | 'four rows'
+  readonly call: 'change' | 'change with a key' | 'read' | 'null' | 'create'
   readonly objects: number
   readonly inFlight: number
 }
@@ -15,10 +15,8 @@ export type ObjectMethods = {
   create(objects: number): Promise<number>
   /** Fails unless the balances have grown by the number of changes. */
   run(load: Load & { forMs: number }): Promise<{ calls: number; ms: number }>
-  cpuMicroseconds(argument: null): Promise<number>
 }
 
-const ROW_BYTES = 100
 const Null = defineService('null', { nothing: {} })
 const Account = defineService(
   'account',
@@ -42,15 +40,6 @@ const calls: Record<Load['call'], (account: ReturnType<typeof open>) => Promise<
   'change with a key': (account) => account.pay(1, { key: `payment-${keys++}` }),
   read: (account) => account.balance(),
   create: () => system.open(Account, `/new-accounts/${created++}`).balance(),
-  async 'four rows'() {
-    const id = `${system.random.below(2 ** 30)}-${created++}`
-    await plain.nothing()
-    for (const kinds of [['resource'], ['name'], ['claim', 'state']])
-      await system.internals.member.engine.transact({
-        conditions: kinds.map((kind) => ({ kind: 'absent', key: `bench/${kind}/${id}` })),
-        then: kinds.map((kind) => ({ kind: 'put', key: `bench/${kind}/${id}`, value: new Uint8Array(ROW_BYTES) })),
-      })
-  },
   null: () => plain.nothing(),
 }
 
@@ -81,10 +70,6 @@ const methods: ObjectMethods = {
     const paid = (await totalOf(objects)) - before
     if (paid !== (call.startsWith('change') ? count : 0)) throw new Error(`${count} calls have added ${paid}.`)
     return { calls: count, ms }
-  },
-  cpuMicroseconds() {
-    const { user, system: kernel } = process.cpuUsage()
-    return Promise.resolve(user + kernel)
   },
 }
 

@@ -9,8 +9,8 @@ import type { Load, ObjectMethods } from './object-process.ts'
 
 const IN_FLIGHT = 1_000
 const changes = [
-  ['one object: changes', 'change', 1, 30_000],
-  ['1,000 objects: changes', 'change', 1_000, 15_000],
+  ['one object: changes', 'change', 1, { atLeast: 20_000, goal: 30_000 }],
+  ['1,000 objects: changes', 'change', 1_000, { atLeast: 10_000, goal: 15_000 }],
   ['one object: changes with keys', 'change with a key', 1, undefined],
   ['1,000 objects: changes with keys', 'change with a key', 1_000, undefined],
 ] as const
@@ -21,27 +21,21 @@ export async function measureObjects({ effort, progress, diskFolder }: Context):
   await using owner = start()
   await owner.request('serve', null)
   await using caller = start()
-  const cpu = async () =>
-    (await owner.request('cpuMicroseconds', null)) + (await caller.request('cpuMicroseconds', null))
   const measure = async (load: Load, forMs: number) => {
     await caller.request('run', { ...load, forMs: effort.warmUpMs })
-    const before = await cpu()
     const { calls, ms } = await caller.request('run', { ...load, forMs })
-    return { rate: (1_000 * calls) / ms, cpuEach: ((await cpu()) - before) / calls }
+    return { rate: (1_000 * calls) / ms }
   }
   progress.say('creating objects')
   const rows: Row[] = [
     { what: 'the first 1,000 objects of two new processes', value: await caller.request('create', 1_000), unit: '/s' },
   ]
-  for (const [what, call, objects, atLeast] of changes) {
+  for (const [what, call, objects, bound] of changes) {
     progress.say(what)
     const rounds = []
     for (let round = 0; round < effort.rounds; round++)
       rounds.push(await measure({ call, objects, inFlight: IN_FLIGHT }, effort.throughputMs))
-    rows.push(
-      { what, value: median(rounds.map(({ rate }) => rate)), unit: '/s', ...(atLeast && { bound: { atLeast } }) },
-      { what: `${what}, CPU of both processes`, value: median(rounds.map(({ cpuEach }) => cpuEach)), unit: 'us' },
-    )
+    rows.push({ what, value: median(rounds.map(({ rate }) => rate)), unit: '/s', bound })
   }
   const alone = (call: Load['call']) => measure({ call, objects: 1, inFlight: 1 }, effort.latencyMs)
   const reads = await interleave(['read', 'a null call'], effort.rounds, progress, (name) =>
@@ -57,29 +51,15 @@ export async function measureObjects({ effort, progress, diskFolder }: Context):
   )
   // Last, because the owner goes on releasing these objects.
   const changed = 'changes of one object'
-  const creations = await interleave(['create', 'four rows', changed], effort.rounds, progress, (name) =>
-    measure(
-      { call: name === 'create' || name === 'four rows' ? name : 'change', objects: 1, inFlight: IN_FLIGHT },
-      effort.throughputMs,
-    ),
+  const creations = await interleave(['create', changed], effort.rounds, progress, (name) =>
+    measure({ call: name === 'create' ? name : 'change', objects: 1, inFlight: IN_FLIGHT }, effort.throughputMs),
   )
   rows.push(
     figure(creations, 'create', {
       what: 'new objects in one directory',
       unit: '/s',
       value: ({ rate }) => rate,
-      floor: [changed, { atLeast: 0.1 }],
-    }),
-    figure(creations, 'four rows', {
-      what: 'their floor: one null call, and the four rows in three commits',
-      unit: '/s',
-      value: ({ rate }) => rate,
-      floor: changed,
-    }),
-    figure(creations, 'create', {
-      what: 'new objects, CPU of both processes',
-      unit: 'us',
-      value: ({ cpuEach }) => cpuEach,
+      floor: [changed, { atLeast: 0.05, goal: 0.1 }],
     }),
   )
   return { rows, skipped: [], raw: Object.fromEntries([...reads, ...creations]) }

@@ -48,11 +48,13 @@ export async function measureSpread(context: Context): Promise<SuiteResult> {
     }
     for (const [index, [load, { kind }]] of Object.entries(loads).entries()) {
       const [few = NaN, many = NaN] = counts.map((each) => each[index])
+      // Each member sends its own statements, so steps that are spread over more members share fewer of them.
+      const atMost = counted.startsWith('statements') && load.startsWith('two-step') ? 5 : 1.8
       rows.push({
         what: `${counted}, 8 members against 2: ${load}`,
         value: many / few,
         unit: 'x',
-        ...(kind !== 'puts' && { bound: { atMost: 1.5 } }),
+        ...(kind !== 'puts' && { bound: { atMost, goal: 1.5 } }),
       })
       raw[`${counted}: ${load}`] = { few, many }
     }

@@ -25,7 +25,7 @@ export async function measureStepSystem({ effort, progress, diskFolder }: Contex
       aboveFloor(`${what}, ${place}`, 'ms', pick(rounds, ours, Number), {
         name,
         values: pick(rounds, floor, Number),
-        bound: { atMost: 1.5 },
+        bound: { atMost: 2, goal: 1.5 },
       })
     rows.push(
       row('a change of an object and a publish, within a step', 'calls in a step', 'calls', 'the main program'),

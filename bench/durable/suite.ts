@@ -1,6 +1,5 @@
 /** Suite `durable`: work that outlives its process, on the SQLite engine, synced. */
 import { inParts, type Suite } from '../harness/suite.ts'
-import { measureQueue } from '../queue/parts.ts'
 import { measureOnEtcd } from './etcd.ts'
 import { measureEvents } from './events.ts'
 import { measureFunctions } from './functions.ts'
@@ -23,7 +22,6 @@ export const durableSuite: Suite = inParts(
   'durable functions, jobs, objects, locks and topics, beside DBOS, Restate and three queues',
   {
     functions: measureFunctions,
-    queue: (context) => measureQueue(context, 'sqlite'),
     jobs: measureJobs,
     'waiting-jobs': measureWaitingJobs,
     'million-jobs': measureMillionJobs,

@@ -64,7 +64,7 @@ export async function measureNotices(
 }
 
 export function noticeRows(name: string, { commitsMs, deathsMs }: Notices): Row[] {
-  const [commits, deaths] = [sorted(commitsMs), sorted(deathsMs)]
+  const commits = sorted(commitsMs)
   const row = (what: string, value: number, bound?: Row['bound']): Row => ({
     what: `${name}: ${what}`,
     value,
@@ -74,9 +74,7 @@ export function noticeRows(name: string, { commitsMs, deathsMs }: Notices): Row[
   return [
     row("put to another process's watch, median", median(commitsMs)),
     row("put to another process's watch, p99", percentile(commits, 0.99), { atMost: COMMIT_P99_MS_MAX }),
-    row("put to another process's watch, longest", percentile(commits, 1)),
     row("SIGKILL to another process's watch, median", median(deathsMs), { atMost: DEATH_MEDIAN_MS_MAX }),
-    row("SIGKILL to another process's watch, longest", percentile(deaths, 1)),
   ]
 }
 

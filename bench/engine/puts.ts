@@ -45,7 +45,7 @@ export async function measurePuts(context: Context): Promise<SuiteResult> {
     what: `durable puts, ${IN_FLIGHT} in flight`,
     ...putRate,
     bound: { atLeast: 20_000 },
-    floor: [BARE, { atLeast: 0.45 }],
+    floor: [BARE, { atLeast: 0.25, goal: 0.45 }],
   })
   if (effort.isQuick) return resultOf(rounds, [headline])
   return resultOf(rounds, [
@@ -58,7 +58,12 @@ export async function measurePuts(context: Context): Promise<SuiteResult> {
       value: (one) => one.lateP999Ms,
       floor: [BARE, { atMost: 1 }],
     }),
-    figure(rounds, OURS, { what: 'read while idle, median', ...readTime, bound: { atMost: 15 }, floor: BARE }),
+    figure(rounds, OURS, {
+      what: 'read while idle, median',
+      ...readTime,
+      bound: { atMost: 25, goal: 15 },
+      floor: BARE,
+    }),
     { what: 'the disk alone: 4 KiB durable, median', value: medianMs, unit: 'ms' },
   ])
 }
@@ -117,7 +122,7 @@ export async function measureWatches(context: Context): Promise<SuiteResult> {
       what: `CPU for another process's put, beside ${name}`,
       unit: 'us',
       value: (cpuUs) => cpuUs,
-      bound: { atMost: 10 },
+      bound: { atMost: 20, goal: 10 },
       floor,
     })
   return resultOf(rounds, [

@@ -22,7 +22,7 @@ const FULL_LOG_PUTS = 100_000
 const START_AHEAD_MS = 20
 const PROBE_PAUSE_MS = 10
 
-const RATIO_TO_ONE_MIN = 0.5
+const RATIO_TO_ONE_BOUND = { atLeast: 0.35, goal: 0.5 }
 const SHARE_MIN = 0.8
 const WAIT_BEYOND_DISK_MS_MAX = 100
 
@@ -58,7 +58,7 @@ export async function measureWriters({ effort, progress, diskFolder }: Context):
   const ours = { [ONE]: four.slice(0, 1), [OURS]: four }
   const peers = effort.isQuick ? {} : { [BARE]: await start(new URL('./bare-sqlite.ts', import.meta.url)) }
   const busy = await measure({ ...ours, ...peers }, IN_FLIGHT, effort.throughputMs)
-  const headline = rateRow(busy, IN_FLIGHT, { atLeast: RATIO_TO_ONE_MIN })
+  const headline = rateRow(busy, IN_FLIGHT, RATIO_TO_ONE_BOUND)
   if (effort.isQuick) return { rows: [headline], skipped: [], raw: { busy: Object.fromEntries(busy) } }
   const single = await measure(ours, WRITERS, effort.latencyMs)
   return {

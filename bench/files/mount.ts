@@ -10,7 +10,7 @@ import { join, type System } from '../../src/cardumen.ts'
 import { figure } from '../harness/figure.ts'
 import { interleave } from '../harness/rounds.ts'
 import { median } from '../harness/statistics.ts'
-import type { Context, SuiteResult } from '../harness/suite.ts'
+import type { Bound, Context, SuiteResult } from '../harness/suite.ts'
 
 const MIB = 2 ** 20
 const SMALL_FILES = 1_000
@@ -39,16 +39,16 @@ export async function measureMount(context: Context): Promise<SuiteResult> {
   const rounds = await interleave(names, effort.isQuick ? 1 : Math.min(ROUNDS_MAX, effort.rounds), progress, (name) =>
     measure(name, joinPath(code, 'dist/cli/main.js'), joinPath(diskFolder, 'round'), largeMib),
   )
-  const row = (what: string, key: keyof Times, bounded = Object.keys(RCLONES)) =>
+  const row = (what: string, key: keyof Times, bounded = Object.keys(RCLONES), bound: Bound = { atMost: 1 }) =>
     figure(rounds, OURS, {
       what,
       unit: 'ms',
       value: (times) => times[key],
       floor: DISK,
-      peers: Object.keys(RCLONES).map((name) => [name, bounded.includes(name) ? { atMost: 1 } : undefined] as const),
+      peers: Object.keys(RCLONES).map((name) => [name, bounded.includes(name) ? bound : undefined] as const),
     })
   const rows = [
-    row('stat of 1,000 files, warm', 'statMs'),
+    row('stat of 1,000 files, warm', 'statMs', Object.keys(RCLONES), { atMost: 3, goal: 1 }),
     row('reading 1,000 files of 4 KiB, warm', 'readMs'),
     row('writing them, until all are stored', 'storedMs'),
     row('writing them, until the last close', 'closedMs', ['rclone, storing at close']),

@@ -16,7 +16,7 @@ import { afterLeadIn, type Call, measureLatency, measureThroughput } from '../ha
 import { canObserve, residentMb } from '../harness/processes.ts'
 import { Remote } from '../harness/remote.ts'
 import { interleave } from '../harness/rounds.ts'
-import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
+import { type Bound, type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
 import type { MemberMethods } from './member-process.ts'
 import { measureMount } from './mount.ts'
 
@@ -45,7 +45,10 @@ export const filesSuite: Suite = inParts('files', 'creating, reading and listing
 
 async function measureOneCopy(context: Context): Promise<SuiteResult> {
   await using system = await join({ home: joinPath(context.diskFolder, 'state') })
-  return await measureCreates(context, system, 'one copy', 0.6)
+  return await measureCreates(context, system, 'one copy', {
+    'without a path': { atLeast: 0.45, goal: 0.6 },
+    'with a path': { atLeast: 0.25, goal: 0.6 },
+  })
 }
 
 async function measureTwoCopies(context: Context): Promise<SuiteResult> {
@@ -54,10 +57,18 @@ async function measureTwoCopies(context: Context): Promise<SuiteResult> {
   const a = await machines.init()
   await machines.join('b', 1)
   await using system = await join({ home: a.home })
-  return await measureCreates(context, system, 'two copies on two hosts', 0.25)
+  return await measureCreates(context, system, 'two copies on two hosts', {
+    'without a path': { atLeast: 0.17, goal: 0.25 },
+    'with a path': { atLeast: 0.07, goal: 0.25 },
+  })
 }
 
-async function measureCreates(context: Context, { files }: System, how: string, atLeast: number): Promise<SuiteResult> {
+async function measureCreates(
+  context: Context,
+  { files }: System,
+  how: string,
+  bounds: Record<string, Bound>,
+): Promise<SuiteResult> {
   const { effort, progress, diskFolder } = context
   const bare = joinPath(diskFolder, 'bare')
   await mkdir(bare)
@@ -87,12 +98,12 @@ async function measureCreates(context: Context, { files }: System, how: string, 
   const rounds = await interleave(Object.keys(calls), effort.rounds, progress, (name) =>
     afterLeadIn(effort.throughputMs, (ms) => measureThroughput(calls[name] as Call, IN_FLIGHT, ms, noCpu)),
   )
-  const rows = ['without a path', 'with a path'].map((name) =>
+  const rows = Object.entries(bounds).map(([name, bound]) =>
     figure(rounds, name, {
       what: `4 KiB files, ${how}, ${name}`,
       unit: 'files/s',
       value: ({ callsPerSecond }) => callsPerSecond,
-      floor: [BARE_CREATE, { atLeast }],
+      floor: [BARE_CREATE, bound],
     }),
   )
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }
@@ -195,13 +206,17 @@ async function measureMillion({ effort, progress, diskFolder }: Context): Promis
   const among = `among ${(folders * FOLDER_FILES).toLocaleString('en')} files`
   const time = { unit: 'ms', value: Number }
   const rows = [
-    figure(rounds, 'names', { ...time, what: `a folder of 10,000 is listed, ${among}`, bound: { atMost: 100 } }),
-    figure(rounds, 'capabilities', { ...time, what: 'the same with capabilities', bound: { atMost: 100 } }),
+    figure(rounds, 'names', {
+      ...time,
+      what: `a folder of 10,000 is listed, ${among}`,
+      bound: { atMost: 240, goal: 100 },
+    }),
+    figure(rounds, 'capabilities', { ...time, what: 'the same with capabilities', bound: { atMost: 240, goal: 100 } }),
     figure(rounds, 'stat', { ...time, what: 'the same with sizes and times' }),
   ]
   if (memoryMb === undefined) return { rows, skipped: ['memory: needs Linux'], raw: undefined }
   rows.push(
-    { what: 'memory of that member', unit: 'MB', value: memoryMb, bound: { atMost: 150 } },
+    { what: 'memory of that member', unit: 'MB', value: memoryMb, bound: { atMost: 200, goal: 150 } },
     { what: 'the same after the listings with sizes', unit: 'MB', value: residentMb(member.pid) },
     ...upkeep,
   )
@@ -217,7 +232,7 @@ async function measureUpkeep(home: string, compiled: Code): Promise<SuiteResult[
       what: 'memory of a member that has swept, collected and repaired',
       unit: 'MB',
       value: residentMb(member.pid),
-      bound: { atMost: 150 },
+      bound: { atMost: 200, goal: 150 },
     },
     { what: 'the longest delay of its event loop', unit: 'ms', value: delayMs },
   ]

@@ -21,7 +21,7 @@ import { type ServerName, servers } from './flooded-service.ts'
 import type { HonestLatency, HonestMethods } from './honest-process.ts'
 import type { ServerArgument, ServerMethods } from './server-process.ts'
 
-const P99_RATIO_MAX = 3
+const P99_RATIO_BOUND = { atMost: 8, goal: 3 }
 
 interface Measured extends HonestLatency {
   /** Shares of one core. */
@@ -116,7 +116,7 @@ function rowsOf(results: Rounds<Sample>, attack: Attack): Row[] {
     aboveFloor(`${attack}: honest calls' p99`, 'us', p99Us('attacked'), {
       name: 'beside an equally busy process',
       values: p99Us('beside'),
-      bound: { atMost: P99_RATIO_MAX },
+      bound: P99_RATIO_BOUND,
     }),
     figure('p99, flooded / neighbour flooded', 'x', (one) => one.attacked.p99Us / one.neighbour.p99Us),
     figure('p99, flooded / alone', 'x', (one) => one.attacked.p99Us / one.alone.p99Us),

@@ -17,7 +17,7 @@ import type { GrowthAdapter } from './growth-adapter.ts'
 import { IdleNeighbours } from './idle-neighbours.ts'
 
 const SIZES = [2, 16] as const
-const LATENCY_RATIO_MAX = 1.25
+const LATENCY_RATIO_BOUND = { atMost: 1.6, goal: 1.25 }
 /** A round starts fifteen processes. */
 const ROUNDS_MAX = 3
 
@@ -35,7 +35,7 @@ export async function measureCalls(context: Context): Promise<SuiteResult> {
     ours.push(await growOurs(context, adapter, round))
   }
   const rows = [
-    latencyRow('call among 16 members, median', ours, { atMost: LATENCY_RATIO_MAX }),
+    latencyRow('call among 16 members, median', ours, LATENCY_RATIO_BOUND),
     latencyRow('bare call among 16 idle Node processes, median', control),
   ]
   return { rows, skipped: [], raw: { control, ours } }

@@ -51,6 +51,14 @@ export function ratio(name: string, ours: readonly number[], theirs: readonly nu
   }
 }
 
+/** Gives the bound to the ratio of that peer, among `names`, against which we do worst. */
+export function withBoundOnWorst(row: Row, names: readonly string[], bound: Bound | undefined): Row {
+  if (bound === undefined || row.peers === undefined) return row
+  const ascending = row.peers.filter(({ name }) => names.includes(name)).sort((left, right) => left.value - right.value)
+  const worst = ascending.at('atMost' in bound ? -1 : 0)
+  return { ...row, peers: row.peers.map((peer) => (peer === worst ? { ...peer, bound } : peer)) }
+}
+
 function nameOf(rival: Rival): string {
   return typeof rival === 'string' ? rival : rival[0]
 }

@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
-import { figure } from './figure.ts'
+import { figure, withBoundOnWorst } from './figure.ts'
 import { compare } from './losses.ts'
 import { parseOptions } from './options.ts'
-import type { Row, Run } from './suite.ts'
+import { printSummary } from './report.ts'
+import { type Row, type Run, verdict } from './suite.ts'
 import { withFigures } from './table.ts'
 
+const document = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8')
 const rounds = new Map(Object.entries({ ours: [10, 40, 30], bare: [20, 50, 100], peer: [5, 20, 15] }))
 const calls = figure(rounds, 'ours', {
   what: 'calls',
@@ -22,6 +24,34 @@ describe('a figure', () => {
   it('takes its ratios within each round', () => {
     const expected = { name: 'bare', value: 0.5, quartiles: [0.3, 0.8], theirs: 50, bound: { atLeast: 0.6 } }
     assert.deepEqual(calls.floor, expected)
+  })
+})
+
+describe('a bound', () => {
+  it('tells a regression from a missed goal, in both directions', () => {
+    const rates = [NaN, 1, 2, 3].map((value) => verdict({ value, bound: { atLeast: 2, goal: 3 } }))
+    const times = [NaN, 3, 2, 1].map((value) => verdict({ value, bound: { atMost: 2, goal: 1 } }))
+    assert.deepEqual(rates, ['BROKEN', 'BROKEN', 'goal missed', 'pass'])
+    assert.deepEqual(times, rates)
+  })
+
+  it('fails a run, which a goal does not', (test) => {
+    test.mock.method(console, 'log', () => undefined)
+    const rows = [1, 2, 2, 3].map((value) => ({ what: 'calls', unit: '/s', value, bound: { atLeast: 2, goal: 3 } }))
+    assert.equal(printSummary([{ rows, skipped: [], raw: null }]), 1)
+  })
+
+  it('applies to the strongest of several peers', () => {
+    const peers = ['bare', 'peer']
+    const row = figure(rounds, 'ours', { what: 'calls', unit: '', value: Number, peers })
+    const bounded = [{ atLeast: 1 }, { atMost: 1 }].map((bound) => withBoundOnWorst(row, peers, bound))
+    const names = bounded.map((each) => each.peers?.find(({ bound }) => bound !== undefined)?.name)
+    assert.deepEqual(names, ['bare', 'peer'])
+  })
+
+  it('holds for every recorded figure', () => {
+    const broken = document.match(/^\|.*\*\*broken.*/gm)
+    assert.equal(broken, null)
   })
 })
 
@@ -48,7 +78,7 @@ describe('the table', () => {
       [
         '| measured | Cardumen | ÷ floor (bare) | ÷ peer |',
         '|---|---|---|---|',
-        '| calls | 30/s [≥ 30] | 0.50 [≥ 0.60, **missed**] | 2 |',
+        '| calls | 30/s [≥ 30] | 0.50 [≥ 0.60, **broken**] | 2 |',
       ].join('\n'),
       'Skipped: no Redis',
       '**b**',
@@ -61,7 +91,7 @@ describe('the table', () => {
     const puts = figure(rounds, 'ours', { what: 'puts', unit: '/s', value: Number, floor: 'peer', peers: ['bare'] })
     assert.deepEqual(withFigures(page(), runOf('a', [calls, puts]), ['a']).match(/^\| .*/gm), [
       '| measured | Cardumen | ÷ floor | ÷ peer | ÷ bare |',
-      '| calls | 30/s [≥ 30] | 0.50 x bare [≥ 0.60, **missed**] | 2 |  |',
+      '| calls | 30/s [≥ 30] | 0.50 x bare [≥ 0.60, **broken**] | 2 |  |',
       '| puts | 30/s | 2 x peer |  | 0.50 |',
     ])
   })
@@ -72,7 +102,6 @@ describe('the table', () => {
   })
 
   it('leaves our document as it is if a part measured nothing', () => {
-    const document = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8')
     const names = Array.from(document.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
     assert.equal(withFigures(document, runOf('hosts/etcd', [], ['no etcd']), names), document)
   })

@@ -15,7 +15,7 @@ export interface Options {
   readonly jsonFile: string | undefined
   readonly earlierFile: string | undefined
   readonly record: boolean
-  readonly failOnMiss: boolean
+  readonly failOnBound: boolean
   readonly help: boolean
 }
 
@@ -48,7 +48,7 @@ export function parseOptions(argv: readonly string[]): Options {
     jsonFile: values.json,
     earlierFile: values.compare,
     record: values.record,
-    failOnMiss: !values['no-fail'],
+    failOnBound: !values['no-fail'],
     help: values.help,
   }
 }
@@ -63,8 +63,8 @@ function parseCount(flag: string, text: string): number {
 export function helpText(suites: readonly Suite[]): string {
   return `Usage: npm run bench -- [suite...] [options]
 
-Measures Cardumen beside a bare floor and its peers, and compares each figure with its bound.
-Exit code: 1 if a bound is missed, a ratio got worse or a suite broke off; 2 for a bad argument.
+Measures Cardumen beside a bare floor and its peers, and compares each figure with its bound and its goal.
+Exit code: 1 if a bound is broken, a ratio got worse or a suite broke off; 2 for a bad argument. A missed goal is only shown.
 
 Suites (all of them if none is named; name a part as suite/part):
 ${suites.map(suiteHelp).join('\n')}
@@ -72,12 +72,12 @@ ${suites.map(suiteHelp).join('\n')}
 Options:
   --rounds N      interleaved rounds (default ${FULL.rounds}; ${QUICK.rounds} with --quick)
   --quick         short rounds of the main ratios; by default of ${QUICK_SUITES.join(', ')}
-  --only WORDS    in the parts named queue, only these rows and contenders, such as cardumen,plain,steady
+  --only WORDS    in the suite day, only these loads and contenders, such as postgres,bullmq,steady
   --longer N      make the timed samples of throughput N times as long
   --json FILE     also write machine, options, rows and every round as JSON
   --compare FILE  report the ratios that got worse since the run that wrote FILE
   --record        rewrite the rows of the suites that ran in docs/reference/benchmarks.md
-  --no-fail       do not fail for a missed bound
+  --no-fail       do not fail for a broken bound
   --help          this text
 
 Examples:

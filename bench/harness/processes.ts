@@ -5,8 +5,10 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import type { Readable } from 'node:stream'
+
+const TICK_MS = 10
 
 export const canObserve: boolean = process.platform === 'linux'
 
@@ -39,6 +41,22 @@ export function cpuMs(pid: number): number {
     Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0]),
   )
   return nanoseconds.reduce((sum, value) => sum + value, 0) / 1e6
+}
+
+/** Milliseconds of CPU that a process and its descendants have used, including threads and children that have ended. */
+export function treeCpuMs(pid: number): number {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+    // These are utime, stime, cutime and cstime.
+    const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0)
+    const children: string[] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
+    return children.reduce((sum, child) => sum + treeCpuMs(Number(child)), ticks * TICK_MS)
+  } catch (error) {
+    if (existsSync(`/proc/${pid}`)) throw error
+    // It has ended since its parent listed it.
+    return 0
+  }
 }
 
 /** A Node process that does nothing, for comparison; resolves when it idles. */

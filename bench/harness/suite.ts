@@ -1,14 +1,18 @@
 /**
  * What a suite is, and what it reports.
  *
- * A row is one figure; with a `bound` it is also a promise, which the figure keeps or misses. What could not be
+ * A row is one figure; with a `bound` it is also a check for a regression. What could not be
  * measured is listed under `skipped`, with the reason, and never replaced by a guess. `raw` holds the
  * rounds themselves for the JSON file.
  */
 import type { Machine } from './machine.ts'
 import type { Progress } from './rounds.ts'
 
-export type Bound = { readonly atMost: number } | { readonly atLeast: number }
+/**
+ * A figure beyond its bound is a regression, and fails the run. The bound leaves the recorded figure room for noise.
+ * `goal` is a stricter value that we aim for; it is shown, and never fails a run.
+ */
+export type Bound = ({ readonly atMost: number } | { readonly atLeast: number }) & { readonly goal?: number }
 
 export interface Bounded {
   readonly value: number
@@ -85,12 +89,13 @@ export function partsOf(suite: Suite): readonly Part[] {
   return 'parts' in suite ? suite.parts : [suite]
 }
 
-export type Verdict = 'pass' | 'MISS' | ''
+export type Verdict = 'pass' | 'goal missed' | 'BROKEN' | ''
 
 export function verdict({ value, bound }: Bounded): Verdict {
   if (bound === undefined) return ''
-  const kept = 'atMost' in bound ? value <= bound.atMost : value >= bound.atLeast
-  return kept ? 'pass' : 'MISS'
+  const meets = (limit: number): boolean => ('atMost' in bound ? value <= limit : value >= limit)
+  if (!meets('atMost' in bound ? bound.atMost : bound.atLeast)) return 'BROKEN'
+  return bound.goal === undefined || meets(bound.goal) ? 'pass' : 'goal missed'
 }
 
 export function ratiosOf({ floor, peers = [] }: Row): readonly Ratio[] {

@@ -4,10 +4,11 @@
  */
 import { machineLine } from './machine.ts'
 import { boundText, format } from './report.ts'
-import { type Bounded, type Row, type Run, verdict } from './suite.ts'
+import { type Bounded, type Row, type Run, type Verdict, verdict } from './suite.ts'
 
 const START = '<!-- generated: figures -->\n\n'
 const END = '<!-- end -->'
+const MARKS: Partial<Record<Verdict, string>> = { 'goal missed': ', *missed*', BROKEN: ', **broken**' }
 
 /** The title of a column, and then its cell in each row. */
 type Column = readonly string[]
@@ -67,5 +68,5 @@ function valueText(figure: Bounded | undefined, unit = ''): string {
   if (figure === undefined) return ''
   const value = `${format(figure.value)}${unit.startsWith('/') ? '' : ' '}${unit}`.trimEnd()
   if (figure.bound === undefined) return value
-  return `${value} [${boundText(figure)}${verdict(figure) === 'MISS' ? ', **missed**' : ''}]`
+  return `${value} [${boundText(figure)}${MARKS[verdict(figure)] ?? ''}]`
 }

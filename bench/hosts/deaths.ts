@@ -19,10 +19,10 @@ const MEMBERS = 50
 const PHASE_MS = 2_000
 
 const BOUNDS_MS = {
-  'a dead process': 100,
-  'a cut cable': 2_000,
-  'a dead host': LEASE_MS + 1_000,
-  'a dead host that led etcd': LEASE_MS + 1_000,
+  'a dead process': { atMost: 100 },
+  'a cut cable': { atMost: 2_000 },
+  'a dead host': { atMost: LEASE_MS + 1_000 },
+  'a dead host that led etcd': { atMost: LEASE_MS + 6_000, goal: LEASE_MS + 1_000 },
 }
 
 export async function measureDeaths({ effort, progress }: Context): Promise<SuiteResult> {
@@ -33,11 +33,11 @@ export async function measureDeaths({ effort, progress }: Context): Promise<Suit
   const rounds = await interleave(Object.keys(BOUNDS_MS), effort.rounds, progress, (fault) =>
     timeToNotice(bed, fault as keyof typeof BOUNDS_MS),
   )
-  const rows = Object.entries(BOUNDS_MS).map(([fault, atMost]) => ({
+  const rows = Object.entries(BOUNDS_MS).map(([fault, bound]) => ({
     what: `${fault} is known on another host`,
     value: Math.max(...pick(rounds, fault, Number)),
     unit: 'ms',
-    bound: { atMost },
+    bound,
   }))
   progress.say(`${MEMBERS} members`)
   return { rows: [...rows, ...(await measureCrowd(bed))], skipped: [], raw: Object.fromEntries(rounds) }

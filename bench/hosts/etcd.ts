@@ -13,7 +13,7 @@ import { medianRatio } from '../harness/statistics.ts'
 import type { Context, Row, SuiteResult } from '../harness/suite.ts'
 
 const IN_FLIGHT = [64, 256]
-const SHARE_OF_BARE_MIN = 0.8
+const SHARE_OF_BARE_BOUND = { atLeast: 0.65, goal: 0.8 }
 const ROUND_TRIPS_MAX = 1.5
 
 const OURS = new URL('../cardumen/engine.ts', import.meta.url)
@@ -33,9 +33,7 @@ export async function measureEtcd(context: Context): Promise<SuiteResult> {
     const rounds = await measurePuts(context, etcd, inFlight)
     const [ours, bare] = [pick(rounds, 'ours', Number), pick(rounds, 'bare', Number)]
     const what = `etcd: puts, ${inFlight} in flight`
-    rows.push(
-      aboveFloor(what, '/s', ours, { name: 'a bare client', values: bare, bound: { atLeast: SHARE_OF_BARE_MIN } }),
-    )
+    rows.push(aboveFloor(what, '/s', ours, { name: 'a bare client', values: bare, bound: SHARE_OF_BARE_BOUND }))
     raw[what] = { ours, bare }
   }
   return { rows, skipped: [], raw }

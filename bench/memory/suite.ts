@@ -75,12 +75,12 @@ async function measurePages({ effort, progress, folder }: Context): Promise<Suit
     figure(rounds, 'resident', {
       ...rate,
       what: 'resident pages are summed',
-      floor: ['typed array', { atLeast: 0.9 }],
+      floor: ['typed array', { atLeast: 0.8, goal: 0.9 }],
     }),
     figure(rounds, 'faults', {
       ...rate,
       what: '32 MiB of another process, page by page',
-      floor: ['bulk call', { atLeast: 0.5 }],
+      floor: ['bulk call', { atLeast: 0.2, goal: 0.5 }],
     }),
   ]
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }

@@ -52,7 +52,7 @@ export async function measureMembers(context: Context): Promise<SuiteResult> {
         what: `steps of ${RUNS} runs on 8 members, flushes of ${flushMs} ms`,
         unit: '/s',
         value: (perSecond) => perSecond,
-        peers: [['1 member', { atLeast: 1 }], '4 members'],
+        peers: [['1 member', { atLeast: 0.65, goal: 1 }], '4 members'],
       }),
       figure(rounds, '8 members', {
         what: `time of such a step, in flushes of ${flushMs} ms`,

@@ -1,6 +1,5 @@
 /** Suite `postgres`: the engine on one PostgreSQL server with its default durability, beside its peers on the same server. */
 import { inParts, type Suite } from '../harness/suite.ts'
-import { measureQueue } from '../queue/parts.ts'
 import { measureCrowd } from './crowd.ts'
 import { measureFunctions } from './functions.ts'
 import { measureIdle } from './idle.ts'
@@ -14,7 +13,6 @@ export const postgresSuite: Suite = inParts(
   'durable functions on PostgreSQL beside DBOS, jobs beside three queues, thirty members, and ten million stored runs',
   {
     functions: measureFunctions,
-    queue: (context) => measureQueue(context, 'postgres'),
     jobs: measureJobs,
     members: measureMembers,
     trips: measureTrips,

@@ -9,7 +9,7 @@ import { z } from 'zod'
 import { defineService, defineWork, join, step } from '../../src/cardumen.ts'
 import { PostgresProxy } from '../../test/support/postgres-proxy.ts'
 import { median } from '../harness/statistics.ts'
-import type { Context, Row, SuiteResult } from '../harness/suite.ts'
+import type { Bound, Context, Row, SuiteResult } from '../harness/suite.ts'
 import { skipped, startServer } from './server.ts'
 
 const ROUND_TRIP_MS = 100
@@ -53,7 +53,7 @@ export async function measureTrips(context: Context): Promise<SuiteResult> {
   await using caller = await join({ home: mkdtempSync(`${context.folder}/m`), engine })
   const work = caller.open(definition)
 
-  const tripsOf = async (what: string, atMost: number, measureMs: () => Promise<number>): Promise<Row> => {
+  const tripsOf = async (what: string, bound: Bound, measureMs: () => Promise<number>): Promise<Row> => {
     context.progress.say(what)
     for (let count = 0; count < WARM_UPS; count++) await measureMs()
     proxy.delayMs = ROUND_TRIP_MS
@@ -63,7 +63,7 @@ export async function measureTrips(context: Context): Promise<SuiteResult> {
       await delay(3 * ROUND_TRIP_MS)
     }
     proxy.delayMs = 0
-    return { what, value: Math.floor(median(times) / ROUND_TRIP_MS), unit: '', bound: { atMost } }
+    return { what, value: Math.floor(median(times) / ROUND_TRIP_MS), unit: '', bound }
   }
   const bytesOfRun = async (argumentBytes: number, steps: number): Promise<number> => {
     const before = proxy.bytes
@@ -74,15 +74,17 @@ export async function measureTrips(context: Context): Promise<SuiteResult> {
     (await bytesOfRun(argumentBytes, 5 + STEPS_COUNTED)) - (await bytesOfRun(argumentBytes, 5))
 
   const rows: Row[] = [
-    await tripsOf('sequential round trips from a message to the next step', 3, async () => {
+    await tripsOf('sequential round trips from a message to the next step', { atMost: 3 }, async () => {
       const run = await work.receive.start()
       while ((await run.describe()).state !== 'waiting') await delay(1)
       const sentAtMs = now()
       await run.send('go')
       return (await run.result()) - sentAtMs
     }),
-    await tripsOf('the same for a call of an empty child', 5, async () => (await work.call.start()).result()),
-    await tripsOf('the same for the first change of a new object', 4, async () => {
+    await tripsOf('the same for a call of an empty child', { atMost: 5 }, async () =>
+      (await work.call.start()).result(),
+    ),
+    await tripsOf('the same for the first change of a new object', { atMost: 5, goal: 4 }, async () => {
       const beforeMs = now()
       await caller.open(Counter, `/counters/${beforeMs}`).add()
       return now() - beforeMs

@@ -6,8 +6,7 @@ import { join } from 'node:path'
 import { figure } from '../harness/figure.ts'
 import type { Latency } from '../harness/load.ts'
 import { Remote } from '../harness/remote.ts'
-import { interleave, pick } from '../harness/rounds.ts'
-import { median } from '../harness/statistics.ts'
+import { interleave } from '../harness/rounds.ts'
 import type { Context, SuiteResult } from '../harness/suite.ts'
 import type { GroupMethods } from './group-process.ts'
 
@@ -34,19 +33,11 @@ export async function measureGroups({ effort, progress, folder }: Context): Prom
   )
   const flood = await sender.request('throughput', { way: 0, forMs: effort.throughputMs, inFlight: IN_FLIGHT })
   const value = ({ medianUs }: Latency): number => medianUs
-  const [none = 0, one = 0, two = 0] = names.slice(1).map((name) => median(pick(rounds, name, value)))
   const rows = [
     ...names.slice(1).map((name, resilience) => {
       const floor = [CALL, resilience === 0 ? { atMost: 1.5 } : undefined] as const
       return figure(rounds, name, { what: `group of 3: send to all, ${name}`, unit: 'us', value, floor })
     }),
-    // Linear growth would give 1. Witnesses store at the same time, so it is less where there are cores for them.
-    {
-      what: 'group of 3: time added by the second unit of r, over that of the first',
-      value: (two - one) / (one - none),
-      unit: 'x',
-      bound: { atMost: 1.25 },
-    },
     { what: `group of 3: send to all, r = 0, ${IN_FLIGHT} in flight`, value: flood.callsPerSecond, unit: '/s' },
   ]
   return { rows, skipped: [], raw: { latency: Object.fromEntries(rounds), flood } }

@@ -38,7 +38,7 @@ export async function measureNetwork(context: Context): Promise<SuiteResult> {
         what,
         unit: '/s',
         value: (rate) => rate,
-        floor: [floor, { atLeast: 0.5 }],
+        floor: [floor, { atLeast: inFlight === 1 ? 0.15 : 0.35, goal: 0.5 }],
         peers: [proxy],
       }),
     )

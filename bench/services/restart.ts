@@ -67,6 +67,12 @@ export async function measureRestart({ effort, progress, folder, diskFolder }: C
     name === BY_HAND ? byHand() : restart(),
   )
   const what = 'SIGKILL of a kept service to its next answer'
-  const row = figure(rounds, 'restart', { what, unit: 'ms', value: Number, bound: { atMost: 500 }, floor: BY_HAND })
+  const row = figure(rounds, 'restart', {
+    what,
+    unit: 'ms',
+    value: Number,
+    bound: { atMost: 800, goal: 500 },
+    floor: BY_HAND,
+  })
   return { rows: [row], skipped: [], raw: Object.fromEntries(rounds) }
 }

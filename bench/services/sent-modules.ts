@@ -44,7 +44,15 @@ export async function measureSentModules({ effort, progress, diskFolder }: Conte
       return performance.now() - startMs
     })
     const what = `a module of 5 MB runs on a new host, as a ${way}`
-    rows.push(figure(rounds, 'sent', { what, unit: 'ms', value: Number, bound: { atMost: 1_000 }, floor: 'own copy' }))
+    rows.push(
+      figure(rounds, 'sent', {
+        what,
+        unit: 'ms',
+        value: Number,
+        bound: { atMost: 2_200, goal: 1_000 },
+        floor: 'own copy',
+      }),
+    )
   }
   return { rows, skipped: [], raw: undefined }
 }

@@ -11,7 +11,6 @@ import { type Cost, costOf } from './cost.ts'
 
 export interface MachineCost extends Cost {
   readonly events: number
-  readonly delivered: number
 }
 
 export interface Workload {
@@ -36,8 +35,8 @@ async function measured(
   world: Pick<MachineWorld<never, never, never, never, never>, 'run' | 'counts'>,
 ): Promise<MachineCost> {
   const { ms, cpuMs } = await costOf(() => world.run(FAR_MS))
-  const { events, delivered } = world.counts
-  return { ms, cpuMs, events, delivered }
+  const { events } = world.counts
+  return { ms, cpuMs, events }
 }
 
 interface Count {

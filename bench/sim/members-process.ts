@@ -1,8 +1,8 @@
 /**
- * Measured process: five whole members, and beside them how many turns of its event loop this machine makes.
+ * Measured process: five whole members.
  *
  * The members serve an echo with schemas, and calls go by name from members chosen at random, one after another at a
- * rate of virtual time. Each event of a world has a turn of its own, so the bare turns are the floor. With guards is
+ * rate of virtual time. With guards is
  * what `simulate` runs; without them is what the command line runs of our own scenarios.
  */
 import { z } from 'zod'
@@ -14,7 +14,6 @@ import { gatheredHeapBytes } from './heap.ts'
 
 export interface MembersCost extends Cost {
   readonly virtualMs: number
-  readonly events: number
 }
 
 export interface Hours {
@@ -28,33 +27,23 @@ export interface MembersWork {
   readonly callsPerSecond: number
 }
 
-export interface Turns {
-  /** How many are asked for at a time. */
-  readonly atOnce: number
-}
-
 export type MembersMethods = typeof methods
 
 const EchoService = defineService('bench.sim.echo', {
   say: { input: z.object({ n: z.number() }), output: z.object({ n: z.number() }) },
 })
 const MEMBERS = 5
-const TURNS = 200_000
 const HOUR_MS = 3_600_000
 
 const methods = {
   members: async (work: MembersWork): Promise<MembersCost> => {
     const { ms, cpuMs, result } = await costOf(() => runOnce(scenarioOf(work.virtualMs, (world) => load(world, work))))
-    return { ms, cpuMs, virtualMs: result.virtualMs, events: result.events }
+    return { ms, cpuMs, virtualMs: result.virtualMs }
   },
   guarded: async (work: MembersWork): Promise<MembersCost> => {
     const options = { ...optionsOf(work.virtualMs), seed: 1 }
     const { ms, cpuMs, result } = await costOf(() => simulate(options, (world) => load(world, work)))
-    return { ms, cpuMs, virtualMs: result.virtualMs, events: result.events }
-  },
-  turns: async ({ atOnce }: Turns): Promise<Cost & { readonly turns: number }> => {
-    const { ms, cpuMs } = await costOf(() => bareTurns(atOnce))
-    return { ms, cpuMs, turns: TURNS }
+    return { ms, cpuMs, virtualMs: result.virtualMs }
   },
   /** Heap bytes, after garbage collection, at each given virtual hour of one run. */
   heap: async ({ hours, callsPerSecond }: Hours): Promise<readonly number[]> => {
@@ -101,21 +90,6 @@ async function load(world: World, { virtualMs, callsPerSecond }: MembersWork): P
     world.expect(n === 2, 'echo', `1 was answered with ${n}`)
     await world.sleep(1_000 / callsPerSecond)
   }
-}
-
-function bareTurns(atOnce: number): Promise<void> {
-  return new Promise((resolve) => {
-    let left = TURNS
-    let asked = 0
-    const turn = (): void => {
-      if (--left === 0) resolve()
-      if (--asked === 0 && left > 0) ask()
-    }
-    const ask = (): void => {
-      for (asked = 0; asked < atOnce; asked++) setImmediate(turn)
-    }
-    ask()
-  })
 }
 
 answer(methods, () => Promise.resolve())

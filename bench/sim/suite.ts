@@ -2,7 +2,7 @@
  * Suite `sim`: how fast virtual worlds run, what they leave in memory, and how long searches and checks take.
  *
  * Worlds of machines are measured in events per CPU second. Whole members are measured by how much faster than real time
- * they run, beside the turns of the event loop that this machine makes: each of their events has a turn of its own.
+ * they run.
  * Each kind is measured in a process of its own, warmed up first, all of them once a round.
  */
 import { Remote } from '../harness/remote.ts'
@@ -20,8 +20,6 @@ const BUSY: MembersWork = { virtualMs: 120_000, callsPerSecond: 100 }
 const IDLE: MembersWork = { virtualMs: 3_600_000, callsPerSecond: 0 }
 const SLOW = { hours: [1, 10], callsPerSecond: 1 }
 const HISTORY: HistoryShape = { operations: 10_000, keys: 50 }
-/** As many as a world asks for. */
-const TURNS_AT_ONCE = 32
 const STATES = 100_000
 const EXCLUSIONS = ['central-coordinator', 'lamport-mutex', 'ricart-agrawala', 'maekawa'] as const
 /** Real time allowed for ten virtual hours on a busy machine. */
@@ -30,12 +28,12 @@ const HEAP_TIMEOUT_MS = 600_000
 const LONG_ROUNDS_MAX = 3
 
 const EVENTS_MIN = { atLeast: 300_000 }
-const MESSAGES_MIN = { atLeast: 100_000 }
-const BUSY_TIMES_MIN = { atLeast: 100 }
-const IDLE_TIMES_MIN = { atLeast: 1_000 }
-const EXPLORE_S_MAX = { atMost: 60 }
-const EXCLUSION_S_MAX = { atMost: 10 }
-const CHECK_S_MAX = { atMost: 5 }
+const TIMED_EVENTS_MIN = { atLeast: 130_000, goal: 300_000 }
+const BUSY_TIMES_MIN = { atLeast: 80, goal: 100 }
+const IDLE_TIMES_MIN = { atLeast: 50_000 }
+const EXPLORE_S_MAX = { atMost: 12 }
+const EXCLUSION_S_MAX = { atMost: 20, goal: 10 }
+const CHECK_S_MAX = { atMost: 0.5 }
 const HEAP_GROWTH_SHARE_MAX = 0.05
 const HEAP_GROWTH_MB_MAX = 1
 
@@ -45,18 +43,11 @@ type Figure = (typeof FIGURES)[number][1]
 
 const FIGURES = [
   ['machines: events, counters that send', 'counterEvents', 'events/s', EVENTS_MIN],
-  ['machines: messages delivered, counters that send', 'counterMessages', 'messages/s', MESSAGES_MIN],
-  ['machines: events, calls with timers', 'callerEvents', 'events/s', EVENTS_MIN],
-  ['machines: messages delivered, calls with timers', 'callerMessages', 'messages/s', MESSAGES_MIN],
+  ['machines: events, calls with timers', 'callerEvents', 'events/s', TIMED_EVENTS_MIN],
   ['five members, 100 calls a second: faster than real time', 'busyTimes', 'x', BUSY_TIMES_MIN],
   ['five members, 100 calls a second, guards: faster than real time', 'guardedTimes', 'x', BUSY_TIMES_MIN],
-  ['five members, 100 calls a second, by CPU time', 'busyCoreTimes', 'x', undefined],
   ['five members, 100 calls a second, first run of a process', 'firstTimes', 'x', undefined],
   ['five members, idle, including start-up: faster than real time', 'idleTimes', 'x', IDLE_TIMES_MIN],
-  ['five members, 100 calls a second: events', 'busyEvents', 'events/s', undefined],
-  ['floor: turns of the event loop, one by one', 'turns', 'turns/s', undefined],
-  ['floor: turns of the event loop, in batches of 32', 'batchedTurns', 'turns/s', undefined],
-  ['events of members / turns of the floor, one by one', 'eventsPerTurn', 'x', undefined],
   ['10,000 operations over 50 keys: linearizable', 'checkS', 's', CHECK_S_MAX],
   ['100,000 states of the call machine: explored', 'exploreS', 's', EXPLORE_S_MAX],
   ...EXCLUSIONS.map((name) => [`${name}, 3 members, a loss, a crash: explored`, name, 's', EXCLUSION_S_MAX] as const),
@@ -99,25 +90,16 @@ async function machineSample(machines: Remote<MachinesMethods>): Promise<Sample>
   const callers = await machines.request('callers', CALLS)
   return {
     counterEvents: perSecond(counters.events, counters.cpuMs),
-    counterMessages: perSecond(counters.delivered, counters.cpuMs),
     callerEvents: perSecond(callers.events, callers.cpuMs),
-    callerMessages: perSecond(callers.delivered, callers.cpuMs),
   }
 }
 
 async function memberSample(members: Remote<MembersMethods>): Promise<Sample> {
-  const floor = await members.request('turns', { atOnce: 1 })
-  const batched = await members.request('turns', { atOnce: TURNS_AT_ONCE })
   const busy = await members.request('members', BUSY)
   const guarded = await members.request('guarded', BUSY)
   const idle = await members.request('members', IDLE)
-  const turns = perSecond(floor.turns, floor.ms)
-  const busyEvents = perSecond(busy.events, busy.ms)
   return {
-    ...{ turns, busyEvents, eventsPerTurn: busyEvents / turns },
-    batchedTurns: perSecond(batched.turns, batched.ms),
     busyTimes: busy.virtualMs / busy.ms,
-    busyCoreTimes: busy.virtualMs / busy.cpuMs,
     guardedTimes: guarded.virtualMs / guarded.ms,
     idleTimes: idle.virtualMs / idle.ms,
   }

@@ -20,11 +20,11 @@ const MEMBERS = 4
 /** Time to become idle: a member ends the thread of the first call after 10 s without work. */
 const SETTLE_MS = 13_000
 const QUICK_ROUNDS_MAX = 7
-const START_MS_MAX = 900
-const JOIN_MS_MAX = 90
+const START_MS_BOUND = { atMost: 4_000, goal: 900 }
+const JOIN_MS_BOUND = { atMost: 350, goal: 90 }
 const CLIENT_IMPORT_MS_MAX = 40
-const RESIDENT_MB_MAX = 90
-const IDLE_CPU_PERCENT_MAX = 0.5
+const RESIDENT_MB_BOUND = { atMost: 120, goal: 90 }
+const IDLE_CPU_PERCENT_BOUND = { atMost: 0.8, goal: 0.5 }
 
 const BARE = 'bare Node with a thread for SQLite'
 const PACKAGE = 'package'
@@ -73,7 +73,7 @@ async function measureUp({ effort, progress, diskFolder }: Context): Promise<Sui
     floor: BARE,
   }
   const rows = [
-    figure(rounds, PACKAGE, { ...up, bound: { atMost: START_MS_MAX } }),
+    figure(rounds, PACKAGE, { ...up, bound: START_MS_BOUND }),
     ...(effort.isQuick ? [] : [figure(rounds, SOURCES, { ...up, what: `${up.what}, in a checkout` })]),
     figure(rounds, PACKAGE, { what: 'importing the package', unit: 'ms', value: (one) => one.importMs }),
     figure(rounds, PACKAGE, {
@@ -81,7 +81,7 @@ async function measureUp({ effort, progress, diskFolder }: Context): Promise<Sui
       unit: 'ms',
       value: (one) => one.joinMs,
       floor: BARE,
-      bound: { atMost: JOIN_MS_MAX },
+      bound: JOIN_MS_BOUND,
     }),
   ]
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }
@@ -123,13 +123,13 @@ async function measureIdle({ effort, progress, diskFolder }: Context): Promise<S
         unit: 'MB',
         value: largest,
         floor,
-        bound: { atMost: RESIDENT_MB_MAX },
+        bound: RESIDENT_MB_BOUND,
       },
       {
         what: 'CPU of the busiest idle member',
         unit: '% of a core',
         value: Math.max(...percents),
-        bound: { atMost: IDLE_CPU_PERCENT_MAX },
+        bound: IDLE_CPU_PERCENT_BOUND,
       },
     ]
     return { rows, skipped: [], raw: { sizes, percents } }

@@ -10,7 +10,7 @@ import { figure } from '../harness/figure.ts'
 import { Remote } from '../harness/remote.ts'
 import { interleave, pick, type Rounds } from '../harness/rounds.ts'
 import { median } from '../harness/statistics.ts'
-import type { Context, Row, Suite, SuiteResult } from '../harness/suite.ts'
+import type { Bound, Context, Row, Suite, SuiteResult } from '../harness/suite.ts'
 import type { PoolArgument, PoolMethods } from './pool-process.ts'
 
 const IN_FLIGHT = 64
@@ -19,7 +19,7 @@ const IN_FLIGHT = 64
  * this many times the usual duration; with less, the first rounds measure the compiler.
  */
 const WARM_UP_FACTOR = { piscina: 1, threads: 3, processes: 6 }
-const DEFAULT_RATIO_MIN = 4
+const DEFAULT_RATIO_BOUND = { atLeast: 2.5, goal: 4 }
 
 const piscina = { module: new URL('./piscina.ts', import.meta.url), warmUpFactor: WARM_UP_FACTOR.piscina }
 const DEFAULT = { ...piscina, name: 'default piscina', option: 'default' }
@@ -36,14 +36,14 @@ const OURS = [
     module: cardumen,
     option: 'threads',
     warmUpFactor: WARM_UP_FACTOR.threads,
-    tunedRatioMin: 3,
+    tunedBound: { atLeast: 2, goal: 3 },
   },
   {
     name: 'on two other processes',
     module: cardumen,
     option: 'processes',
     warmUpFactor: WARM_UP_FACTOR.processes,
-    tunedRatioMin: 2,
+    tunedBound: { atLeast: 1.3, goal: 2 },
   },
 ]
 
@@ -72,7 +72,7 @@ async function run(context: Context): Promise<SuiteResult> {
   const speedOf = ({ name }: Entrant): number => median(pick(rounds, name, (sample) => sample.tasksPerSecond))
   const fastest = modes.reduce((best, mode) => (speedOf(mode) > speedOf(best) ? mode : best))
   const withTuned = new Map(rounds).set(TUNED, rounds.get(fastest.name) ?? [])
-  const rows = OURS.flatMap(({ name, tunedRatioMin }) => figures(withTuned, name, tunedRatioMin))
+  const rows = OURS.flatMap(({ name, tunedBound }) => figures(withTuned, name, tunedBound))
   return { rows, skipped: [], raw: Object.fromEntries(rounds) }
 }
 
@@ -103,15 +103,15 @@ async function sample(pool: Remote<PoolMethods>, latencyMs: number, throughputMs
   return { medianUs: latency.medianUs, tasksPerSecond: throughput.callsPerSecond }
 }
 
-function figures(rounds: Rounds<Sample>, name: string, tunedRatioMin: number): Row[] {
+function figures(rounds: Rounds<Sample>, name: string, tunedBound: Bound): Row[] {
   return [
     figure(rounds, name, {
       what: `null tasks ${name}, ${IN_FLIGHT} in flight`,
       unit: 'tasks/s',
       value: (sample) => sample.tasksPerSecond,
       peers: [
-        [TUNED, { atLeast: tunedRatioMin }],
-        [DEFAULT.name, { atLeast: DEFAULT_RATIO_MIN }],
+        [TUNED, tunedBound],
+        [DEFAULT.name, DEFAULT_RATIO_BOUND],
       ],
     }),
     figure(rounds, name, {

@@ -1,0 +1,59 @@
+/** Cardumen's built package, set up as the guide to queues teaches. */
+import { subscribe } from 'node:diagnostics_channel'
+import { Server as HttpServer } from 'node:http'
+import type { Server } from 'node:net'
+import type { System } from '../../src/cardumen.ts'
+import { type Contender, LIMITS, type Setup } from './contender.ts'
+import { ATTEMPTS, FUNCTIONS, type Job, type Payload, STEPS } from './job.ts'
+
+type Body = (payload: Payload) => Promise<void>
+
+export async function open({ library, home, url, hasLimits, hasClosedPorts }: Setup): Promise<Contender> {
+  const { defineWork, join, step } = (await import(library)) as typeof import('../../src/cardumen.ts')
+  if (hasClosedPorts) closePorts()
+  const system = await join({ home, engine: url })
+  const queue = system.queue('/queues/day', hasLimits ? LIMITS : {})
+  await queue.describe()
+  const declared = functionsOf(async () => undefined)
+  const work = system.open(defineWork('day', declared))
+  return {
+    add({ name, payload, tag, priority, group, delayMs }) {
+      const tags = tag === undefined ? undefined : [tag]
+      const options = { queue, key: payload.key, attempts: ATTEMPTS, tags, priority, group, delayMs }
+      return work[name].with(options).start(payload)
+    },
+    async serve(concurrency, perform) {
+      const functions = functionsOf(async (payload) => {
+        if (payload.isPrinting) console.log(`working on ${payload.key}`)
+        if (!payload.hasSteps) return await perform(payload)
+        for (const [index, name] of STEPS.entries()) await step(name, () => perform(payload, index))
+      })
+      await system.serve(defineWork('day', functions), { concurrency })
+      return { after: async () => checkRoutes(system, hasClosedPorts ? 'relayed' : 'direct') }
+    },
+    async isSettled() {
+      const { ready, running, waiting, failed } = await queue.describe()
+      if (failed > 0) throw new Error(`${failed} jobs have failed.`)
+      return ready + running + waiting === 0
+    },
+    close: () => system.close(),
+  }
+}
+
+function functionsOf(body: Body): Record<Job['name'], Body> {
+  const entries = FUNCTIONS.map((name) => [name, (payload: Payload) => body(payload)])
+  return Object.fromEntries(entries) as Record<Job['name'], Body>
+}
+
+/** Stands in for a firewall: every server of this process but the web server drops the connections that it gets. */
+function closePorts(): void {
+  subscribe('tracing:net.server.listen:asyncStart', (message) => {
+    const { server } = message as { server: Server }
+    if (!(server instanceof HttpServer)) server.maxConnections = 0
+  })
+}
+
+function checkRoutes(system: System, expected: 'direct' | 'relayed'): void {
+  for (const { peer, route } of system.internals.member.status().links.peers)
+    if (route !== undefined && route !== expected) throw new Error(`The link to ${peer} is ${route}, not ${expected}.`)
+}

@@ -1,0 +1,148 @@
+/** The parts of a working day: who takes part, with which loads, and the bounds and goals of each row. */
+import type { Bound } from '../harness/suite.ts'
+import type { Variant } from './contender.ts'
+import type { ContenderName } from './contender-process.ts'
+import type { Arrival, Sample } from './deployment.ts'
+import type { Range } from './job.ts'
+
+export const ENGINES = ['PostgreSQL', 'SQLite'] as const
+export type Engine = (typeof ENGINES)[number]
+
+export interface Load {
+  /** Its word for `--only`. */
+  readonly name: string
+  readonly arrival: Arrival
+  readonly jobs: number
+  readonly durationsMs: Range
+  readonly hasSteps?: boolean
+}
+
+type Bounds = Partial<Record<Engine, Bound>>
+
+export interface RowPlan {
+  readonly what: string
+  readonly load: Load
+  readonly field: Exclude<keyof Sample, 'idealPerSecond'>
+  /** The bounds of the figure itself. */
+  readonly bounds?: Bounds
+  /** The bounds of its ratio to the ideal rate, or to our own rate under a load without steps. */
+  readonly floor?: { readonly of: 'ideal' | Load; readonly bounds: Bounds }
+  /** The bounds of its ratio to the best of these peers. */
+  readonly best?: { readonly of: readonly ContenderName[]; readonly bounds: Bounds }
+}
+
+export interface Plan {
+  readonly variant: Variant
+  readonly contenders: readonly ContenderName[]
+  readonly warmUp: Load
+  readonly rows: readonly RowPlan[]
+}
+
+const BATCHING = 'Graphile Worker with batching'
+const GRAPHILE = ['Graphile Worker', BATCHING] as const
+const PEERS = [...GRAPHILE, 'BullMQ'] as const
+
+const END_TO_END: Load = { name: 'end-to-end', arrival: 'full-speed', jobs: 1_000, durationsMs: [3, 7] }
+const SHORT: Load = { name: 'short', arrival: 'backlog', jobs: 2_000, durationsMs: [3, 7] }
+const LONG: Load = { name: 'long', arrival: 'backlog', jobs: 600, durationsMs: [50, 150] }
+const STEADY: Load = { name: 'steady', arrival: 'steady', jobs: 300, durationsMs: [20, 300] }
+
+const MEDIAN_WAIT: RowPlan = { what: 'the wait at 100 jobs a second, median', load: STEADY, field: 'medianWaitMs' }
+
+export const PLANS: Readonly<Record<string, Plan>> = {
+  jobs: {
+    variant: {},
+    contenders: [...ENGINES, ...PEERS],
+    warmUp: { ...END_TO_END, jobs: 3_000 },
+    rows: [
+      {
+        what: 'end to end',
+        load: END_TO_END,
+        field: 'perSecond',
+        best: { of: PEERS, bounds: { PostgreSQL: { atLeast: 0.1, goal: 1 }, SQLite: { atLeast: 0.1, goal: 1 } } },
+      },
+      {
+        what: 'a backlog of 5 ms jobs',
+        load: SHORT,
+        field: 'perSecond',
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.1, goal: 1 }, SQLite: { atLeast: 0.1, goal: 1 } } },
+      },
+      longBacklog({ PostgreSQL: { atLeast: 0.3, goal: 0.95 }, SQLite: { atLeast: 0.3, goal: 0.95 } }),
+      {
+        ...MEDIAN_WAIT,
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 10, goal: 1 }, SQLite: { atMost: 10, goal: 1 } } },
+      },
+      { what: 'the same, p99', load: STEADY, field: 'p99WaitMs' },
+      {
+        what: 'CPU time for a job, at that pace',
+        load: STEADY,
+        field: 'cpuMs',
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4, goal: 1 }, SQLite: { atMost: 4, goal: 1 } } },
+      },
+      {
+        what: 'write-ahead log for a job',
+        load: STEADY,
+        field: 'logKb',
+        bounds: { PostgreSQL: { atMost: 15, goal: 4.5 } },
+      },
+      {
+        what: "a worker's memory",
+        load: STEADY,
+        field: 'workerMb',
+        best: { of: PEERS, bounds: { PostgreSQL: { atMost: 3, goal: 1 }, SQLite: { atMost: 3, goal: 1 } } },
+      },
+    ],
+  },
+  steps: {
+    variant: {},
+    contenders: [...ENGINES, 'DBOS'],
+    warmUp: { ...END_TO_END, hasSteps: true },
+    rows: [
+      {
+        what: 'a backlog of 5 ms jobs',
+        load: { ...SHORT, jobs: 500, hasSteps: true },
+        field: 'perSecond',
+        floor: { of: SHORT, bounds: { PostgreSQL: { atLeast: 0.1, goal: 0.5 }, SQLite: { atLeast: 0.1, goal: 0.5 } } },
+        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1 }, SQLite: { atLeast: 1 } } },
+      },
+      {
+        what: 'a backlog of 100 ms jobs',
+        load: { ...LONG, hasSteps: true },
+        field: 'perSecond',
+        floor: {
+          of: 'ideal',
+          bounds: { PostgreSQL: { atLeast: 0.3, goal: 0.85 }, SQLite: { atLeast: 0.3, goal: 0.85 } },
+        },
+        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1 }, SQLite: { atLeast: 1 } } },
+      },
+    ],
+  },
+  'round-trip': {
+    variant: { roundTripMs: 2 },
+    contenders: ['PostgreSQL', BATCHING, 'BullMQ'],
+    warmUp: END_TO_END,
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.3 } })],
+  },
+  'closed-ports': {
+    variant: { hasClosedPorts: true },
+    contenders: ['PostgreSQL'],
+    warmUp: END_TO_END,
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.2, goal: 0.95 } }), MEDIAN_WAIT],
+  },
+  'eight-workers': {
+    variant: { workers: 8 },
+    contenders: [...ENGINES, BATCHING, 'BullMQ'],
+    warmUp: END_TO_END,
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.2 }, SQLite: { atLeast: 0.2 } })],
+  },
+  limits: {
+    variant: { hasLimits: true },
+    contenders: [...ENGINES, 'BullMQ'],
+    warmUp: END_TO_END,
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.3 }, SQLite: { atLeast: 0.3 } })],
+  },
+}
+
+function longBacklog(bounds: Bounds): RowPlan {
+  return { what: 'a backlog of 100 ms jobs', load: LONG, field: 'perSecond', floor: { of: 'ideal', bounds } }
+}

@@ -1,0 +1,104 @@
+/** Suite `day`: a working day of a queue. Jobs of several kinds arrive in HTTP requests, while the workers are running. */
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { stageForTests } from '../../scripts/test-staging.ts'
+import { canObserve } from '../harness/processes.ts'
+import { interleave } from '../harness/rounds.ts'
+import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
+import type { ContenderName } from './contender-process.ts'
+import { Deployment, type Sample } from './deployment.ts'
+import { drawJobs } from './job.ts'
+import { ENGINES, type Load, type Plan, PLANS } from './plans.ts'
+import { rowsOf, sampleName } from './rows.ts'
+import { startStore } from './store.ts'
+
+/** The words of `--only`. */
+const CONTENDER_WORDS: Readonly<Record<ContenderName, string>> = {
+  PostgreSQL: 'postgres',
+  SQLite: 'sqlite',
+  'Graphile Worker': 'graphile',
+  'Graphile Worker with batching': 'graphile-batching',
+  BullMQ: 'bullmq',
+  DBOS: 'dbos',
+}
+const LOAD_WORDS = [...new Set(Object.values(PLANS).flatMap(({ rows }) => rows.map(({ load }) => load.name)))]
+/** A load has its planned number of jobs when samples have this length. */
+const USUAL_SAMPLE_MS = 1_000
+
+export const daySuite: Suite = inParts(
+  'day',
+  'a working day of a queue, on PostgreSQL and SQLite, beside Graphile Worker, BullMQ and DBOS',
+  Object.fromEntries(Object.entries(PLANS).map(([name, plan]) => [name, (context: Context) => measure(context, plan)])),
+)
+
+async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
+  if (!canObserve)
+    return { rows: [], skipped: ['a working day: CPU time and memory are read on Linux only'], raw: null }
+  const { effort, progress, folder, diskFolder } = context
+  const { loads, contenders } = select(plan, effort.only ?? [])
+  if (loads.length === 0 || !ENGINES.some((engine) => contenders.includes(engine)))
+    return { rows: [], skipped: [], raw: null }
+  const library = pathToFileURL(join(await stageForTests([]), 'dist/cardumen.js')).href
+  const scale = effort.throughputMs / USUAL_SAMPLE_MS
+
+  await using stack = new AsyncDisposableStack()
+  const skipped: string[] = []
+  const samplers = new Map<string, () => Promise<Sample>>()
+  for (const name of contenders) {
+    progress.say(`warming up ${name}`)
+    const store = await startStore(stack, context, name, plan.variant.roundTripMs)
+    if (typeof store === 'string') {
+      skipped.push(`${name}: ${store}`)
+      continue
+    }
+    const home = join(name === 'SQLite' ? diskFolder : folder, 'state')
+    const deployment = await Deployment.start(stack, name, store, { ...plan.variant, url: store.url, home, library })
+    const warmUp = samplerOf(name, deployment, { ...plan.warmUp, name: 'warm-up' }, scale)
+    await warmUp()
+    for (const load of loads)
+      if (load.hasSteps || name !== 'DBOS')
+        samplers.set(sampleName(load, name), samplerOf(name, deployment, load, scale))
+  }
+
+  const names = loads.flatMap((load) => contenders.map((name) => sampleName(load, name)))
+  const available = names.filter((name) => samplers.has(name))
+  const rounds = await interleave(available, effort.rounds, progress, (name) =>
+    (samplers.get(name) as () => Promise<Sample>)(),
+  )
+  return { rows: rowsOf(plan, rounds), skipped, raw: Object.fromEntries(rounds) }
+}
+
+/** The load and the round make the seed, so all contenders get the same jobs. */
+function samplerOf(name: ContenderName, deployment: Deployment, load: Load, scale: number): () => Promise<Sample> {
+  let round = 0
+  return async () => {
+    round++
+    const seed = `${load.name}-${load.hasSteps ? 'workflow' : 'job'}-${round}`
+    const jobs = drawJobs(seed, Math.ceil(load.jobs * scale), load.durationsMs, load.hasSteps)
+    try {
+      return await deployment.sample(jobs, load.arrival)
+    } catch (cause) {
+      throw new Error(`The sample "${sampleName(load, name)}" has failed.`, { cause })
+    }
+  }
+}
+
+/** Applies `--only`. If it names no load, all loads run; the same goes for engines, and for contenders. */
+function select(plan: Plan, words: readonly string[]): { loads: Load[]; contenders: ContenderName[] } {
+  const contenderWords = Object.values(CONTENDER_WORDS)
+  const engineWords = ENGINES.map((engine) => CONTENDER_WORDS[engine])
+  const known = [...LOAD_WORDS, ...contenderWords]
+  const unknown = words.find((word) => !known.includes(word))
+  if (unknown !== undefined) throw new TypeError(`--only takes ${known.join(', ')}, not "${unknown}"`)
+  const isChosen = (word: string, among: readonly string[]): boolean =>
+    words.includes(word) || !among.some((each) => words.includes(each))
+  const needed = plan.rows.flatMap(({ load, floor }) => (typeof floor?.of === 'object' ? [load, floor.of] : [load]))
+  const loads = [...new Set(needed)]
+  return {
+    loads: loads.filter(({ name }) => isChosen(name, LOAD_WORDS)),
+    contenders: plan.contenders.filter((name) => {
+      const word = CONTENDER_WORDS[name]
+      return isChosen(word, engineWords.includes(word) ? engineWords : contenderWords)
+    }),
+  }
+}
