@@ -46,12 +46,6 @@ export function isCardumenError(error: unknown, code?: ErrorCode): error is Card
   return code === undefined || (error as CardumenError).code === code
 }
 
-/** For background work, which ends with a CardumenError when its member does. Any other error is a bug. */
-export function ignoreCardumenError(error: unknown): undefined {
-  if (!isCardumenError(error)) throw error
-  return undefined
-}
-
 /** A copy of the error with another message, or other details. */
 export function restated(error: CardumenError, changes: ErrorDetails & { readonly message?: string }): CardumenError {
   const { code, message, executed, cause, hint } = error
@@ -84,10 +78,10 @@ export function literalOf(value: unknown): string {
   return typeof value === 'bigint' ? `${value}n` : String(value)
 }
 
-/** For `catch`: gives `fallback` in place of a CardumenError that has one of the codes, or of any if none is given. */
+/** For `catch`: gives `fallback` in place of a CardumenError that has one of the codes. */
 export function recoverWith<Value>(fallback: Value, ...codes: readonly ErrorCode[]): (error: unknown) => Value {
   return (error) => {
-    if (isCardumenError(error) && (codes.length === 0 || codes.includes(error.code))) return fallback
+    if (isCardumenError(error) && codes.includes(error.code)) return fallback
     throw error
   }
 }

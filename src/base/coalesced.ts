@@ -1,13 +1,15 @@
 /** Background work that is repeated whenever something has changed. */
-import { ignoreCardumenError } from './cardumen-error.ts'
 
 /**
  * Returns a function that asks for a pass of `work`, and resolves when that pass is over. Passes never overlap, and all
  * calls that come before a pass has begun share it. So the last call is always followed by a whole pass.
  *
- * A CardumenError only ends its pass, so `work` must itself retry what is worth it.
+ * An error only ends its pass, so `work` must itself retry what is worth it.
  */
-export function coalesced(work: () => Promise<unknown> | undefined): () => Promise<unknown> {
+export function coalesced(
+  work: () => Promise<unknown> | undefined,
+  onError: (error: unknown) => void,
+): () => Promise<unknown> {
   let last: Promise<unknown> = Promise.resolve()
   let isDue = false
   return () => {
@@ -15,7 +17,7 @@ export function coalesced(work: () => Promise<unknown> | undefined): () => Promi
     isDue = true
     last = last.then(() => {
       isDue = false
-      return work()?.catch(ignoreCardumenError)
+      return work()?.catch(onError)
     })
     return last
   }

@@ -48,6 +48,33 @@ const retried = {
   ],
 } satisfies Record<string, readonly ErrorCode[]>
 
+/** The engine is away, full or overloaded, or was away for longer than its log reaches. */
+export const engineOutage: readonly ErrorCode[] = [
+  'engine-failed',
+  'unreachable',
+  'timed-out',
+  'try-again',
+  'disk-full',
+  'compacted',
+]
+
+/** The same, or another member, a disk or the shared store is away. */
+export const anyOutage: readonly ErrorCode[] = [
+  ...engineOutage,
+  'address-unknown',
+  'name-unknown',
+  'member-died',
+  'reply-lost',
+  'worker-exited',
+  'throttled',
+  'disk-failed',
+  'store-failed',
+  'content-missing',
+]
+
+/** These pass only with a repair or an upgrade. */
+export const unreadableRow: readonly ErrorCode[] = ['state-newer', 'state-damaged']
+
 export type RetriedWork = keyof typeof retried
 
 type Failed = Pick<CardumenError, 'code' | 'executed'>

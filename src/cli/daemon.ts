@@ -7,10 +7,11 @@
  */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { reportAs } from '../base/background-errors.ts'
 import { leaveMsMax, setDaemonState, writeDaemonRecord } from '../node/daemons/daemon-records.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../kernel/closing-time.ts'
 import type { Ending } from '../kernel/ending.ts'
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { keepRunning } from '../node/daemons/keep-running.ts'
 import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
@@ -96,7 +97,8 @@ class Daemon {
     const { name } = this.#options
     const { forgetLending, leaveWhenDrained, untilUndrained } = await import('../node/daemons/draining.ts')
     const onJoined = async (system: System): Promise<boolean> => {
-      if (this.#options.lent !== true) forgetLending(system).catch(ignoreCardumenError)
+      if (this.#options.lent !== true)
+        forgetLending(system).catch(reportAs(system.internals.member, 'remove the row of a lent workstation'))
       await leaveWhenDrained(system, () => {
         this.#isDrained = true
         setDaemonState(this.#folder, name, 'drained')

@@ -1,7 +1,7 @@
 /** Enters what the console's users do in the audit. The handler passes every change through it, so none can be left out. */
+import { reportAs } from '../base/background-errors.ts'
 import { actsByAction, subjectText } from '../admin/audited-actions.ts'
 import { BoundedMap } from '../base/bounded-map.ts'
-import { ignoreCardumenError } from '../base/cardumen-error.ts'
 import { failureOf } from '../http/failure.ts'
 import type { AuditAct, Recorded } from '../kernel/standard/audit.ts'
 import type { System } from '../services/system.ts'
@@ -38,11 +38,12 @@ export class ActionLog {
     const what = actsByAction.get(action ?? pausing ?? actionsByOperation[operation])
     const name = subjectText(what === undefined ? [operation, action, key, path] : [key, path], details)
     const written = this.#record(visitor, what ?? 'requested', name)
+    const onAuditError = reportAs(this.#system.internals.member, 'record an action of the console in the audit')
     const isUrgent = urgentOperation.test(operation)
-    if (isUrgent) written.catch(ignoreCardumenError)
+    if (isUrgent) written.catch(onAuditError)
     else await written
     const fail = async (code: string): Promise<void> => {
-      const corrected = written.then((entry) => entry.failed(code)).catch(ignoreCardumenError)
+      const corrected = written.then((entry) => entry.failed(code)).catch(onAuditError)
       if (!isUrgent) await corrected
     }
     const onResult = async (result: unknown): Promise<void> => {

@@ -10,7 +10,8 @@
  * made. Requests made within one turn of the event loop are sent in one message. If the thread dies, unanswered requests
  * may have been committed, and further ones are refused.
  */
-import { Worker } from 'node:worker_threads'
+import { parentPort, Worker } from 'node:worker_threads'
+import { isUnexpected } from '../base/background-errors.ts'
 import type { Done } from '../platform/apply-transaction.ts'
 import type { LeaseId, Transaction } from '../platform/engine.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
@@ -64,6 +65,7 @@ export type Report =
   /** Other processes have committed. */
   | ({ readonly kind: 'news' } & News)
   | { readonly kind: 'lease-ended'; readonly id: LeaseId }
+  | { readonly kind: 'background-error'; readonly task: string; readonly failure: Failure }
   /** The thread gives up, because it cannot open the state, or can no longer reach it. */
   | { readonly kind: 'failed'; readonly failure: Failure }
 
@@ -106,6 +108,12 @@ export function failureOf(error: unknown): Failure {
   return { code: error.code, message: error.message, executed: error.executed, hint: error.hint }
 }
 
+/** `BackgroundErrors.report` for code that runs on the engine's thread. */
+export function reportFromThread(task: string, error: unknown, expected: readonly ErrorCode[]): void {
+  if (!isUnexpected(error, expected)) return
+  parentPort?.postMessage({ kind: 'background-error', task, failure: failureOf(error) } satisfies Report)
+}
+
 /** Sets the deadline of a remote engine's lease (`threaded-engine.ts`). */
 export function holdUntil(deadline: BigInt64Array, monotonicMs: number, wallMs: number): void {
   Atomics.store(deadline, 1, BigInt(Math.floor(wallMs)))
@@ -126,6 +134,7 @@ export interface EngineThreadEvents {
   onLeaseEnded(id: LeaseId): void
   /** Standing writes were made. */
   onBlocked(): void
+  onBackgroundError(task: string, error: CardumenError): void
   /** The thread died. */
   onFailed(error: CardumenError): void
 }
@@ -235,6 +244,8 @@ export class EngineThread {
         return this.tellNow({ kind: 'awake' })
       case 'blocked':
         return this.#events?.onBlocked()
+      case 'background-error':
+        return this.#events?.onBackgroundError(report.task, errorOf(report.failure))
       case 'failed':
         return this.#fail(errorOf(report.failure))
     }

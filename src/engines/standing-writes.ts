@@ -4,7 +4,8 @@
  * The thread probes the main thread while any write stands. It counts its own ticks instead of time, so a process that was
  * stopped as a whole blames nothing. Each write has a state in shared memory, which decides a race between the two threads.
  */
-import { ignoreCardumenError } from '../base/cardumen-error.ts'
+import { reportFromThread } from './engine-thread.ts'
+import { engineOutage } from '../base/temporary-errors.ts'
 import { blockedMsMin, type StandingWrite, type Transaction, withLastValue } from '../platform/engine.ts'
 
 const ticksUntilBlocked = 4
@@ -93,7 +94,7 @@ export class StandingWrites {
       const length = Atomics.load(state, 1)
       const value = length < 0 ? undefined : new Uint8Array(state.buffer, valueAt, length).slice()
       this.#write(value === undefined ? transaction : withLastValue(transaction, value)).catch((error: unknown) => {
-        ignoreCardumenError(error)
+        reportFromThread('write for a blocked event loop', error, engineOutage)
         this.onRequest({ kind: 'stand', state, transaction })
       })
     }

@@ -2,6 +2,8 @@
  * What the real engines have in common on the main thread: they check writes, hold leases that a thread renews
  * (`engine-thread.ts`), and end once, by `close` or by a failure. Each adds how it reads, commits and watches.
  */
+import { warnOnProcess } from '../os/warning.ts'
+import { BackgroundErrors } from '../base/background-errors.ts'
 import { CardumenError, restated } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Done } from '../platform/apply-transaction.ts'
@@ -20,6 +22,7 @@ const deadlineBytes = 16
 
 export abstract class ThreadedEngine {
   readonly systemId: string
+  readonly background: BackgroundErrors = new BackgroundErrors(warnOnProcess)
   protected startedThread: EngineThread | undefined
   readonly #startThread: () => EngineThread
   readonly #leases = new Map<LeaseId, HeldLease>()
@@ -46,6 +49,7 @@ export abstract class ThreadedEngine {
       onCommitted: (news) => this.onCommitted?.(news),
       onLeaseEnded: (id) => this.#onLeaseEnded(id),
       onBlocked: () => this.#onBlocked(),
+      onBackgroundError: (task, error) => this.background.report(task, error),
       onFailed: (error) => this.fail(error),
     })
     return (this.startedThread = thread)
@@ -141,6 +145,7 @@ export abstract class ThreadedEngine {
   /** The leases are no longer renewed, so they count as ended. */
   protected fail(error: CardumenError): void {
     if (this.#failure !== undefined) return
+    this.background.close()
     if (!this.#isClosed) this.#failure = error
     for (const id of [...this.#leases.keys()]) this.#onLeaseEnded(id)
     if (!this.#isClosed) this.onFailed(error)
@@ -148,6 +153,7 @@ export abstract class ThreadedEngine {
 
   async #close(): Promise<void> {
     this.#isClosed = true
+    this.background.close()
     await this.finish()
     for (const id of [...this.#leases.keys()]) this.#onLeaseEnded(id)
   }

@@ -6,6 +6,7 @@ import type { Cancel, Clock } from '../platform/clock.ts'
 import type { Condition, Engine, Entry } from '../platform/engine.ts'
 import { equalBytes } from '../base/bytes.ts'
 import { isCardumenError } from '../base/cardumen-error.ts'
+import { engineOutage } from '../base/temporary-errors.ts'
 
 const deleteRetryDelayMs = 500
 
@@ -76,8 +77,8 @@ export class AbandonedRows {
     try {
       await this.deleteAll()
     } catch (error) {
-      if (!isCardumenError(error)) throw error
-      isOver = error.code === 'closed'
+      this.#engine.background.report('delete rows that it has given up', error, engineOutage)
+      isOver = isCardumenError(error, 'closed')
     }
     this.#cancelDeleting = undefined
     if (this.#waiting.size > 0 && !isOver) this.#deleteSoon()

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import type { Change, Engine, Entry, Listing, WatchBatch, WatchOptions } from '../platform/engine.ts'
 import { hostCrypto } from '../node/platform/crypto.ts'
 import { BrokenInvariant } from '../base/assert.ts'
+import { BackgroundErrors } from '../base/background-errors.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { revision } from '../base/identifiers.ts'
 import { HandClock } from './fixtures/hand-clock.ts'
@@ -19,6 +20,7 @@ function entry(key: string, value: Uint8Array, at: number): Entry {
 class ToldEngine {
   listing: Listing = { entries: [], revision: revision(1), more: false }
   listed = 0
+  readonly background = new BackgroundErrors(assert.fail)
   readonly watchedFrom: (number | undefined)[] = []
   #say: (batch: WatchBatch | Error) => void = () => undefined
 

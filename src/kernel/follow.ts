@@ -14,6 +14,7 @@ import type { Clock } from '../platform/clock.ts'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { revision, type Revision } from '../base/identifiers.ts'
 import { type Signal, signalSource } from '../base/signal.ts'
+import { engineOutage } from '../base/temporary-errors.ts'
 import { pagesOf } from './engine-rows.ts'
 import { sleep } from './sleep.ts'
 
@@ -37,7 +38,6 @@ export interface Following {
 export interface FollowingMember {
   readonly engine: Engine
   readonly clock: Clock
-  warnIfUnreadable?(error: unknown): void
 }
 
 const retryMs = 200
@@ -66,7 +66,7 @@ export async function follow(member: FollowingMember, prefix: string, follower: 
         isListed = false
         if (error.code === 'compacted') continue
         failures++
-        member.warnIfUnreadable?.(error)
+        engine.background.report('follow changes in the engine', error, engineOutage)
         // `close` ends the pause early, because it waits for the loop.
         await sleep(clock, retryMs, signal, { background: true }).catch(() => undefined)
       }

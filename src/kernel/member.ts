@@ -4,7 +4,6 @@
  * It owns these parts and passes events between them. It decides little itself: a member whose row is gone is dead, and
  * everything that waits for it is told. It starts no process and opens no file; entry points pass in the platform.
  */
-import { evictOldest } from '../base/bounded-map.ts'
 import type { CallScope } from '../platform/call-scope.ts'
 import type { Clock } from '../platform/clock.ts'
 import type { Crypto, Signer } from '../platform/crypto.ts'
@@ -13,6 +12,7 @@ import type { Endpoint, Network } from '../platform/network.ts'
 import type { TraceEvent } from '../platform/trace.ts'
 import type { Tracer } from '../platform/tracer.ts'
 import type { BrokenInvariant } from '../base/assert.ts'
+import { BackgroundErrors } from '../base/background-errors.ts'
 import { toHex } from '../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { address, type Address, incarnationOf, type MemberId, memberId, memberOf } from '../base/identifiers.ts'
@@ -52,7 +52,6 @@ import { LeaseGuard } from './lease-guard.ts'
 import type { Waits } from './waits.ts'
 
 const leaseTtlMsDefault = 10_000
-const warningsKeptMax = 1_024
 /** Time that stopped or busy peers have to acknowledge that this member is leaving. */
 export const leaveAnswerMsMax = 3_000
 /** The same for peers that have not been its clients. */
@@ -133,8 +132,8 @@ export class Member implements AsyncDisposable {
   readonly silence: Listeners<Address>
   /** Reports what was refused as a sentence for the log, at most once every ten seconds for each reason. */
   readonly refused: Listeners<string>
-  /** Reports, as a sentence for the log, a row that keeps background work from going on. */
-  readonly unreadable: Listeners<string>
+  /** Gets the errors that no caller receives. It is shared with the engine. */
+  readonly background: BackgroundErrors
   /** Told of work that was dropped, was set aside or stands still. */
   readonly notices: Listeners<string>
   /** Resolves when this member is no longer part of the system, with the reason. */
@@ -154,7 +153,6 @@ export class Member implements AsyncDisposable {
   readonly #scope: CallScope | undefined
   readonly #signer: Signer
   readonly #refusals: Refusals
-  readonly #warned = new Set<string>()
   #closingTime: ClosingTime | undefined
   #drained: Promise<void> | undefined
   /** Resolved when no peer has a call to this member any more. */
@@ -204,7 +202,7 @@ export class Member implements AsyncDisposable {
     this.silence = new Listeners(clock)
     this.refused = new Listeners(clock)
     this.late = new Listeners(clock)
-    this.unreadable = new Listeners(clock)
+    this.background = engine.background
     this.notices = new Listeners(clock)
     this.#refusals = new Refusals({ clock, onSummary: (text) => this.refused.tell(text) })
     this.ended = this.#ending.promise
@@ -215,16 +213,16 @@ export class Member implements AsyncDisposable {
     const send: Links['send'] = (to, kind, priority, header, headerBytes, body) =>
       this.#links.send(to, kind, priority, header, headerBytes, body)
     this.groupFrames = new GroupFrames(self, clock, send)
-    const warnIfUnreadable = (error: unknown): void => this.warnIfUnreadable(error)
     this.#membership = new Membership({
-      ...{ engine, clock, warnIfUnreadable },
+      engine,
+      clock,
       onJoined: (entry) => this.#onJoined(entry),
       onLeft: (entry) => this.#onLeft(entry),
       onMarkChanged: (member) => this.reach.onMarkChanged(member),
     })
     const onUnproven = (from?: Address): void => this.#refusals.onRefused(from, 'proof')
     const finding = {
-      ...{ engine, clock, crypto, publicKeyOf, onUnproven, warnIfUnreadable },
+      ...{ engine, clock, crypto, publicKeyOf, onUnproven },
       identify: async (of: Address) => (of === self ? this.#signer : await this.#membership.identify(of)),
       mayReturn: (from: Address) => from !== self || !this.#hosting.isLeaving,
     }
@@ -358,16 +356,6 @@ export class Member implements AsyncDisposable {
   /** See `Hosting.resume`. */
   resume(served: Served): Promise<Served | undefined> {
     return this.#hosting.resume(served)
-  }
-
-  /** Warns once of each cause, for a loop that retries without a caller. An engine that has failed ends the member instead. */
-  warnIfUnreadable(error: unknown): void {
-    if (!isCardumenError(error, 'state-newer') && !isCardumenError(error, 'state-damaged')) return
-    if (this.engine.failure !== undefined || this.#warned.has(error.message)) return
-    evictOldest(this.#warned.add(error.message), warningsKeptMax)
-    this.unreadable.tell(
-      `Background work of ${this.id} is held up, and will be retried: [${error.code}] ${error.message}`,
-    )
   }
 
   /** See `System.accept`. */
@@ -514,6 +502,7 @@ export class Member implements AsyncDisposable {
     // First fail our own calls: the engine may wait for its write lock, and no reply may reach them meanwhile.
     const endError = endErrors[how]
     this.#endError = endError
+    this.background.close()
     this.#hosting.close(endError)
     this.#calls.close(endError)
     const time = this.#closingTime

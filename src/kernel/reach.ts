@@ -5,7 +5,6 @@
  * system depends to a *substitute*: an unmarked member on another host. Without a substitute it takes them like any member.
  * It also keeps a link to every other host's members, over which they can call what only it serves.
  */
-import { recoverWith } from '../base/cardumen-error.ts'
 import type { Address } from '../base/identifiers.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Cancel, Clock } from '../platform/clock.ts'
@@ -100,7 +99,13 @@ export class Reach {
   async isConfirmed(member: Address): Promise<boolean> {
     const { membership } = this.#options
     const record = await membership.identify(member)
-    return record !== undefined && (await (membership.confirm(record)?.then(() => true, recoverWith(false)) ?? true))
+    return (
+      record !== undefined &&
+      (await (membership.confirm(record)?.then(
+        () => true,
+        () => false,
+      ) ?? true))
+    )
   }
 
   /** @throws CardumenError what the engine throws. */

@@ -10,6 +10,7 @@
  * listed below. `executed` of a failed write is 'unknown' if it may have been committed; it is never committed after a
  * later write of the same engine object.
  */
+import { BackgroundErrors } from '../base/background-errors.ts'
 import type { CardumenError } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Signal } from '../base/signal.ts'
@@ -33,6 +34,8 @@ export interface Engine {
    * Undefined while it works, and after `close`.
    */
   readonly failure: CardumenError | undefined
+  /** Gets the errors that no caller receives: those of the engine's own tasks, and of the member that uses it. */
+  readonly background: BackgroundErrors
   /** Why requests are failing now, for an engine that repeats them itself. It is the cause of a caller's timeout. */
   readonly lastError?: CardumenError | undefined
   /**

@@ -121,7 +121,11 @@ test('a duty and a follower warn once of each row that they cannot read, and go 
     const system = world.system('m1')
     const { member } = system.internals
     const { engine } = member
-    member.unreadable.add((text) => warnings.push(text))
+    const { warn } = member.background
+    member.background.warn = (text) => {
+      warnings.push(text)
+      warn(text)
+    }
     const readRow = (row: Entry): void => void (decodeRow(row) && read.add(row.key))
     const following = await follow(member, 'followed', {
       onListing: (entries) => entries.forEach(readRow),
@@ -132,7 +136,7 @@ test('a duty and a follower warn once of each row that they cannot read, and go 
     const { signal } = stopper
     const offered = offerDuty(
       member,
-      { key: 'duty', signal, claim: (row) => member.ownership.claim(row, signal) },
+      { task: 'work', key: 'duty', signal, claim: (row) => member.ownership.claim(row, signal) },
       async () => readRow((await engine.get('worked')) as Entry),
     )
     for (const value of [encode('text'), encodeRow({})]) {
@@ -153,7 +157,7 @@ test('a duty and a follower warn once of each row that they cannot read, and go 
     'state-newer worked',
   ])
   // A simulation counts a warning of its machine as a violation.
-  assert.match(violations[0]?.text ?? '', /Background work of m1 is held up.*state-newer/)
+  assert.match(violations[0]?.text ?? '', /A background task could not.*state-newer/)
 })
 
 test("the keeper's view warns of a service that it cannot read, and keeps the others", async () => {
@@ -161,7 +165,7 @@ test("the keeper's view warns of a service that it cannot read, and keeps the ot
   const view = new View()
   const scenario = memberScenario({ name: 'unreadable-service', members: 1 }, async (world) => {
     const { member } = world.system('m1').internals
-    member.unreadable.add((text) => warnings.push(text))
+    member.background.warn = (text) => warnings.push(text)
     await member.engine.put(`${rowPrefix}listed`, encode([2, {}]))
     const following = await view.follow(member, () => undefined)
     await member.engine.put(`${rowPrefix}changed`, encode('text'))

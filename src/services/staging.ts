@@ -1,5 +1,6 @@
 /** Connects the staged writes of a member to its services. It is loaded when the first is staged or found. */
-import { ignoreCardumenError } from '../base/cardumen-error.ts'
+import { reportAs } from '../base/background-errors.ts'
+import { anyOutage } from '../base/temporary-errors.ts'
 import { carriedMarkKey, type Staging } from '../platform/staging.ts'
 import { Absorber, type AbsorberParts } from '../store/absorber.ts'
 import { carriedStaging } from '../store/carried-staging.ts'
@@ -34,7 +35,12 @@ export async function absorbCarried(services: Services): Promise<void> {
     await member.engine.delete(carriedMarkKey)
     return true
   }
-  if (member.isClosing || member.endError !== undefined || (await absorb().catch(ignoreCardumenError)) === true) return
+  if (
+    member.isClosing ||
+    member.endError !== undefined ||
+    (await absorb().catch(reportAs(member, 'apply the staged writes of a backup', anyOutage))) === true
+  )
+    return
   member.clock.after(carriedPauseMs, () => void absorbCarried(services), { background: true })
 }
 

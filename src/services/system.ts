@@ -188,7 +188,7 @@ export class System implements AsyncDisposable {
 
   #wire(member: Member): Wiring {
     const machine = this.#machine
-    member.unreadable.add((text) => machine.warn(text))
+    member.background.warn = (text) => machine.warn(text)
     // A simulation has no project. It counts a warning as a violation, and notices and late calls of the directory or a runner
     // are not faults of the program.
     const isSimulated = machine.project === undefined

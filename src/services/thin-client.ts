@@ -60,6 +60,7 @@ export class ThinClient {
     const member = (this.#self = {
       ...{ engine, clock, crypto, random, tracer },
       address: address(memberId('client'), incarnation(life)),
+      background: engine.background,
       endError: undefined,
       // It follows no names, so it assumes that every feature is in use.
       onceInUse: (_: string, listener: () => void) => listener(),

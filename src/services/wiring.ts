@@ -4,11 +4,13 @@
  * They are a third of a member's modules, so `System` gets this class from its environment instead of importing it.
  * `join` loads it while the engine starts, and a thread that only imports `step` never does.
  */
+import { reportAs } from '../base/background-errors.ts'
 import { messageOf } from '../base/thrown.ts'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { CardumenError, ignoreCardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { Lazy } from '../base/lazy.ts'
 import type { Signal } from '../base/signal.ts'
+import { engineOutage } from '../base/temporary-errors.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../kernel/closing-time.ts'
 import { follow } from '../kernel/follow.ts'
@@ -244,6 +246,7 @@ export class Wiring {
     const warn = machine.project && ((text: string) => machine.warn(text))
     const warnings = warn && new StuckWarnings(member, runners, warn, (id) => readQueue(member.engine, id))
     this.#reports = new FailureReports({
+      background: member.background,
       clock: member.clock,
       contents: this.contents,
       runners,
@@ -360,7 +363,11 @@ export class Wiring {
   async #followStaging(): Promise<void> {
     const { member } = this
     const onRows = (isRung: boolean): void => {
-      if (!member.isClosing) void this.staged().then((staged) => staged.onRows(isRung), ignoreCardumenError)
+      if (!member.isClosing)
+        void this.staged().then(
+          (staged) => staged.onRows(isRung),
+          reportAs(member, 'start applying staged writes', engineOutage),
+        )
     }
     stagingOf(member.engine).onRows(() => onRows(false))
     await follow(member, stagedBellKey, { onListing: () => undefined, onChange: () => onRows(true) })

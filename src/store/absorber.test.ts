@@ -30,7 +30,11 @@ async function setUp(test: TestContext) {
       },
     }
     return new Absorber({
-      member: { engine, clock: { ...hostClock, wallMs: () => world.nowMs } } as unknown as Participant,
+      member: {
+        engine,
+        background: engine.background,
+        clock: { ...hostClock, wallMs: () => world.nowMs },
+      } as unknown as Participant,
       staging: { ...table, ...changes } as Staging,
       appliers: { note },
       warn: (text) => void world.warnings.push(text),

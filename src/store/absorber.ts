@@ -5,9 +5,10 @@
  * also writes its mark, on the condition that there is none. Marks are removed after their rows, together with a write of
  * the epoch. That is a second condition, so a process that still has an old row in memory cannot apply it again.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { reportAs } from '../base/background-errors.ts'
+import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
-import { isTemporary } from '../base/temporary-errors.ts'
+import { engineOutage, isTemporary } from '../base/temporary-errors.ts'
 import { attempt, messageOf } from '../base/thrown.ts'
 import { entriesAt, pagesOf } from '../kernel/engine-rows.ts'
 import {
@@ -182,7 +183,7 @@ export class Absorber {
     const sweptAtMs = (epoch && attempt(() => (decodeRow(epoch) as { readonly atMs: number }).atMs)) ?? 0
     if (Math.abs(nowMs - sweptAtMs) < sweepEveryMs) return
     this.#isSweeping = true
-    await this.#sweep(epoch, nowMs).catch(ignoreCardumenError)
+    await this.#sweep(epoch, nowMs).catch(reportAs(this.#parts.member, 'remove applied staged writes', engineOutage))
     this.#isSweeping = false
   }
 

@@ -2,20 +2,21 @@
  * Follows one index of runs by time, and offers the runs that are due. It keeps only the time of the next one in memory,
  * and reads the engine only when that time has come.
  */
-import { ignoreCardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
 import { sortableDigits, sortableNumber } from '../base/sortable-number.ts'
 import { watchFromNow } from '../kernel/follow.ts'
 import type { Member } from '../kernel/member.ts'
 import type { Cancel } from '../platform/clock.ts'
 import type { Entry } from '../platform/engine.ts'
-import { retryInBackground, pause } from './retry.ts'
+import { pause, retryInBackground, retryWhile } from './retry.ts'
 
 /** Usually few runs are due, so the first page is small. */
 const firstPageEntries = 32
 export const keysPerOfferMax = 512
 /** The wall clock may jump, and timers stand still while a machine is suspended. */
 const timerTrustedMs = 1_000
+/** Delay after an error that is not an outage. */
+const retryDelayMs = 1_000
 
 export function timedKey(prefix: string, atMs: number | undefined, key: string): string | undefined {
   if (atMs === undefined) return undefined
@@ -29,6 +30,8 @@ export function parseTimedKey(prefix: string, indexKey: string): { readonly atMs
 }
 
 export interface DueIndexOptions {
+  /** Names the work in a warning, after "could not". */
+  readonly task: string
   readonly prefix: string
   /** If false, the times only order the runs: all are due, whatever the clock says. */
   readonly isTimed: boolean
@@ -57,7 +60,15 @@ export class DueIndex {
 
   /** Continues until the signal aborts. */
   start(): void {
-    retryInBackground(this.#member.clock, this.#options.signal, () => this.#watch()).catch(ignoreCardumenError)
+    void this.#untilDone(() => this.#watch())
+  }
+
+  /** No error ends the work, since nothing else would find what is due. */
+  #untilDone(work: () => Promise<void>): Promise<void> {
+    const member = this.#member
+    const { task, signal } = this.#options
+    const isWanted = (): boolean => !signal.aborted && member.endError === undefined
+    return retryWhile(member, task, retryDelayMs, isWanted, () => retryInBackground(member.clock, signal, work))
   }
 
   #watch(): Promise<void> {
@@ -93,10 +104,10 @@ export class DueIndex {
       return
     }
     this.#isOffering = true
-    retryInBackground(clock, signal, () => this.#offerAllDue()).then(() => {
+    void this.#untilDone(() => this.#offerAllDue()).then(() => {
       this.#isOffering = false
-      this.#look()
-    }, ignoreCardumenError)
+      if (this.#member.endError === undefined) this.#look()
+    })
   }
 
   async #offerAllDue(): Promise<void> {

@@ -13,7 +13,13 @@ test('a duty is claimed again after a failed term, and passes to another member 
       const { member } = world.system(name).internals
       const stopper = signalSource()
       const { signal } = stopper
-      const duty: Duty = { key: 'duty', signal, retryDelayMs: 100, claim: (row) => member.ownership.claim(row, signal) }
+      const duty: Duty = {
+        task: 'work',
+        key: 'duty',
+        signal,
+        retryDelayMs: 100,
+        claim: (row) => member.ownership.claim(row, signal),
+      }
       const offered = offerDuty(member, duty, async (owned) => {
         if (terms.push(name) === 1) throw new CardumenError('engine-failed', 'The first term fails.')
         await new Promise<void>((resolve) => whenAborted(owned.signal, resolve))

@@ -1,6 +1,7 @@
 /** Work that only one member at a time may do, under a row that it claims. */
-import { ignoreCardumenError } from '../base/cardumen-error.ts'
+import { ignoreStop } from '../base/background-errors.ts'
 import { linkedSignal, type Signal, whenAborted } from '../base/signal.ts'
+import { anyOutage } from '../base/temporary-errors.ts'
 import { toUtf8 } from '../base/text.ts'
 import type { Member } from '../kernel/member.ts'
 import type { Claim, Owned } from '../kernel/ownership.ts'
@@ -9,6 +10,8 @@ import { pause } from './retry.ts'
 const claimCounts = new WeakMap<Member, number>()
 
 export interface Duty {
+  /** Names the work in a warning, after "could not". */
+  readonly task: string
   readonly key: string
   /** Ends the offer, and the ownership with it. */
   readonly signal: Signal
@@ -35,15 +38,14 @@ export async function offerDuty(member: Member, duty: Duty, work: (owned: Owned)
       owned = await duty.claim({ key, value: toUtf8(member.address) })
       if (isOffered()) await work(owned)
     } catch (error) {
-      ignoreCardumenError(error)
-      member.warnIfUnreadable(error)
+      member.background.report(duty.task, error, anyOutage)
     } finally {
       // A member that has ended does not wait for the engine: the row goes with its lease.
       const released = owned?.release()
       if (member.endError === undefined) await released
       owned = undefined
     }
-    await pause(member.clock, terms, signal, retryDelayMs).catch(ignoreCardumenError)
+    await pause(member.clock, terms, signal, retryDelayMs).catch(ignoreStop)
   }
 }
 

@@ -3,7 +3,10 @@ import type { Member } from '../kernel/member.ts'
 import type { Ownership } from '../kernel/ownership.ts'
 
 export interface Participant
-  extends Pick<Member, 'engine' | 'clock' | 'random' | 'crypto' | 'address' | 'tracer' | 'endError' | 'onceInUse'> {
+  extends Pick<
+    Member,
+    'engine' | 'background' | 'clock' | 'random' | 'crypto' | 'address' | 'tracer' | 'endError' | 'onceInUse'
+  > {
   /** A thin client has no lease. */
   readonly ownership?: Pick<Ownership, 'leaseId' | 'removeLater'>
 }

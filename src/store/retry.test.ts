@@ -1,6 +1,7 @@
 /** The retry loops, on a clock that is moved by hand. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BackgroundErrors } from '../base/background-errors.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
 import { signalSource } from '../base/signal.ts'
@@ -14,7 +15,8 @@ type Loop = (clock: HandClock, work: () => Promise<void>) => Promise<unknown>
 const call: Loop = (clock, work) =>
   retryCall({ clock, hasLeft: () => false }, { mayRunTwice: true, timeoutMs: 100 }, work)
 const background: Loop = (clock, work) => retryInBackground(clock, signalSource().signal, work)
-const whileWanted: Loop = (clock, work) => retryWhile(clock, 30, () => clock.now() < 1_080, work)
+const whileWanted: Loop = (clock, work) =>
+  retryWhile({ clock, background: new BackgroundErrors(assert.fail) }, 'work', 30, () => clock.now() < 1_080, work)
 const away: ErrorCode = 'engine-failed'
 
 const cases: [fact: string, loop: Loop, errors: ErrorCode[], attemptsAtMs: number[], outcome: string][] = [

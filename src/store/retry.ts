@@ -5,18 +5,13 @@
  * unavailable for a moment, or because no link could be made. Such an error says nothing about the object, so the call
  * is repeated. Work that can go to any member is retried by `compute/jobs/remote-call.ts`.
  */
+import type { BackgroundOwner } from '../base/background-errors.ts'
 import { backoffMs } from '../base/backoff.ts'
-import { isTemporaryFor } from '../base/temporary-errors.ts'
+import { anyOutage, isTemporaryFor } from '../base/temporary-errors.ts'
 import type { Clock } from '../platform/clock.ts'
 import { afterEarlierTries, eitherExecuted } from '../kernel/calls/call-failure.ts'
 import type { CallOptions } from '../kernel/service.ts'
-import {
-  type CardumenError,
-  type Executed,
-  ignoreCardumenError,
-  isCardumenError,
-  withLastError,
-} from '../base/cardumen-error.ts'
+import { type CardumenError, type Executed, isCardumenError, withLastError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 
@@ -91,9 +86,13 @@ export function backgroundRetry(clock: Clock, signal: Signal): Retry {
   return (work) => retryInBackground(clock, signal, work)
 }
 
-/** Retries at a fixed delay after any CardumenError. Resolves to undefined once the work is no longer wanted. */
+/**
+ * Retries at a fixed delay after any CardumenError, and reports those that are not outages.
+ * Resolves to undefined once the work is no longer wanted.
+ */
 export async function retryWhile<Result>(
-  clock: Clock,
+  member: BackgroundOwner & { readonly clock: Clock },
+  task: string,
   retryDelayMs: number,
   isWanted: () => boolean,
   work: () => Promise<Result>,
@@ -102,9 +101,9 @@ export async function retryWhile<Result>(
     try {
       return await work()
     } catch (error) {
-      ignoreCardumenError(error)
+      member.background.report(task, error, anyOutage)
     }
-    await sleep(clock, retryDelayMs, undefined, { background: true })
+    await sleep(member.clock, retryDelayMs, undefined, { background: true })
   }
   return undefined
 }

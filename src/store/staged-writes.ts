@@ -6,9 +6,11 @@
  * So the process that has staged a row asks for its transaction, less often as that gets older. If the process dies, the
  * members hear of the row from their engine objects.
  */
+import { reportAs } from '../base/background-errors.ts'
 import { toHex } from '../base/bytes.ts'
-import { CardumenError, ignoreCardumenError } from '../base/cardumen-error.ts'
+import { CardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
+import { anyOutage, engineOutage } from '../base/temporary-errors.ts'
 import { settlesWithin, sleep, timerMsMax } from '../kernel/sleep.ts'
 import type { Cancel } from '../platform/clock.ts'
 import type { StagedRow } from '../platform/staging.ts'
@@ -122,7 +124,7 @@ export class StagedWrites {
     const isDueAgain = (): boolean => this.#passes === 'due again' && !this.#rest.hasLost
     do {
       this.#passes = 'running'
-      const end = await this.#absorber.absorb().catch(ignoreCardumenError)
+      const end = await this.#absorber.absorb().catch(reportAs(member, 'apply staged writes', anyOutage))
       this.#rest = { untilMs: member.clock.now() + restMs, hasLost: end === 'overtaken' }
     } while (isDueAgain() && member.endError === undefined)
     this.#passes = 'none'
@@ -176,7 +178,10 @@ export class StagedWrites {
     this.#isAsking = true
     const asked = [...this.#pending]
     // What fails is left to the members.
-    const ended = member.endError === undefined ? await this.#absorbEnded(asked).catch(ignoreCardumenError) : asked
+    const ended =
+      member.endError === undefined
+        ? await this.#absorbEnded(asked).catch(reportAs(member, 'apply staged writes', anyOutage))
+        : asked
     for (const each of ended ?? []) {
       this.#pending.delete(each)
       this.#count(each.lane, -1)
@@ -197,6 +202,8 @@ export class StagedWrites {
 
   /** Without the bell, members find the rows a moment later. */
   async #ring(): Promise<void> {
-    await this.#parts.member.engine.put(stagedBellKey, new Uint8Array(0)).catch(ignoreCardumenError)
+    await this.#parts.member.engine
+      .put(stagedBellKey, new Uint8Array(0))
+      .catch(reportAs(this.#parts.member, 'announce staged writes', engineOutage))
   }
 }

@@ -87,7 +87,7 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
   async function watchByHand(t: TestContext) {
     const engine = await open()
     const system = new StoredSystem(engine.systemId, assert.ifError)
-    const watches = new Watches(system, engine.database, engine.staging)
+    const watches = new Watches(engine, system, engine.database, engine.staging)
     const write = async (key: string) => {
       const upTo = await engine.put(key, bytes(''))
       return { topics: [key], span: { after: upTo - 1, upTo } }

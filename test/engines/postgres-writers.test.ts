@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { CardumenError, ignoreCardumenError } from '../../src/base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../src/base/cardumen-error.ts'
+import { engineOutage } from '../../src/base/temporary-errors.ts'
 import { revision } from '../../src/base/identifiers.ts'
 import { fromUtf8Lenient } from '../../src/base/text.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
@@ -68,14 +69,14 @@ async function brokenClaims(
   const work = async (engine: Engine, client: number) => {
     for (const round of range(rounds)) {
       if (client === 0) await disturb?.(round)
-      await change(engine, client, round).catch(ignoreCardumenError)
+      await change(engine, client, round).catch(recoverWith(undefined, ...engineOutage))
       // Puts of one key are rounds of one request.
       const puts = range(1 + (round % 3)).map(async (n) => {
         const value = `own ${client} ${round} ${n}`
         acknowledged.push(`${await engine.put(`${prefix}own ${client}`, bytes(value))} ${value}`)
       })
       await Promise.allSettled(puts)
-      await engine.list(prefix).then((listing) => listings.push(listing), ignoreCardumenError)
+      await engine.list(prefix).then((listing) => listings.push(listing), recoverWith(undefined, ...engineOutage))
     }
   }
   await Promise.all(engines.map(work))
@@ -162,7 +163,12 @@ describe('concurrent writers', needsPostgres, () => {
   it('a watch gets a notified commit whose mark as flushed was lost in a crash', async (t) => {
     await using engines = await enginesOn(server, 1)
     const [writer] = engines
-    const watches = new Watches(new StoredSystem(writer.systemId, assert.ifError), writer.database, writer.staging)
+    const watches = new Watches(
+      writer,
+      new StoredSystem(writer.systemId, assert.ifError),
+      writer.database,
+      writer.staging,
+    )
     t.after(() => watches.close())
     const earlier = await writer.put('k/earlier', bytes('x'))
     watches.ring({ span: { after: earlier, upTo: await putWithoutFlush(server, writer, 'k/unmarked') } })

@@ -13,8 +13,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-start-in-doubt-acknowledged',
     breaks: 'A start whose owner did not answer is acknowledged.',
     file: 'src/services/durable/runs/client.ts',
-    find: 'runner.start(key, spec)).catch(ignoreCardumenError)',
-    replace: 'runner.start(key, spec)).catch(() => true)',
+    find: "reportAs(member, 'ask a worker to start a run', anyOutage)",
+    replace: '() => true',
   },
   {
     name: 'durable-start-overwrites',

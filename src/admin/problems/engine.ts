@@ -1,7 +1,8 @@
 /** The problems of the engine, and of this host's certificates and address. They can be found without joining. */
 import { statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { type CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { type CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { isEnrolled } from '../../node/state-folder.ts'
 import type { PostgresAddress } from '../../engines/postgres/address.ts'
 import type { Result } from '../finding.ts'
@@ -53,7 +54,7 @@ async function etcdReader(folder: string): Promise<EngineReader> {
     async read() {
       const host = enrolledHost(folder)
       const [report, ofAddress] = await Promise.all([
-        inspector.inspect().catch(ignoreCardumenError),
+        inspector.inspect().catch(recoverWith(undefined, ...engineOutage, 'engine-refused', 'closed')),
         health.addressProblems(host),
       ])
       const all = [...(report ? health.etcdProblems(report) : []), ...ofAddress, ...health.certificateProblems(host)]

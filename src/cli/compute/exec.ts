@@ -8,7 +8,6 @@ import { resolve } from 'node:path'
 import process from 'node:process'
 import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { memberId } from '../../base/identifiers.ts'
 import { systemFolderOf } from '../../node/mount/mount-table.ts'
 import { locationAt } from '../../node/state-folder.ts'
@@ -184,7 +183,7 @@ function terminalSize(): TerminalSize {
 async function passTerminal(program: RemoteProgram): Promise<ExitStatus> {
   const { stdin } = process
   // Node's own listener has read the new size before this one runs.
-  const onResize = (): void => void program.resize(terminalSize()).catch(ignoreCardumenError)
+  const onResize = (): void => void program.resize(terminalSize()).catch(() => undefined)
   process.on('SIGWINCH', onResize)
   if (stdin.isTTY) {
     stdin.setRawMode(true)

@@ -1,7 +1,7 @@
 /** Gives each command of `cardumen work` that has the name or the flag of an action one entry in the audit, however much it changes. */
 import type { Command } from 'commander'
 import { actsByAction, subjectText } from '../../admin/audited-actions.ts'
-import { ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import { hiddenMark } from '../../base/hidden-fields.ts'
 import type { Recorded } from '../../kernel/standard/audit.ts'
 import type { System } from '../../services/system.ts'
@@ -42,14 +42,19 @@ export async function audited(
     code = await run({ ...options, onJoined })
   } catch (error) {
     const isDeclined = error instanceof Declined
-    await fail(isDeclined ? 'declined' : isCardumenError(error) ? error.code : 'internal').catch(ignoreCardumenError)
+    await fail(isDeclined ? 'declined' : isCardumenError(error) ? error.code : 'internal').catch(warnOfAudit)
     if (!isDeclined) throw error
     note(error.message)
     return error.exitCode
   }
-  if (code !== exitCode.ok) await fail(`exit-${code}`).catch(ignoreCardumenError)
+  if (code !== exitCode.ok) await fail(`exit-${code}`).catch(warnOfAudit)
   // A purge does not join, since the engine may have no room until it is done.
   else if (entry === undefined)
-    await joinExisting({ ...options, onJoined }).then((system) => system.close(), ignoreCardumenError)
+    await joinExisting({ ...options, onJoined }).then((system) => system.close(), warnOfAudit)
   return code
+}
+
+function warnOfAudit(error: unknown): void {
+  if (!isCardumenError(error)) throw error
+  note(`The audit may not show how this command ended: ${error.message}`)
 }

@@ -5,7 +5,7 @@
  * gives their spelling in the directory.
  */
 import { posix } from 'node:path'
-import { CardumenError, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import {
@@ -101,7 +101,7 @@ export function outermost(paths: readonly string[]): readonly string[] {
 /** Undefined for other objects and for a file that cannot be read. The capabilities of most objects tell that at once. */
 export async function fileOf(system: System, capability: Capability | undefined): Promise<FileStat | undefined> {
   if (capability === undefined || !mayBeFile(capability)) return undefined
-  const stat = await system.files.stat(capability).catch(recoverWith(undefined))
+  const stat = await system.files.stat(capability).catch(() => undefined)
   return stat?.kind === 'file' ? stat : undefined
 }
 

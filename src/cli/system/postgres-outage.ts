@@ -8,7 +8,9 @@ import { type MemberReport, storedReportsOf } from '../../admin/member-reports.t
 import { obstacleResults, passingResults, PostgresInspector } from '../../admin/postgres-health.ts'
 import { failureProblem, postgresProblems } from '../../admin/problems/engine.ts'
 import type { Problem } from '../../admin/problems/problem.ts'
-import { type CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { type CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import type { ErrorCode } from '../../base/error-codes.ts'
+import { engineOutage, unreadableRow } from '../../base/temporary-errors.ts'
 import type { ServerReport } from '../../engines/postgres/inspector.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { type HostReport, hostReports } from '../../node/hosts/host-rows.ts'
@@ -30,7 +32,7 @@ const answerMsMax = 5_000
 const inspectEveryMs = 1_000
 /** A join that has taken this many inspections is blamed on the connections, if none is free. */
 const inspectionsBeforeCrowded = 3
-const outageCodes: readonly string[] = ['engine-failed', 'engine-refused', 'disk-full']
+const outageCodes: readonly ErrorCode[] = ['engine-failed', 'engine-refused', 'disk-full']
 
 /** @throws CardumenError the errors of `join` that are not about the server's condition. */
 export async function joinOrExplain(
@@ -58,13 +60,21 @@ export async function joinOrExplain(
   }
   // The answer does not wait for this, since a silent server delays the closing of an engine.
   stopper.abort()
-  void joining?.then((system) => system.close()).catch(ignoreCardumenError)
+  void joining?.then((system) => system.close()).catch(() => undefined)
   const problems = [
     ...(error === undefined ? [] : [failureProblem(error)]),
     ...(report === undefined ? [] : postgresProblems(passingResults(report, inspector.address.schema))),
   ]
   if (report === undefined) return { problems, error }
-  return { problems, report, stored: report.isReadable ? await read(inspector).catch(ignoreCardumenError) : undefined }
+  return {
+    problems,
+    report,
+    stored: report.isReadable
+      ? await read(inspector).catch(
+          recoverWith(undefined, ...outageCodes, ...engineOutage, ...unreadableRow, 'system-absent'),
+        )
+      : undefined,
+  }
 }
 
 async function read(inspector: PostgresInspector): Promise<Outage['stored']> {

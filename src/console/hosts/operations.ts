@@ -1,7 +1,8 @@
 /** The operations of the view Hosts: the hosts with their drains, and the groups with their members. */
+import { reportAs } from '../../base/background-errors.ts'
 import { refusalOfDrain } from '../../admin/host-drain.ts'
 import { byName, membersOf } from '../../admin/members.ts'
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { objectOf, optional, text, wholeNumber } from '../../kernel/schemas.ts'
 import { ownHostOf } from '../../node/daemons/daemon-records.ts'
@@ -51,7 +52,7 @@ export function hostsOperations(context: ConsoleContext) {
       member.engine.get(drainedKeyOf(host)).then(stopUnlessMarked, () => undefined)
     }
     void evacuate(system.internals, host, { onStranded, signal })
-      .catch(ignoreCardumenError)
+      .catch(reportAs(member, 'move the files off a drained host'))
       .finally(() => evacuations.get(host) === evacuation && evacuations.delete(host))
   }
 

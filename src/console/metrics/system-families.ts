@@ -1,6 +1,7 @@
 /** The metrics of the system as a whole: its problems, and the state of its work. */
+import { reportAs } from '../../base/background-errors.ts'
 import type { Survey, Surveyor } from '../../admin/problems/survey.ts'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { countRuns, type RunCounts } from '../../services/durable/runs/read/inspect.ts'
 import type { System } from '../../services/system.ts'
@@ -28,7 +29,9 @@ const jobStates = ['ready', 'running', 'waiting', 'failed'] as const
 export async function readSystemFacts(system: System, surveyor: Surveyor): Promise<SystemFacts> {
   const { member, queues: all } = system.internals
   const inTime = async <Result>(work: Promise<Result>): Promise<Result | undefined> =>
-    (await settlesWithin(member.clock, countMsMax, work)) ? await work.catch(ignoreCardumenError) : undefined
+    (await settlesWithin(member.clock, countMsMax, work))
+      ? await work.catch(reportAs(member, 'count runs for the metrics', anyOutage))
+      : undefined
   const [survey, runs] = await Promise.all([surveyor.survey(), inTime(countRuns(member.engine, runRowsMax))])
   const queues = survey.queues.map(async (queue) => ({
     ...queue,

@@ -1,9 +1,10 @@
 /** The progress of changes of many runs. It is kept in the engine, so every replica and a page that is opened later show it. */
 import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
+import { reportAs } from '../../base/background-errors.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { sortableNumber } from '../../base/sortable-number.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { entriesBelow } from '../../kernel/engine-rows.ts'
 import type { Engine } from '../../platform/engine.ts'
@@ -45,7 +46,7 @@ export async function changeWithProgress(
   const progress: ChangeProgress = { action: change.action, outcome, state: 'running', atMs: 0 }
   const report = async (): Promise<void> => {
     progress.atMs = Date.now()
-    await engine.put(key, encodeRow(progress)).catch(ignoreCardumenError)
+    await engine.put(key, encodeRow(progress)).catch(reportAs(engine, 'store the progress of a change', engineOutage))
   }
   const run = async (): Promise<Outcome> => {
     const timer = setInterval(() => void report(), reportEveryMs).unref()

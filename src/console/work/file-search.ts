@@ -1,7 +1,7 @@
 /** Finds files by a part of their name. No index has names, so it walks the console's directory, upper folders first. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { folderOf, isPath, lastName, pathWithin } from '../../admin/path-text.ts'
-import { ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { fileNameOf, rowPathOf } from '../../services/files/inspect.ts'
 import { mayBeResource } from '../../services/naming/resources/inspect.ts'
@@ -24,7 +24,7 @@ export async function findFiles(context: ConsoleContext, text: string, asked: Ab
   const late = delay(statMsMax, { kind: 'late' } as const, { ref: false })
   const stats = await Promise.all(
     Array.from(candidates.values(), (each) =>
-      Promise.race([context.system.files.stat(each).catch(ignoreCardumenError), late]),
+      Promise.race([context.system.files.stat(each).catch(() => undefined), late]),
     ),
   )
   return {

@@ -7,9 +7,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { reportAs } from '../../base/background-errors.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
 import type {
@@ -102,7 +104,10 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
     super(record.systemId, thread)
     this.#system = new StoredSystem(client, record, timeoutMs, (error) => this.fail(error))
     this.#writes = new WriteQueue(this.#system)
-    this.#checker = setInterval(() => void this.#system.check().catch(ignoreCardumenError), checkMs)
+    this.#checker = setInterval(
+      () => void this.#system.check().catch(reportAs(this, 'check that the system still exists', engineOutage)),
+      checkMs,
+    )
   }
 
   async get(key: string): Promise<Entry | undefined> {

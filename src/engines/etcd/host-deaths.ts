@@ -9,11 +9,12 @@ import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { attempt } from '../../base/thrown.ts'
 import type { LeaseId } from '../../platform/engine.ts'
 import { isSameProcess, ownIdentity, ProcessProbe } from '../../os/process-life.ts'
 import { DeathWatch, type WatchedHolder } from '../death-watch.ts'
+import { reportFromThread } from '../engine-thread.ts'
 import { closeLifeFile, openLifeFile } from '../life-file.ts'
 import { type KeyValue, prefixEnd, range, rangeAnswer, revisionOf } from './kv.ts'
 import { objectIn } from './layout.ts'
@@ -98,7 +99,7 @@ export class HostDeaths {
           this.#onHoldersChanged()
         }
       } catch (error) {
-        ignoreCardumenError(error)
+        reportFromThread('follow the leases of this host', error, engineOutage)
         await sleep(pollingTickMs)
       }
     }
@@ -129,7 +130,10 @@ export class HostDeaths {
   async #revoke(id: LeaseId): Promise<void> {
     if (this.#revoking.has(id)) return
     this.#revoking.add(id)
-    await this.#options.revoke(id).then(() => this.#holders.delete(id), ignoreCardumenError)
+    await this.#options.revoke(id).then(
+      () => this.#holders.delete(id),
+      (error: unknown) => reportFromThread('end the lease of a dead process', error, engineOutage),
+    )
     this.#revoking.delete(id)
   }
 }

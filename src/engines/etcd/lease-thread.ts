@@ -8,10 +8,18 @@
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { revision } from '../../base/identifiers.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import type { LeaseId, Transaction } from '../../platform/engine.ts'
-import { type Answer, failureOf, holdUntil, type LeaseTask, type Report, type Request } from '../engine-thread.ts'
+import {
+  type Answer,
+  failureOf,
+  holdUntil,
+  type LeaseTask,
+  type Report,
+  reportFromThread,
+  type Request,
+} from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { StandingWrites } from '../standing-writes.ts'
 import type { EtcdAccess } from './address.ts'
@@ -78,7 +86,14 @@ class LeaseThread {
     await this.#deaths.start().catch((error: unknown) => this.#giveUp(error))
     this.#port.on('message', (requests: readonly Request[]) => requests.forEach((request) => this.#onRequest(request)))
     setInterval(() => this.#renewDue(), tickMs)
-    setInterval(() => this.#leases.size === 0 && void this.#system.check().catch(ignoreCardumenError), renewalMsMax)
+    setInterval(
+      () =>
+        this.#leases.size === 0 &&
+        void this.#system
+          .check()
+          .catch((error: unknown) => reportFromThread('check that the system still exists', error, engineOutage)),
+      renewalMsMax,
+    )
     this.#report({ kind: 'ready', systemId: this.#system.record.systemId })
   }
 
@@ -149,7 +164,7 @@ class LeaseThread {
       if (rangeAnswer(read).found.length === 0) this.#onEnded(lease.id)
       else if (renewal.number(3) > 0 && termOf(renewal) === termOf(read)) this.#hold(lease, sent)
     } catch (error) {
-      ignoreCardumenError(error)
+      reportFromThread('renew a lease', error, engineOutage)
     }
     lease.isRenewing = false
   }

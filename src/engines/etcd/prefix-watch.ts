@@ -13,7 +13,7 @@
  *   and after a read has confirmed that the keys are what they were. That read is made only when a stream has ended.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isUnavailable } from './etcd-failure.ts'
 import type { GrpcStream } from './grpc.ts'
 import { type KeyValue, keyValueOf, range, rangeAnswer, revisionOf } from './kv.ts'
@@ -130,8 +130,9 @@ async function isUnchanged(
     const { found, count } = rangeAnswer(await system.call('KV/Range', written))
     return found.length === 0 && count === old.count
   } catch (error) {
-    if (isUnavailable(error)) throw error
-    return ignoreCardumenError(error) ?? false
+    if (isUnavailable(error) || !isCardumenError(error)) throw error
+    // The watcher then lists again, and gets any error that lasts.
+    return false
   }
 }
 

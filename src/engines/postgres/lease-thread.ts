@@ -9,10 +9,18 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assert } from '../../base/assert.ts'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
 import { revision } from '../../base/identifiers.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import type { LeaseId, Transaction } from '../../platform/engine.ts'
-import { type Answer, failureOf, holdUntil, type LeaseTask, type Report, type Request } from '../engine-thread.ts'
+import {
+  type Answer,
+  failureOf,
+  holdUntil,
+  type LeaseTask,
+  type Report,
+  reportFromThread,
+  type Request,
+} from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { StandingWrites } from '../standing-writes.ts'
 import type { PostgresAddress } from './address.ts'
@@ -166,7 +174,10 @@ class LeaseThread {
     for (const [id, { deadline, ttlMs, revocations }] of own)
       if (missing.has(id)) this.#onEnded(id)
       else if (revocations === 0) holdUntil(deadline, sent.monotonicMs + ttlMs, sent.wallMs + ttlMs)
-    if (expired.size > 0) await this.#endLeases(expired, timeoutMs).catch(ignoreCardumenError)
+    if (expired.size > 0)
+      await this.#endLeases(expired, timeoutMs).catch((error: unknown) =>
+        reportFromThread('end expired leases', error, engineOutage),
+      )
   }
 
   async #endLeases(beats: ReadonlyMap<number, number>, timeoutMs?: number): Promise<void> {
@@ -202,7 +213,9 @@ class LeaseThread {
 
   /** If the server is away, the leases are left to expire. */
   async #close(): Promise<void> {
-    const revoked = this.#answered.then(() => this.#revoke([...this.#leases.keys()])).catch(ignoreCardumenError)
+    const revoked = this.#answered
+      .then(() => this.#revoke([...this.#leases.keys()]))
+      .catch((error: unknown) => reportFromThread('revoke its leases', error, engineOutage))
     await Promise.race([revoked, delay(closeMsMax)])
     await this.#database.close()
     process.exit()

@@ -8,8 +8,8 @@
  */
 import { createHash } from 'node:crypto'
 import type pg from 'pg'
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
-import type { News } from '../engine-thread.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
+import { type News, reportFromThread } from '../engine-thread.ts'
 import type { PostgresAddress } from './address.ts'
 import { Database } from './database.ts'
 import type { WatchedKeys } from './key-marks.ts'
@@ -56,7 +56,12 @@ export class Listener {
     })
     this.#onNews({ isListening: false })
     // The statement for which the connection was made goes first.
-    setImmediate(() => void this.#start(database).catch(ignoreCardumenError))
+    setImmediate(
+      () =>
+        void this.#start(database).catch((error: unknown) =>
+          reportFromThread('listen for commits', error, engineOutage),
+        ),
+    )
   }
 
   #onCommit(payload: string): void {
@@ -96,7 +101,9 @@ export class Listener {
     const connection = this.#connection
     if (connection?.state === 'probed' && payload === `${this.#writer} 1`) connection.state = 'heard'
     else if (connection?.state === 'heard' && payload === `${this.#writer} 3`)
-      await this.#listen(database).catch(ignoreCardumenError)
+      await this.#listen(database).catch((error: unknown) =>
+        reportFromThread('listen for commits', error, engineOutage),
+      )
   }
 
   async #listen(database: Database): Promise<void> {

@@ -6,8 +6,10 @@
  * their timeout and watches wait; both recover by themselves.
  */
 import { setTimeout as delay } from 'node:timers/promises'
+import { reportAs } from '../../base/background-errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
@@ -97,7 +99,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.#outages = outages
     this.database = database
     this.objectStore = new ObjectTable(database)
-    this.staging = new StagingTable(systemId, database)
+    this.staging = new StagingTable(this, systemId, database)
     this.#writing = new Database(database.address, {
       role: 'writes',
       connectionsMax: 1,
@@ -105,9 +107,9 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     })
     this.#system = new StoredSystem(systemId, (error) => this.fail(error))
     this.#reads = new Reads(this.#system, database)
-    this.#watches = new Watches(this.#system, database, this.staging)
+    this.#watches = new Watches(this, this.#system, database, this.staging)
     this.#writes = new WriteQueue(this.#system, this.#writing, (news, isUnconfirmed) => {
-      if (isUnconfirmed) void this.#system.confirm(database)
+      if (isUnconfirmed) void this.#system.confirm(database, reportAs(this, 'confirm its commits', engineOutage))
       this.#watches.onWritten(news)
     })
   }

@@ -5,7 +5,8 @@
  * A transaction locks the table before it draws a position. So the positions that were drawn at some moment are decided once the
  * holders of that moment's locks have ended.
  */
-import { ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { type BackgroundOwner, reportAs } from '../../base/background-errors.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { Database } from './database.ts'
 
@@ -21,13 +22,15 @@ const holdersSql = `select case when pid is null then 'prepared' else virtualtra
     and database = (select oid from pg_database where datname = current_database())`
 
 export class StagedFloor {
+  readonly #engine: BackgroundOwner
   readonly #database: Database
   #position = 0
   #forgetAtMs = 0
   #nextTryMs = 0
   #pending: { readonly drawn: number; readonly holders: readonly string[] } | undefined
 
-  constructor(database: Database) {
+  constructor(engine: BackgroundOwner, database: Database) {
+    this.#engine = engine
     this.#database = database
   }
 
@@ -40,7 +43,7 @@ export class StagedFloor {
     if (drawn - this.position < positionsMin || monotonicMs() < this.#nextTryMs) return
     this.#nextTryMs = Infinity
     void this.#raise(drawn)
-      .catch(ignoreCardumenError)
+      .catch(reportAs(this.#engine, 'pass over applied staged writes', engineOutage))
       .finally(() => (this.#nextTryMs = monotonicMs() + pauseMs))
   }
 

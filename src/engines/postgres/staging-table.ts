@@ -3,6 +3,7 @@
  * no lock that a member needs, and sends no notification. Readers pass over no position that an open transaction may
  * have drawn (`staged-floor.ts`), so such a transaction is merely invisible.
  */
+import type { BackgroundOwner } from '../../base/background-errors.ts'
 import { plainView } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
@@ -59,10 +60,10 @@ export class StagingTable implements Staging {
   /** A pooler may know the database by another name. */
   #name: string | undefined
 
-  constructor(systemId: string, database: Database) {
+  constructor(engine: BackgroundOwner, systemId: string, database: Database) {
     this.#systemId = systemId
     this.#database = database
-    this.floor = new StagedFloor(database)
+    this.floor = new StagedFloor(engine, database)
   }
 
   /** Two statements are in one transaction if they have the same transaction id. That tells for every library. */

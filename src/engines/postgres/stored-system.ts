@@ -6,7 +6,7 @@
  *
  * A process sees a revision only when the synchronous standby has it, if there is one. So no failover to that standby loses it.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { type Database, type QueryOptions, requestTimeoutMs, type Values } from './database.ts'
 import { Obstacle, postgresFailure, sqlStateOf } from './postgres-failure.ts'
@@ -50,14 +50,14 @@ export class StoredSystem {
   }
 
   /** Tells other processes that the standby has what this one has seen, so that they need no commit to find that out. */
-  async confirm(database: Database): Promise<void> {
+  async confirm(database: Database, onError: (error: unknown) => void): Promise<void> {
     const isSending = this.#confirmation !== 'none'
     this.#confirmation = 'outdated'
     if (isSending) return
     const sql = "select set_config('synchronous_commit', 'off', true), @.confirm($2) where @.head($1, $2) >= 0"
     while (this.#confirmation === 'outdated') {
       this.#confirmation = 'sent' as 'sent' | 'outdated'
-      await this.call(database, sql, [], { isRead: true }).catch(ignoreCardumenError)
+      await this.call(database, sql, [], { isRead: true }).catch(onError)
     }
     this.#confirmation = 'none'
   }

@@ -10,9 +10,11 @@
  * A member may have a watch for each of thousands of queues. So a notification visits only the watches of its topics, and the
  * others catch up together, in a *sweep*.
  */
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { type BackgroundOwner, reportAs } from '../../base/background-errors.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import type { Change, WatchBatch } from '../../platform/engine.ts'
 import type { News } from '../engine-thread.ts'
 import { topicOf } from '../key-hash.ts'
@@ -59,6 +61,7 @@ interface Logged {
 export class Watches {
   readonly keys = new WatchedKeys()
   readonly #system: StoredSystem
+  readonly #engine: BackgroundOwner
   readonly #database: Database
   readonly #staging: StagingTable
   readonly #watches = new Set<Watch>()
@@ -78,7 +81,8 @@ export class Watches {
   #isTrimming = false
 
   /** @param staging - is told what each read finds out about its table. */
-  constructor(system: StoredSystem, database: Database, staging: StagingTable) {
+  constructor(engine: BackgroundOwner, system: StoredSystem, database: Database, staging: StagingTable) {
+    this.#engine = engine
     this.#staging = staging
     this.#system = system
     this.#database = database
@@ -244,7 +248,7 @@ export class Watches {
       } catch (error) {
         for (const watch of due) if (watch.end === undefined) this.#due.add(watch)
         // Watches wait while the server is away.
-        ignoreCardumenError(error)
+        this.#engine.background.report('read the log of changes', error, engineOutage)
         this.#pollMs = pollMsMax
         break
       } finally {
@@ -303,7 +307,7 @@ export class Watches {
 
   async #trim(): Promise<void> {
     this.#isTrimming = true
-    await trimLog(this.#database).catch(ignoreCardumenError)
+    await trimLog(this.#database).catch(reportAs(this.#engine, 'trim the log of changes', engineOutage))
     this.#isTrimming = false
   }
 }

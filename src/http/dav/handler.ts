@@ -7,9 +7,11 @@
  */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { reportAs } from '../../base/background-errors.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
 import { checkOptionNames } from '../../base/options.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
 import { sendFailure } from '../answers.ts'
@@ -208,7 +210,8 @@ class Gateway {
     if (nowMs - this.#sweptAtMs < sweepEveryMs) return
     this.#sweptAtMs = nowMs
     // What a failed sweep leaves is removed by the next one.
-    for (const table of [this.#properties, this.#checksums]) table.sweep().catch(() => undefined)
+    for (const table of [this.#properties, this.#checksums])
+      table.sweep().catch(reportAs(this.#system.internals.member, 'remove unused rows of WebDAV', anyOutage))
   }
 }
 

@@ -17,6 +17,7 @@ import type { Clock } from '../../platform/clock.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, memberOf, type Port, revision, type Revision } from '../../base/identifiers.ts'
 import { checkName } from '../../base/name.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import type { StandingWrite } from '../../platform/engine.ts'
 import { defaultConcurrency, defaultMailbox, type Dispatch } from '../calls/dispatch.ts'
 import { type Audit, type AuditNote, recordBeside } from '../standard/audit.ts'
@@ -384,8 +385,8 @@ export class Hosting {
     try {
       await entries.rewrite(rows, options.name, service.capabilityFor(0, options.nameRights))
     } catch (error) {
-      if (!isCardumenError(error)) throw error
-      if (error.code !== 'closed')
+      this.#options.engine.background.report('register the name of a service', error, engineOutage)
+      if (!isCardumenError(error, 'closed'))
         clock.after(renameRetryDelayMs, () => void this.#rename(serving), { background: true })
     }
   }

@@ -1,6 +1,7 @@
 /** Which servers a name leads to: set aside and found again, moved, and those whose row proves nothing. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { BackgroundErrors } from '../../base/background-errors.ts'
 import type { Engine, Entry, Listing } from '../../platform/engine.ts'
 import { hostCrypto } from '../../node/platform/crypto.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -34,6 +35,7 @@ async function started(listings: (Listing | CardumenError)[]): Promise<Started> 
       return next
     },
     watch: () => ({ [Symbol.asyncIterator]: () => waitsForEver }),
+    background: new BackgroundErrors(assert.fail),
   } as unknown as Engine
   const clock = new HandClock()
   let refused = 0

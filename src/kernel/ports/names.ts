@@ -11,6 +11,7 @@ import type { Change, Entry } from '../../platform/engine.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import { Capability } from '../capabilities/capability.ts'
 import { follow, type Following, type FollowingMember } from '../follow.ts'
 import { Listeners } from '../listeners.ts'
@@ -206,8 +207,8 @@ export class Names {
     try {
       isDone = await this.#lookUp(name)
     } catch (error) {
-      if (!isCardumenError(error)) throw error
-      isDone = error.code === 'closed'
+      this.#options.engine.background.report('look up the servers of a name', error, anyOutage)
+      isDone = isCardumenError(error, 'closed')
     }
     if (!isDone) this.#lookLater(name)
   }

@@ -11,8 +11,9 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Clock } from '../../platform/clock.ts'
 import type { Crypto } from '../../platform/crypto.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address, Instant, Port } from '../../base/identifiers.ts'
+import { anyOutage, engineOutage } from '../../base/temporary-errors.ts'
 import { engineWaitMs } from '../engine-rows.ts'
 import { settlesWithin } from '../sleep.ts'
 import type { LocatedPort, LocateDriver } from './locate-driver.ts'
@@ -77,7 +78,7 @@ export class Ports {
     try {
       if (this.#known.get(port)?.isKept === true) await this.#shared(port)
     } catch (error) {
-      if (!isCardumenError(error)) throw error
+      this.#options.engine.background.report('check whether a port has moved', error, anyOutage)
     }
   }
 
@@ -86,7 +87,11 @@ export class Ports {
     const known = this.#known.get(port)
     if (known?.address !== at) return true
     if (!known.isKept) return false
-    const entry = await this.#options.engine.get(portKeyOf(port)).catch(recoverWith('unread' as const))
+    const { engine } = this.#options
+    const entry = await engine.get(portKeyOf(port)).catch((error: unknown) => {
+      engine.background.report('check whether a port has moved', error, engineOutage)
+      return 'unread' as const
+    })
     if (entry === 'unread' || (entry !== undefined && decodePortRow(entry.value)?.address === at)) return false
     // Unlike after `forget`, calls do not wait for it to come back: its caller may be the one to serve it.
     this.#options.driver.notHere(port, at)

@@ -1,6 +1,7 @@
 /** The rows of servers: who may put them, who may take them away, and those that the engine could not take away. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { BackgroundErrors } from '../../base/background-errors.ts'
 import type { Condition, Engine, Entry, Lease, Transaction, TransactionResult } from '../../platform/engine.ts'
 import { hostCrypto } from '../../node/platform/crypto.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -35,6 +36,7 @@ class Stage {
       systemId: testSystemId,
       transact: (transaction: Transaction) => this.#transact(transaction),
       suspect: (lease: string) => void this.suspected.push(lease),
+      background: new BackgroundErrors(assert.fail),
     } as unknown as Engine
     const ownership = new Ownership({ engine, clock: this.clock, lease: { id: `lease of ${self}` } as Lease })
     return new ServerEntries({ engine, ownership, crypto: hostCrypto, publicKey: testMemberKey, self: self as Address })

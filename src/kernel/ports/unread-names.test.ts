@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { BackgroundErrors } from '../../base/background-errors.ts'
 import { slow } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import type { Change, Engine, Entry, WatchBatch } from '../../platform/engine.ts'
@@ -42,6 +43,7 @@ async function started(moreRows: readonly Entry[]) {
         yield await next.promise
       }
     },
+    background: new BackgroundErrors(assert.fail),
   } as unknown as Engine
   const names = new Names({
     ...{ engine, clock: new HandClock(), crypto: hostCrypto },

@@ -217,7 +217,9 @@ function note(name: string): AuditNote {
 /** Its methods are on its class, which a spread would leave behind. */
 function engineOver(engine: Engine): Engine {
   return {
-    ...{ systemId: engine.systemId, failure: undefined },
+    systemId: engine.systemId,
+    failure: undefined,
+    background: engine.background,
     ...{ get: engine.get.bind(engine), list: engine.list.bind(engine), transact: engine.transact.bind(engine) },
     ...{ put: engine.put.bind(engine), delete: engine.delete.bind(engine), watch: engine.watch.bind(engine) },
     ...{

@@ -10,12 +10,14 @@
  * delete the oldest rows from time to time. Rows are ordered by their revisions, since the clocks of hosts may disagree.
  * The audit is no evidence against a user who can write to the engine's file.
  */
+import { reportAs } from '../../base/background-errors.ts'
 import { attempt } from '../../base/thrown.ts'
 import type { Clock } from '../../platform/clock.ts'
 import { type Engine, type Entry, type Operation, operationsPerTransactionMax } from '../../platform/engine.ts'
-import { ignoreCardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import type { Address, Port } from '../../base/identifiers.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import { pagesOf } from '../engine-rows.ts'
 
@@ -206,7 +208,7 @@ export class Audit {
     }
     this.#isTrimDue = false
     this.#trimming = this.#trim()
-      .catch(ignoreCardumenError)
+      .catch(reportAs(this.#options.engine, 'trim the audit', engineOutage))
       .finally(() => {
         this.#trimming = undefined
         if (this.#isTrimDue) this.#startTrimming()

@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { awsEndpoint } from './address.ts'
@@ -56,7 +56,10 @@ export function credentialsFrom(
     if (known.expiresMs - Date.now() < renewalMs && Math.abs(Date.now() - renewedMs) >= renewalPauseMs) {
       renewedMs = Date.now()
       const waitMs = Math.min(renewalWaitMs, (known.expiresMs - renewedMs) / 2)
-      await Promise.race([renew().catch(ignoreCardumenError), delay(waitMs, undefined, { ref: false })])
+      await Promise.race([
+        renew().catch(recoverWith(undefined, 'store-failed', 'cancelled', 'timed-out', 'option-invalid')),
+        delay(waitMs, undefined, { ref: false }),
+      ])
     }
     return known
   }

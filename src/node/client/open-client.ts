@@ -1,9 +1,9 @@
 /** Gives a thin client its engine and what it needs of Node. */
 import { seededRandom } from '../../base/random.ts'
 import { memberId } from '../../base/identifiers.ts'
-import { safeText } from '../../base/safe-text.ts'
 import { openPostgresEngine, type PostgresOptions } from '../../engines/postgres/postgres-engine.ts'
 import { hostClock } from '../../os/clock.ts'
+import { warnOnProcess } from '../../os/warning.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { ThinClient } from '../../services/thin-client.ts'
 import { ProjectFiles } from '../jobs/project-files.ts'
@@ -25,6 +25,6 @@ export async function openClient(options: PostgresOptions, release: string | und
     // It counts as a host of its own, so no member looks for a module at this machine's paths.
     project: new ProjectFiles(projectFolder(currentFolder() ?? '/'), '(client)', process.argv[1]),
     release,
-    warn: (text) => process.emitWarning(safeText(text), { type: 'CardumenWarning' }),
+    warn: warnOnProcess,
   })
 }

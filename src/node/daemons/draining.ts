@@ -5,7 +5,8 @@
  */
 import { addAbortListener } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { reportAs } from '../../base/background-errors.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import { untilDeleted } from '../../kernel/follow.ts'
 import { DrainedHosts, drainedKeyOf } from '../../services/members/drained-hosts.ts'
 import type { System } from '../../services/system.ts'
@@ -53,20 +54,24 @@ export async function forgetLending({ stateFolder, internals: { member } }: Syst
 async function mayHaveStranded(system: System, host: string): Promise<boolean> {
   if (!system.internals.contents.files.isUsed()) return false
   const { strandedOn } = await import('../../services/files/client.ts')
-  return await strandedOn(system.internals, host).then(({ count }) => count > 0, recoverWith(true))
+  const stranded = await strandedOn(system.internals, host).catch(
+    reportAs(system.internals.member, 'count the files of a drained host', anyOutage),
+  )
+  return stranded === undefined || stranded.count > 0
 }
 
 async function hasEvacuated(system: System, host: string, signal: AbortSignal): Promise<boolean> {
   if (!system.internals.contents.files.isUsed()) return true
   const { evacuate } = await import('../../services/files/client.ts')
-  return await evacuate(system.internals, host, { signal }).then(() => true, recoverWith(false))
+  const onError = reportAs(system.internals.member, 'move the files off a drained host', anyOutage)
+  return (await evacuate(system.internals, host, { signal }).then(() => true, onError)) === true
 }
 
 async function mayHaveCopies(system: System): Promise<boolean> {
   try {
     return (await system.services.list()).some(({ copies }) => copies.some(({ daemon }) => daemon === system.name))
   } catch (error) {
-    if (!isCardumenError(error)) throw error
+    system.internals.member.background.report('list the services of a drained host', error, anyOutage)
     return true
   }
 }

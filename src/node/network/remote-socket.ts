@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
 import type { Client } from '../../kernel/service.ts'
@@ -89,7 +89,7 @@ export class RemoteSocket extends Duplex {
       this.#state = 'handed-on'
       if (unread.length > 0)
         await client.handOn(Buffer.concat(unread)).catch(async (error: unknown) => {
-          await client.close().catch(ignoreCardumenError)
+          await client.close().catch(() => undefined)
           throw error
         })
       return capability
@@ -155,7 +155,7 @@ export class RemoteSocket extends Duplex {
     if (this.#state !== 'handed-on')
       this.#opened.promise
         .then(({ client, isHolder }) => (isHolder ? client.close() : undefined))
-        .catch(ignoreCardumenError)
+        .catch(() => undefined)
     // The program has closed its system, and does not expect errors. Readers see `close` without `end`.
     done(this.#wasConnected && isCardumenError(error, 'closed') ? null : error)
   }

@@ -7,6 +7,7 @@
  */
 import type { Signal } from '../../base/signal.ts'
 import { hostClock } from '../../os/clock.ts'
+import { warnOnProcess } from '../../os/warning.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { openSharedStore, type SharedStore } from '../../services/contents/client.ts'
 import { contentHashes, openBucket } from './content-folder.ts'
@@ -23,5 +24,5 @@ export async function chooseStore(engine: Engine, address: string, signal: Signa
   const before = await shared.choose(String(address))
   if (before === undefined) return
   const text = `All members now store new contents in "${await shared.current()}". Keep "${before}": it has the earlier ones.`
-  process.emitWarning(text, { type: 'CardumenWarning' })
+  warnOnProcess(text)
 }

@@ -37,6 +37,7 @@ function changed(engine: Engine, change: Partial<Engine>): Engine {
   return {
     systemId: engine.systemId,
     failure: engine.failure,
+    background: engine.background,
     get: (key) => engine.get(key),
     list: (prefix, options) => engine.list(prefix, options),
     transact: (transaction) => engine.transact(transaction),

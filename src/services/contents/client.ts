@@ -5,19 +5,14 @@
  * the bytes of a file, of any size, and writes the row itself. Both write to the system's shared store if it has one, and
  * otherwise to the hosts' disks. Reads try both places, since a system may have changed its store.
  */
+import { reportAs } from '../../base/background-errors.ts'
 import { toHex } from '../../base/bytes.ts'
-import {
-  CardumenError,
-  ignoreCardumenError,
-  invalidOption,
-  isCardumenError,
-  recoverWith,
-  restated,
-} from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
 import { incarnationOf } from '../../base/identifiers.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { checkCount } from '../../base/options.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
 import { type ContentFiles, isDigest } from '../../platform/content-files.ts'
@@ -400,7 +395,9 @@ export class Contents {
   }
 
   #canWriteDrafts(): Promise<boolean> {
-    return this.files.write(`${draftsFolder}/probe`, Uint8Array.of(1)).then(() => true, recoverWith(false))
+    return this.files
+      .write(`${draftsFolder}/probe`, Uint8Array.of(1))
+      .then(() => true, recoverWith(false, 'disk-full', 'disk-failed', 'state-unwritable', 'closed'))
   }
 
   /** Undefined if the source belongs on the hosts' disks. */
@@ -481,7 +478,9 @@ export class Contents {
 
   /** Asks the engine, since a reference may arrive before the news that the system has chosen a store. */
   async #hasBecomeShared(): Promise<boolean> {
-    const mark = await this.#member.engine.get(inUseMark(sharedStoreFeature).key).catch(ignoreCardumenError)
+    const mark = await this.#member.engine
+      .get(inUseMark(sharedStoreFeature).key)
+      .catch(reportAs(this.#member, 'look for a shared store', engineOutage))
     return (this.#isShared ||= mark !== undefined)
   }
 

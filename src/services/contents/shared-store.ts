@@ -12,12 +12,14 @@
  *
  * A copy of the database has the same rows. `object-origins.ts` says which objects are this one's to remove or to rely on.
  */
+import { reportAs } from '../../base/background-errors.ts'
 import { equalBytes, toHex } from '../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import type { Signal } from '../../base/signal.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import { entriesAt } from '../../kernel/engine-rows.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
 import type { Entry, Operation, Transaction } from '../../platform/engine.ts'
@@ -276,7 +278,8 @@ export class SharedStore {
           otherwise: [put.key, looseKey].map((key): Operation => ({ kind: 'get', key })),
         })
         if (succeeded) {
-          for (const object of replaced) await this.remove(object).catch(ignoreCardumenError)
+          for (const object of replaced)
+            await this.remove(object).catch(reportAs(engine, 'remove a replaced object', anyOutage))
           return reference
         }
         const [now, loose] = reads

@@ -2,9 +2,11 @@
  * A content that is being written to a shared store, part by part, without a disk. Nothing leaves memory before there is
  * more than one part.
  */
+import { reportAs } from '../../base/background-errors.ts'
 import { toHex } from '../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import type { Clock } from '../../platform/clock.ts'
 import type { ContentHashes, Hash } from '../../platform/content-files.ts'
 import type { Crypto } from '../../platform/crypto.ts'
@@ -104,7 +106,7 @@ export class Upload {
     await this.store
       .remove(this.object, this.#upload)
       .then(() => this.#parts.engine.delete(loosePrefix + this.object))
-      .catch(ignoreCardumenError)
+      .catch(reportAs(this.#parts.engine, 'discard an upload', anyOutage))
   }
 
   /** It cannot be continued, so nothing is kept. */

@@ -1,7 +1,8 @@
 /** Files by their capabilities: their records, contents and upkeep. `tree.ts` adds paths. */
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { reportAs } from '../../base/background-errors.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
-import { isTemporaryFor } from '../../base/temporary-errors.ts'
+import { engineOutage, isTemporaryFor } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
@@ -185,7 +186,7 @@ export class BasicFileStore {
 
   /** Removes the record of a file that was never handed out. If that fails, the collector does it. */
   async abandon(object: number): Promise<void> {
-    await this.records.destroy(object).catch(ignoreCardumenError)
+    await this.records.destroy(object).catch(reportAs(this.member, 'remove the record of an unused file', engineOutage))
   }
 
   async stat(capability: Capability): Promise<FileStat> {

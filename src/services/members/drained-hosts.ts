@@ -92,7 +92,7 @@ export class DrainedHosts {
   /** Undefined if this or the member was closed first. */
   #start(): Promise<Following | undefined> {
     const isOpen = (): boolean => !this.#isClosed && this.#member.endError === undefined
-    return retryWhile(this.#member.clock, retryMs, isOpen, () =>
+    return retryWhile(this.#member, 'follow the drained hosts', retryMs, isOpen, () =>
       follow(this.#member, drainedPrefix, {
         onListing: (entries) => void (this.#hosts = new Set(entries.map(hostOf))),
         onChange: (change) => void this.#hosts[change.kind === 'put' ? 'add' : 'delete'](hostOf(change)),

@@ -2,7 +2,8 @@
  * Decides when a workstation is lent: from the moment its owner has been away for long enough, until the first sign of them.
  * A probe that fails or is late counts as such a sign, because the owner matters more than the work.
  */
-import { ignoreCardumenError, literalOf } from '../../base/cardumen-error.ts'
+import { ignoreStop } from '../../base/background-errors.ts'
+import { literalOf } from '../../base/cardumen-error.ts'
 import { type Signal, type SignalSource, signalSource } from '../../base/signal.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { settlesWithin, sleep } from '../../kernel/sleep.ts'
@@ -59,7 +60,7 @@ export async function lendWhileIdle({ clock, afterMs, probe, work, onChange }: L
       const failure = typeof reading === 'string' ? reading : undefined
       const state = loan === undefined ? 'in-use' : 'lent'
       if (state !== told?.state || failure !== told.failure) onChange((told = { state, ...(failure && { failure }) }))
-      await sleep(clock, pollMs, signal).catch(ignoreCardumenError)
+      await sleep(clock, pollMs, signal).catch(ignoreStop)
     }
   } finally {
     await endLoan()

@@ -4,9 +4,11 @@
  * A page changes only while no member has a copy of it. A writer sends its changes at the end of its hold, so the owner
  * always has the current bytes, and no other member's death loses any. If the owner writes through, neither does its own.
  */
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { reportAs } from '../../base/background-errors.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource, whenAborted } from '../../base/signal.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Owned } from '../../kernel/ownership.ts'
 import type { Client } from '../../kernel/service.ts'
@@ -158,7 +160,9 @@ export class OwnedSegment {
     using _storing = await this.#storing.take(everything)
     const ended = signalSource()
     if (this.#bytes.mayBeDirty) void this.#member.ended.then(() => ended.abort())
-    await retryInBackground(this.#member.clock, ended.signal, () => this.#bytes.flush()).catch(ignoreCardumenError)
+    await retryInBackground(this.#member.clock, ended.signal, () => this.#bytes.flush()).catch(
+      reportAs(this.#member, 'flush a segment of memory', ['object-unknown', 'address-unknown']),
+    )
     await this.#owned.release()
   }
 
@@ -189,7 +193,7 @@ export class OwnedSegment {
         }
         return await reader.client.invalidate(request, { signal, timeoutMs: invalidationTimeoutMs })
       } catch (error) {
-        ignoreCardumenError(error)
+        this.#member.background.report('invalidate the pages of a reader', error, anyOutage)
         reader.client = undefined
       }
       this.#checkTakesWrites()

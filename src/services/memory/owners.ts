@@ -4,7 +4,8 @@
  * Only a member that writes to a segment, and is neither lent nor leaving, keeps writes in its memory. Any other owner
  * writes through, and resigns when such a member asks.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { reportAs } from '../../base/background-errors.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { decode } from '../../base/codec/codec.ts'
 import type { Address } from '../../base/identifiers.ts'
@@ -202,7 +203,10 @@ export class SegmentOwners {
       owned.forget()
       if (this.#owned.get(key)?.segment === segment) this.#owned.delete(key)
     }
-    retryInBackground(clock, signal, () => untilDeleted(engine, owned.key, signal)).then(onEnded, ignoreCardumenError)
+    retryInBackground(clock, signal, () => untilDeleted(engine, owned.key, signal)).then(
+      onEnded,
+      reportAs(engine, 'watch the ownership of a segment'),
+    )
   }
 
   async #segmentAt(key: string): Promise<OwnedSegment> {

@@ -4,12 +4,13 @@
  * A member writes the row of its copy before it fetches a page, and uses its pages only while its lease is held. So an
  * owner, also a later one, knows every member that it has to ask before a write.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { reportAs } from '../../base/background-errors.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { type Signal, signalSource, whenAborted } from '../../base/signal.ts'
-import { isTemporary } from '../../base/temporary-errors.ts'
+import { anyOutage, engineOutage, isTemporary } from '../../base/temporary-errors.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Cancel } from '../../platform/clock.ts'
 import { encodeRow } from '../../store/rows.ts'
@@ -209,7 +210,9 @@ export class MemberPager implements Pager {
         const items = stream[Symbol.asyncIterator]()
         const first = await unlessAborted(this.#member.clock, items.next(), signal)
         if (first.done === true) throw notOwner()
-        items.next().catch(ignoreCardumenError)
+        items
+          .next()
+          .catch(reportAs(this.#member, 'keep its hold on a segment', [...anyOutage, 'object-unknown', 'segment-lost']))
         return { owner, number: first.value, end }
       })
     } catch (error) {
@@ -262,7 +265,10 @@ export class MemberPager implements Pager {
     cancelDrop?.()
     cache.close()
     this.#copies.delete(keyOf(source))
-    if (source.kind === 'segment') engine.delete(copyKeyOf(keyOf(source), address)).catch(ignoreCardumenError)
+    if (source.kind === 'segment')
+      engine
+        .delete(copyKeyOf(keyOf(source), address))
+        .catch(reportAs(engine, 'drop its copy of a segment', engineOutage))
   }
 
   #copyAt(handle: number): Copy {

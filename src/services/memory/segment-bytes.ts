@@ -5,8 +5,9 @@
  * the budget can be stored early, and the last flush stays whole. Only reads may run beside another call.
  */
 import { toHex } from '../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { entriesBelow } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Owned } from '../../kernel/ownership.ts'
@@ -80,7 +81,7 @@ export class SegmentBytes {
     const { changed } = this.#version
     if (changed.sizeBytes > 0 && changed.sizeBytesWith(changes) > this.#budgetBytes) {
       this.#version = await this.#store(this.#version)
-      await this.#deleteUnusedBlocks().catch(ignoreCardumenError)
+      await this.#deleteUnusedBlocks()
     }
     const apply = await this.#version.changed.prepare(changes, (range) => this.read(range))
     if (this.#state !== 'dirty') {
@@ -107,7 +108,7 @@ export class SegmentBytes {
       throw error
     }
     this.#version = stored
-    await this.#deleteUnusedBlocks().catch(ignoreCardumenError)
+    await this.#deleteUnusedBlocks()
   }
 
   async flush(): Promise<void> {
@@ -115,7 +116,7 @@ export class SegmentBytes {
     this.#version = await this.#store(this.#version)
     this.#state = 'unknown'
     await this.#save({ ...this.#head, isDirty: false, blocks: this.#version.blocks })
-    await this.#deleteUnusedBlocks().catch(ignoreCardumenError)
+    await this.#deleteUnusedBlocks()
   }
 
   #versionOf(blocks: Head['blocks']): Version {
@@ -180,11 +181,16 @@ export class SegmentBytes {
   }
 
   /** The next call deletes what this one leaves. */
+  /** After a failure, the next call deletes what is left. */
   async #deleteUnusedBlocks(): Promise<void> {
     const { member, id, owned } = this.#parts
     const holders = new Set([...this.#head.blocks, ...this.#version.blocks].map((block) => block?.holder))
-    for (const { key } of await entriesBelow(member.engine, blockPrefixOf(id)))
-      if (!holders.has(key)) await owned.commit({ then: [{ kind: 'delete', key }] })
+    try {
+      for (const { key } of await entriesBelow(member.engine, blockPrefixOf(id)))
+        if (!holders.has(key)) await owned.commit({ then: [{ kind: 'delete', key }] })
+    } catch (error) {
+      member.background.report('delete the unused blocks of a segment', error, engineOutage)
+    }
   }
 
   async #save(head: Head): Promise<void> {

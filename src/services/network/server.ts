@@ -4,11 +4,13 @@
  * The kernel checks a capability when a call arrives. A connection lasts longer, so this checks the capabilities that it
  * depends on again before any byte passes, and once a second.
  */
+import { reportAs } from '../../base/background-errors.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { concatBytes } from '../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { checkBytes } from '../../base/options.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -172,18 +174,22 @@ export class NetworkServer {
       return socket
     } catch (error) {
       if (!isCardumenError(error)) throw error
-      await record.failed(error.code).catch(ignoreCardumenError)
+      await record.failed(error.code).catch(reportAs(engine, 'record a failed connection in the audit'))
       if (context.signal.aborted || this.#isClosed || this.#failures.has(key)) throw error
       this.#failures.add(key)
       const failure: DestinationFailure = { path, destination, sinceMs: clock.wallMs(), why: error.message }
-      await engine.put(key, encodeRow(failure), { lease: ownership.leaseId }).catch(ignoreCardumenError)
+      await engine
+        .put(key, encodeRow(failure), { lease: ownership.leaseId })
+        .catch(reportAs(engine, 'report a failing destination', engineOutage))
       throw error
     }
   }
 
   /** If the engine fails, the next connection that succeeds tries again. */
   async #forgetFailure(key: string): Promise<void> {
-    await this.#member.engine.delete(key).then(() => this.#failures.delete(key), ignoreCardumenError)
+    await this.#member.engine
+      .delete(key)
+      .then(() => this.#failures.delete(key), reportAs(this.#member, 'report a recovered destination', engineOutage))
   }
 
   #connectionHandlers(): Handlers<typeof ConnectionService.operations> {

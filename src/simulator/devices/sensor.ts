@@ -1,5 +1,5 @@
 /** An emulated sensor. Like the director, it is outside the members, so it keeps its period whatever happens to them. */
-import { CardumenError, invalidOption, recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import type { World } from '../members/world.ts'
 import { checkRange, Device, type DeviceOptions } from './device.ts'
 
@@ -77,8 +77,9 @@ export class Sensor<Value = unknown> {
         { sensor: this.name, number, atMs, value: this.#options.read(atMs) },
         jitterMs,
       )
-        .catch(recoverWith(undefined))
-        .catch((error: unknown) => errors.push(error))
+        .catch((error: unknown) => {
+          if (!isCardumenError(error)) errors.push(error)
+        })
         .finally(() => handling.delete(handled))
       handling.add(handled)
     }

@@ -5,6 +5,7 @@
  * Its only state is its watches and leases. Results are copies, because members share no memory.
  * `VirtualEngineStore.connect` creates it.
  */
+import { BackgroundErrors } from '../../base/background-errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
@@ -50,6 +51,10 @@ export class VirtualEngine implements Engine {
   readonly isRemote: boolean
   /** Always undefined: the virtual engine recovers from every failure. */
   readonly failure = undefined
+  /** A member replaces the listener with one that fails the run and names the member. */
+  readonly background: BackgroundErrors = new BackgroundErrors((text) => {
+    throw new Error(text)
+  })
   readonly connection: Connection
   readonly watches = new Set<VirtualWatch>()
   /** The revision up to which the member has been told of commits. */

@@ -60,6 +60,7 @@ test('/metrics has the counts of every member, and none of commands', async (con
   assert.equal(valueIn(body, 'cardumen_calls_total', 'server'), '51')
   assert.equal(valueIn(body, 'cardumen_call_errors_total', 'server'), '1')
   assert.equal(valueIn(body, 'cardumen_calls_total', 'web'), '0')
+  assert.equal(valueIn(body, 'cardumen_background_errors_total', 'server'), '0')
   assert.equal(valueIn(body, 'cardumen_member_info', 'server', `version="${cardumenVersion}"`), '1')
   const timed = valueIn(body, 'cardumen_call_duration_seconds_count', 'server')
   assert.equal(valueIn(body, 'cardumen_call_duration_seconds_bucket', 'server', 'le="+Inf"'), timed)

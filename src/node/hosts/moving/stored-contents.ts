@@ -5,6 +5,8 @@
  * are returned to the caller, who adds them to the copy.
  */
 import { randomUUID } from 'node:crypto'
+import { warnOnProcess } from '../../../os/warning.ts'
+import { BackgroundErrors } from '../../../base/background-errors.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import { type CopyOptions, type Snapshot, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
 import type { Engine, Transaction } from '../../../platform/engine.ts'
@@ -95,6 +97,7 @@ export class ContentWriter {
         return read.get(key)
       },
       delete: () => Promise.resolve(),
+      background: new BackgroundErrors(warnOnProcess),
       transact: ({ then }: Transaction) => {
         for (const each of then)
           if (each.kind === 'put' && each.key.startsWith(locationKey(''))) this.#written.set(each.key, each.value)

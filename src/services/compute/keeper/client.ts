@@ -1,15 +1,11 @@
 /** Declares and steers kept services. Changes go to the engine alone, so no other member has to be alive. */
+import { reportAs } from '../../../base/background-errors.ts'
 import { equalBytes, toHex } from '../../../base/bytes.ts'
-import {
-  CardumenError,
-  ignoreCardumenError,
-  invalidOption,
-  isCardumenError,
-  restated,
-} from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { withColours, withoutColours } from '../../../base/colours.ts'
 import { checkFlag, checkOptionNames } from '../../../base/options.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -152,7 +148,9 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
   async onDestroyed(id: string, writer: Pick<Engine, 'transact'> = this.#parts.member.engine): Promise<void> {
     await this.#edit(id, 'removed', writer, () => undefined)
     // If this fails, a daemon does it.
-    await removeOrphanedLogs(this.#parts.member.engine).catch(ignoreCardumenError)
+    await removeOrphanedLogs(this.#parts.member.engine).catch(
+      reportAs(this.#parts.member, 'remove the logs of removed services', engineOutage),
+    )
   }
 
   list(options: ServiceRequestOptions = {}): Promise<ServiceDescription[]> {

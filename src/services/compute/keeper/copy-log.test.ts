@@ -29,7 +29,7 @@ function play(name: string, director: (stage: Stage) => Promise<void>): void {
     const [log = assert.fail()] = (await View.read(engine)).services.values()
     const reads = { get: engine.get.bind(engine), list: engine.list.bind(engine) }
     const start: Stage['start'] = (copy, transact) => {
-      const own = transact === undefined ? engine : ({ ...reads, transact } as Engine)
+      const own = transact === undefined ? engine : ({ ...reads, background: engine.background, transact } as Engine)
       return new CopyLog({ engine: own, clock, log, copy, version: 1, host: 'a', copies: () => 1 })
     }
     const texts: Stage['texts'] = (options) => Array.fromAsync(system.services.logs(path, options), ({ text }) => text)

@@ -5,9 +5,9 @@
  * and counted. So the lines before a crash are kept, even at the end of a flood.
  */
 import { concatBytes } from '../../../base/bytes.ts'
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { withColours } from '../../../base/colours.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { fromUtf8Lenient, toUtf8 } from '../../../base/text.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Clock } from '../../../platform/clock.ts'
@@ -140,7 +140,7 @@ export class CopyLog {
       try {
         if (await append.attempt(engine)) return
       } catch (error) {
-        ignoreCardumenError(error)
+        engine.background.report('store the log of a service', error, engineOutage)
         await sleep(clock, retryDelayMs, undefined)
       }
   }

@@ -10,7 +10,6 @@
  *
  * `uptime-recorder.ts` has two more.
  */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../base/identifiers.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
@@ -224,8 +223,7 @@ export class View {
     try {
       this.#put(entry)
     } catch (error) {
-      ignoreCardumenError(error)
-      member.warnIfUnreadable(error)
+      member.background.report('read a kept service', error)
     }
   }
 

@@ -42,7 +42,14 @@ export async function offerKeeping(member: Member, start: StartProgram): Promise
     isOpen = true
     return member.reach.claimRole(row, signal)
   }
-  const duty = { key: keeperKey, signal, claim, retryDelayMs, isOffered: () => !member.isClosing }
+  const duty = {
+    task: 'keep services running',
+    key: keeperKey,
+    signal,
+    claim,
+    retryDelayMs,
+    isOffered: () => !member.isClosing,
+  }
   await offerDuty(member, duty, async (owned) => {
     using term = linkedSignal(owned.signal)
     keeper = new Keeper(member, view, owned)

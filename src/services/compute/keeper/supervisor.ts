@@ -2,10 +2,12 @@
  * Runs the copies that the rows give to this daemon, and reports on them. It decides nothing and does not know who the
  * keeper is, so a change of keeper does not touch a process.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { concatBytes } from '../../../base/bytes.ts'
-import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { fromUtf8Lenient } from '../../../base/text.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import { leaveAnswerMsMax, type Member } from '../../../kernel/member.ts'
@@ -118,7 +120,9 @@ export class Supervisor {
     const before = this.#lives
     const lives = (this.#lives = [...this.#view.services.values()].map(({ life }) => life))
     if (before?.every((life) => lives.includes(life)) !== true)
-      removeOrphanedLogs(this.#member.engine).catch(ignoreCardumenError)
+      removeOrphanedLogs(this.#member.engine).catch(
+        reportAs(this.#member, 'remove the logs of removed services', engineOutage),
+      )
   }
 
   #logOf({ id: copy, version, host }: Copy, { id, life }: ServiceRow): CopyLog {
@@ -157,7 +161,10 @@ export class Supervisor {
         ? { kind: 'delete', key }
         : { kind: 'put', key, value: encodeRow(row), lease: ownership.leaseId }
     this.#lastWrite = this.#lastWrite.then(
-      async () => void (await ownership.transact({ then: [write] }).catch(ignoreCardumenError)),
+      async () =>
+        void (await ownership
+          .transact({ then: [write] })
+          .catch(reportAs(this.#member, "store the state of a service's copy"))),
     )
   }
 }

@@ -4,9 +4,10 @@
  *     service-uptime/ID     the record of one service
  *     service-watched       the last time at which a keeper had all records up to date
  */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { ignoreStop, reportAs } from '../../../base/background-errors.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { linkedSignal, type Signal, signalSource } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
@@ -82,9 +83,9 @@ export class UptimeRecorder {
   /** Records until the signal aborts. After a failure it goes on from what is stored. Rejects only for a bug. */
   async record(owned: Owned, signal: Signal): Promise<void> {
     while (!signal.aborted) {
-      await this.#record(owned, signal).catch(ignoreCardumenError)
+      await this.#record(owned, signal).catch(reportAs(this.#member, 'record the uptime of services', engineOutage))
       this.#records = undefined
-      await sleep(this.#member.clock, watchedEveryMs, signal, { background: true }).catch(ignoreCardumenError)
+      await sleep(this.#member.clock, watchedEveryMs, signal, { background: true }).catch(ignoreStop)
     }
   }
 
@@ -105,7 +106,7 @@ export class UptimeRecorder {
       const isComplete = this.#unwritten.size === 0
       if (isComplete && records.size > 0) then.push({ kind: 'put', key: watchedKey, value: encode(clock.wallMs()) })
       if (then.length > 0) await ownership.transact({ conditions: [owned.fence], then }, signal)
-      if (isComplete) await sleep(clock, watchedEveryMs, woken.signal, { background: true }).catch(ignoreCardumenError)
+      if (isComplete) await sleep(clock, watchedEveryMs, woken.signal, { background: true }).catch(ignoreStop)
     }
   }
 

@@ -9,17 +9,11 @@
  * that is never resumed (`programs/program-table.ts`). A caller that waits for members reserves nothing meanwhile.
  */
 import { backoffMs } from '../../../base/backoff.ts'
-import {
-  CardumenError,
-  ignoreCardumenError,
-  invalidOption,
-  isCardumenError,
-  restated,
-} from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
 import { checkCount, checkOptionNames, checkWait } from '../../../base/options.ts'
 import { linkedSignal, type SignalSource } from '../../../base/signal.ts'
-import { isTemporary } from '../../../base/temporary-errors.ts'
+import { engineOutage, isTemporary } from '../../../base/temporary-errors.ts'
 import { fieldOf } from '../../../base/thrown.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import { endErrors, refusalAfter } from '../../../kernel/ending.ts'
@@ -117,7 +111,11 @@ class JointStart {
     const { client, member } = this.#caller
     const { key, written } = this.#report
     const isMember = (): boolean => !client.closed.aborted
-    void written.then(() => retryWhile(member.clock, retryDelayMsMax, isMember, () => member.engine.delete(key)))
+    void written.then(() =>
+      retryWhile(member, 'withdraw a report of waiting programs', retryDelayMsMax, isMember, () =>
+        member.engine.delete(key),
+      ),
+    )
   }
 
   /** Places the programs with the least choice first, and prefers hosts that have none of the others. */
@@ -222,7 +220,9 @@ class JointStart {
     const row: WaitingPrograms = { member: id, count: this.#wanted.length, sinceMs: this.#sinceMs, why }
     const written = Promise.resolve(this.#report?.written)
       .then(() => engine.put(key, encodeRow(row), { lease: ownership.leaseId }))
-      .catch((error: unknown) => (this.#reported = ignoreCardumenError(error)))
+      .catch(
+        (error: unknown) => (this.#reported = engine.background.report('report waiting programs', error, engineOutage)),
+      )
     this.#report = { key, written }
   }
 

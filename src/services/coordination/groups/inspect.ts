@@ -1,5 +1,6 @@
 /** What tools may read of groups: their members, and the view that each has reached. */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { GroupMember } from './interface.ts'
 import { GroupMemberService } from './member-service.ts'
@@ -25,7 +26,11 @@ export async function inspectGroup(member: Member, groupId: string, askedMax: nu
   const once = { timeoutMs: answerMsMax, semantics: 'at-most-once' } as const
   const inspected = (await readMemberRows(member.engine, groupId)).map(async ({ seat, capability }, at) => {
     const asking = at < askedMax ? member.open(GroupMemberService, capability).view(undefined, once) : undefined
-    return { ...groupMemberOf(seat), resilience: seat.resilience, view: await asking?.catch(ignoreCardumenError) }
+    return {
+      ...groupMemberOf(seat),
+      resilience: seat.resilience,
+      view: await asking?.catch(reportAs(member, 'ask a member for its view of a group', anyOutage)),
+    }
   })
   return await Promise.all(inspected)
 }

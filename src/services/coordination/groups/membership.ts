@@ -4,11 +4,13 @@
  *
  * The row is the only proof of membership. Others put this member out by deleting it, and the watch reports that here.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError, isCardumenError, restated, withLastError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import { checkDuration, checkOptionNames } from '../../../base/options.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import { closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
@@ -254,7 +256,7 @@ export class Membership implements JoinedGroup {
     // The machine asks again if the engine fails, unless the member has answered meanwhile.
     await this.#member.engine
       .transact({ conditions: [{ kind: 'present', key: this.#key }], then })
-      .catch(() => undefined)
+      .catch(reportAs(this.#member, 'put a member out of its group', engineOutage))
     this.#expelling.delete(id)
   }
 

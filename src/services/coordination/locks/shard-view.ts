@@ -59,7 +59,7 @@ export class ShardView {
 
   #follow(member: Member, shard: string): Promise<Following | undefined> {
     const isOpen = (): boolean => !this.#isClosed
-    return retryWhile(member.clock, retryDelayMs, isOpen, () =>
+    return retryWhile(member, 'follow the tickets of locks', retryDelayMs, isOpen, () =>
       follow(member, shard, {
         onListing: (entries) => this.#onListing(entries),
         onChange: (change, revision) => this.#onChange(change, revision),

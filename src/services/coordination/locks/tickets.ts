@@ -229,6 +229,7 @@ export class TicketWriter {
       }
     } catch (error) {
       if (!isCardumenError(error)) throw error
+      if (deletions.length > 0) this.#member.background.report('release a lock', error)
       for (const put of puts) put.onFailed(error)
       isDone = this.#member.endError !== undefined
     }

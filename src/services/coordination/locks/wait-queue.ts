@@ -8,6 +8,7 @@
  *
  * Semaphores and leaders have one ticket for each request.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { refusalAfter } from '../../../kernel/ending.ts'
@@ -205,7 +206,9 @@ export class WaitQueue {
     if (next?.isTry !== true || next === this.#refusedTry) return
     this.#refusedTry = next
     const owned = this.#options.member.ownership.adopt(key, revision)
-    owned.commit({ then: [{ kind: 'delete', key: next.key }] }).catch(() => undefined)
+    owned
+      .commit({ then: [{ kind: 'delete', key: next.key }] })
+      .catch(reportAs(this.#options.member, 'refuse a try for a lock'))
   }
 
   /** The watch can report the end of the lease before the member knows of it. */

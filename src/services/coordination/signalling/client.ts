@@ -1,5 +1,6 @@
 /** `system.event`, and a `system.semaphore` that signals: each method is a rule for changing a counter. */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkCount, warnOfUnknownOptions } from '../../../base/options.ts'
 import { type RequestOptions, warnOfRequestOptions } from '../../../store/request.ts'
 import { checkTarget, type ResourceTarget } from '../../naming/resources/client.ts'
@@ -40,7 +41,11 @@ export class SemaphoreClient implements SignallingSemaphore {
     await this.acquireAsync(options)
     let released: Promise<void> | undefined
     const release = (): Promise<void> => (released ??= this.release(count, { timeoutMs: Infinity }))
-    return { [Symbol.asyncDispose]: release, [Symbol.dispose]: () => void release().catch(ignoreCardumenError) }
+    return {
+      [Symbol.asyncDispose]: release,
+      [Symbol.dispose]: () =>
+        void release().catch(reportAs(this.#counters(), 'release a semaphore', ['object-unknown'])),
+    }
   }
 
   async release(count = 1, options?: RequestOptions): Promise<void> {

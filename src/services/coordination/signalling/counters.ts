@@ -7,8 +7,9 @@
  * A member makes one change at a time. So its calls take effect in their order even if they are not awaited, and one
  * receipt is enough to tell whether a write whose answer was lost has been committed.
  */
+import { BackgroundErrors, reportAs } from '../../../base/background-errors.ts'
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { isTemporary } from '../../../base/temporary-errors.ts'
@@ -77,6 +78,10 @@ export class Counters {
     this.#resources = resources
   }
 
+  get background(): BackgroundErrors {
+    return this.#member.background
+  }
+
   async read(counter: Counter, operation: string): Promise<number> {
     let seen = 0
     await this.apply(counter, { operation, right: 'read', next: (value) => (seen = value) })
@@ -100,8 +105,10 @@ export class Counters {
       if (undo !== undefined) {
         const reversal = { operation: subject, right: rule.right, next: undo }
         const reversed = last
-          ?.then((isApplied) => isApplied && this.apply(counter, reversal, { timeoutMs: Infinity }))
-          .catch(ignoreCardumenError)
+          // The caller has got its error, or has stopped waiting for it.
+          ?.catch(() => false)
+          .then((isApplied) => isApplied && this.apply(counter, reversal, { timeoutMs: Infinity }))
+          .catch(reportAs(this.#member, 'return the units of a cancelled acquire', ['object-unknown']))
         this.#reversals = this.#reversals.then(() => reversed)
       }
       throw error

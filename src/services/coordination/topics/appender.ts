@@ -7,9 +7,11 @@
  * The combiner owns nothing: any member may still write. A forwarded batch is stored only while the head has the term that it
  * was sent for. A publisher that gets no answer looks for its batch in the log, and ends that term with its own commit.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
-import { ignoreCardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
+import { isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import type { Address } from '../../../base/identifiers.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Operation } from '../../../platform/engine.ts'
 import { encodeRow } from '../../../store/rows.ts'
@@ -208,7 +210,9 @@ export class Appender {
 
   async #combinerAfter({ combiner }: Head): Promise<Combiner | undefined> {
     if (combiner !== undefined && combiner.term !== this.#failedTerm) return combiner
-    const capability = this.#isContended ? await this.#forwarding.offer().catch(ignoreCardumenError) : undefined
+    const capability = this.#isContended
+      ? await this.#forwarding.offer().catch(reportAs(this.#member, 'offer to combine messages', engineOutage))
+      : undefined
     return capability && { address: this.#member.address, capability, term: drawToken(this.#member) }
   }
 

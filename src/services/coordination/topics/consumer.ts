@@ -4,10 +4,13 @@
  * A fast loop takes many messages with one commit, a slow one takes one at a time. When a batch takes longer than
  * expected, the consumer stores its acknowledgements and gives back what it has not begun.
  */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { ErrorCode } from '../../../base/error-codes.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checked, type Refusal } from '../../../base/schema-check.ts'
 import { forwardAbort, type Signal, signalSource } from '../../../base/signal.ts'
+import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import { attempt, messageOf } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, timerMsMax } from '../../../kernel/sleep.ts'
@@ -18,6 +21,7 @@ import type { Batch, Feed } from './feed.ts'
 import type { SubscribeOptions, Topic } from './interface.ts'
 import { drawToken } from './log.ts'
 
+const subscriptionGone: readonly ErrorCode[] = ['subscription-unknown', 'object-unknown']
 /** How long a loop that ends, or a system that closes, waits for the engine to store what is left. */
 export const consumerEndMsMax = 5_000
 const batchMessagesMax = 256
@@ -77,7 +81,10 @@ export class Consumer {
         const messages = await this.#nextBatch(feed, wanted)
         const startedAt = clock.now()
         this.#isGivenBack = false
-        const giveBack = (): void => void this.#giveBack(feed, {}).catch(ignoreCardumenError)
+        const giveBack = (): void =>
+          void this.#giveBack(feed, {}).catch(
+            reportAs(this.#parts.member, 'give unread messages back', [...engineOutage, ...subscriptionGone]),
+          )
         if (messages.length > 1) cancelTimer = clock.after(batchMsMax, giveBack, { background: true })
         for (const { number, value } of messages) {
           if (this.#stopper.signal.aborted || (this.#isGivenBack as boolean)) break
@@ -104,7 +111,7 @@ export class Consumer {
       }
     } catch (error) {
       if (!signal.aborted) throw error
-      ignoreCardumenError(error)
+      this.#parts.member.background.report('stop reading a subscription', error, [...anyOutage, ...subscriptionGone])
     } finally {
       cancelTimer?.()
       const failed = this.#running
@@ -138,7 +145,9 @@ export class Consumer {
     const feed = this.#feed
     this.#stopper.abort()
     if (feed !== undefined && !closed.aborted)
-      await retryInBackground(member.clock, closed, () => this.#exchange(feed, last, 0)).catch(ignoreCardumenError)
+      await retryInBackground(member.clock, closed, () => this.#exchange(feed, last, 0)).catch(
+        reportAs(member, 'acknowledge the last messages', subscriptionGone),
+      )
     this.#parts.leave(this.#onChanged)
   }
 

@@ -1,7 +1,8 @@
 /** The messages of one topic in the engine: finds them by number or time, and removes expired ones. */
+import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { toHex } from '../../../base/bytes.ts'
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -114,7 +115,7 @@ export class Log {
     if (clock.now() < this.#sweepAt) return this.#sweeping
     this.#sweepAt = Infinity
     this.#sweeping = this.#sweep()
-      .catch(ignoreCardumenError)
+      .catch(reportAs(this.#member, 'remove expired messages', [...engineOutage, 'object-unknown']))
       .finally(() => (this.#sweepAt = clock.now() + sweepEveryMs))
     return this.#sweeping
   }

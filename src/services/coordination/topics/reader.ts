@@ -1,6 +1,7 @@
 /** Reads a topic in order, from a position that only the reader knows. It stores nothing, and acknowledges nothing. */
-import { CardumenError, ignoreCardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { forwardAbort, type Signal, signalSource, type SignalSource } from '../../../base/signal.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
@@ -44,7 +45,7 @@ export function readTopic<Output>(
       yield* messagesOf(parts, log, topic, after === 0 ? head.first : after + 1, stopper, options)
     } catch (error) {
       if (!stopper.signal.aborted) throw error
-      ignoreCardumenError(error)
+      parts.member.background.report('stop reading a topic', error, [...anyOutage, 'object-unknown'])
     } finally {
       stopper.abort()
     }

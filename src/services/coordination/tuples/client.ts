@@ -4,7 +4,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { toHex } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { checkCount, warnOfUnknownOptions } from '../../../base/options.ts'
 import { checked } from '../../../base/schema-check.ts'
@@ -145,7 +145,10 @@ export class TupleSpaces {
       })
     } catch (error) {
       // A claim may succeed after its caller has given up.
-      void last?.then((found) => (found && 'release' in found ? found.release() : undefined), ignoreCardumenError)
+      void last?.then(
+        (found) => (found && 'release' in found ? found.release() : undefined),
+        () => undefined,
+      )
       throw error
     }
   }

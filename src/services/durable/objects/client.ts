@@ -1,9 +1,10 @@
 /** Durable objects for one member: serves, creates, calls and destroys them. */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { unlessPrinted } from '../../../base/logged.ts'
 import { checkOptionNames } from '../../../base/options.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { checkOptions } from '../../../kernel/calls/call-binding.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
@@ -143,7 +144,7 @@ export class Objects {
       if (sort?.startsWith(sortPrefix) === true)
         await this.ownersOf(sort.slice(sortPrefix.length))
           .ask(id, 'destroy', { timeoutMs: releaseMsMax }, (owner, options) => owner.release(id, options))
-          .catch(ignoreCardumenError)
+          .catch(reportAs(engine, 'ask an owner to release an object', anyOutage))
       const owned = await ownership.tryClaim(claim)
       if (!(owned instanceof Owned)) continue
       try {

@@ -1,6 +1,8 @@
 /** Durable objects for tools, which do not have the definitions of their services. */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { memberOf } from '../../../base/identifiers.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -135,7 +137,7 @@ async function summaryOf({ member, objects }: Parts, row: ListedObject): Promise
     (await objects
       .ownersOf(service)
       .ask(id, path, { timeoutMs: answerMsMax }, async (owner, each) => ({ ...(await owner.inspect(id, each)) }))
-      .catch(ignoreCardumenError))
+      .catch(reportAs(member, 'ask an owner about an object', [...anyOutage, 'object-unknown'])))
   const problem =
     claim !== undefined && answer === undefined
       ? 'its owner does not answer'

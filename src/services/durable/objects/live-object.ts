@@ -5,12 +5,14 @@
  * answer does, and so does its error, since that may reveal the state too. Reads are not queued. They see the last
  * commit, which is current while the lease is valid.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { Begun, Waits } from '../../../kernel/waits.ts'
 import type { Cancel } from '../../../platform/clock.ts'
@@ -201,14 +203,14 @@ export class LiveObject {
     this.#inDoubt?.resolve()
     for (const running of this.#running) running.stop(refusal())
     for (const task of [...this.#guarded, ...this.#tasks.splice(0)]) task.fail(refusal())
-    await this.#record.pending?.catch(ignoreCardumenError)
+    await this.#record.pending?.catch(() => undefined)
   }
 
   async #callWithKey(call: ObjectCall, key: string): Promise<Uint8Array> {
-    while (this.#keyed.has(key)) await this.#keyed.get(key)?.catch(ignoreCardumenError)
+    while (this.#keyed.has(key)) await this.#keyed.get(key)?.catch(() => undefined)
     // Looked up at once, so that the calls in the queue wait for the engine together.
     const earlier = this.#record.resultOfKey(call)
-    earlier.catch(ignoreCardumenError)
+    earlier.catch(() => undefined)
     const answer = this.#enqueue(call, earlier)
     this.#keyed.set(key, answer)
     return await answer.finally(() => this.#keyed.delete(key))
@@ -355,7 +357,7 @@ export class LiveObject {
     }
     const inOrder = <Result>(work: () => Promise<Result>): Promise<Result> => {
       const result = last.then(checkIsHeld).then(work)
-      last = result.catch(ignoreCardumenError)
+      last = result.catch(() => undefined)
       return result
     }
     const release = async (): Promise<void> => {
@@ -391,7 +393,8 @@ export class LiveObject {
     this.#cancelAlarm?.()
     if (next === undefined || this.#isClosed) return
     const delayMs = Math.min(alarmCheckMs, Math.max(0, Math.ceil(next[1].atMs - clock.wallMs())))
-    const onTime = (): void => this.#add({ take: () => this.#ringAlarm(), fail: ignoreCardumenError })
+    const onTime = (): void =>
+      this.#add({ take: () => this.#ringAlarm(), fail: reportAs(this.#parts.member, 'ring an alarm', anyOutage) })
     this.#cancelAlarm = clock.after(this.#parts.owned.isOurs() ? delayMs : alarmCheckMs, onTime, { background: true })
   }
 

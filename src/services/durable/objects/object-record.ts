@@ -2,12 +2,14 @@
  * Writes an object for its owner. One commit is in flight at a time, and the changes that are made meanwhile share the
  * next one. Each builds on the one before, so after any failure the record is over and the object must be opened again.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import type { Revision } from '../../../base/identifiers.ts'
+import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import { type Condition, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
@@ -151,7 +153,7 @@ export class ObjectRecord {
     const { clock } = this.#parts.member
     if (this.#open === undefined) {
       this.#open = { conditions: [], then: [], sizeBytes: 0, done: Promise.withResolvers() }
-      this.#open.done.promise.catch(ignoreCardumenError)
+      this.#open.done.promise.catch(() => undefined)
       if (this.#sent === undefined) clock.soon(() => void this.#flush())
     }
     this.latest = after
@@ -183,7 +185,10 @@ export class ObjectRecord {
       const entry = succeeded ? { key, value, revision } : reads[0]
       if (entry === undefined) throw mustReopen(this.#parts.path)
       const sweptAtMs = this.#stored?.row.sweptAtMs
-      if ((await this.#adopt(entry)).sweptAtMs !== sweptAtMs) this.#removeAnswers([], true).catch(ignoreCardumenError)
+      if ((await this.#adopt(entry)).sweptAtMs !== sweptAtMs)
+        this.#removeAnswers([], true).catch(
+          reportAs(this.#parts.member, 'remove the old answers of an object', engineOutage),
+        )
     } catch (error) {
       this.#fail(error)
     }
@@ -300,7 +305,10 @@ export class ObjectRecord {
     const isSweepDue = row.sweptAtMs !== (this.#stored?.row ?? row).sweptAtMs
     this.#stored = { row, revision: (found ?? result).revision }
     this.committed = after
-    if (isSweepDue || obsolete.length > 0) this.#removeAnswers(obsolete, isSweepDue).catch(ignoreCardumenError)
+    if (isSweepDue || obsolete.length > 0)
+      this.#removeAnswers(obsolete, isSweepDue).catch(
+        reportAs(this.#parts.member, 'remove the old answers of an object', engineOutage),
+      )
   }
 
   /** Takes the callers' answers before its first wait, so that they match `after`. */
@@ -339,7 +347,7 @@ export class ObjectRecord {
     this.#fileBytes += after.state.length
     if (this.#fileBytes >= fileBytesPerUpkeep) {
       this.#fileBytes = 0
-      contents.upkeep().catch(ignoreCardumenError)
+      contents.upkeep().catch(reportAs(member, 'remove unused large values', anyOutage))
     }
     return { state, holder }
   }
@@ -361,7 +369,7 @@ interface CallRows extends RunChange {
 
 /** The row of a new object. Undefined if its state needs a file, or is refused: `load` deals with both. */
 export async function firstRowOf(parts: ObjectParts): Promise<Row | undefined> {
-  const state = await firstState(parts.service, parts.path).catch(ignoreCardumenError)
+  const state = await firstState(parts.service, parts.path).catch(() => undefined)
   if (state === undefined || state.length > inlineBytesMax) return undefined
   const row = rowAfter(parts, undefined, parts.member.clock.wallMs(), { state, alarms: {}, callers: [] })
   return { key: objectKeyOf(parts.id), value: encodeRow(row) }

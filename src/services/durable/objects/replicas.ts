@@ -2,11 +2,13 @@
  * Answers the reads of a replicated service on a member that serves it, and so has its handlers. A read behaves as at
  * the owner: the schemas check it, and the caller shares no value with the handler.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { equalBytes } from '../../../base/bytes.ts'
-import { ignoreCardumenError, withLastError } from '../../../base/cardumen-error.ts'
+import { withLastError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import { errorOfFailure } from '../../../kernel/calls/call-failure.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import { watchAfter } from '../../../kernel/follow.ts'
@@ -189,7 +191,11 @@ class Replica {
     } catch (error) {
       delete this.#version.opening
       this.invalidate()
-      return ignoreCardumenError(error)
+      return this.parts.member.background.report('update the replica of an object', error, [
+        ...anyOutage,
+        'state-refused',
+        'object-unknown',
+      ])
     }
   }
 
@@ -207,7 +213,7 @@ class Replica {
     const catchingUp = this.parts.member.engine.list(this.#key, { entriesMax: 1 }).then((listing) => {
       this.#advance(listing.revision, listing.entries.find(({ key }) => key === this.#key)?.value)
       if (this.#catchingUp === catchingUp) this.#isCaughtUp = true
-      if (!this.#isWatching) this.#watch().catch(ignoreCardumenError)
+      if (!this.#isWatching) this.#watch().catch(reportAs(this.parts.member, 'watch an object', engineOutage))
     })
     return catchingUp
   }

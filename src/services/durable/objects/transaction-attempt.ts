@@ -5,11 +5,12 @@
  * An attempt waits for other transactions only in the order of the objects' ids, so there is no deadlock. If an object
  * out of that order is taken, it ends, and the next attempt begins by queueing in order for all objects seen so far.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
+import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { unlessPrinted } from '../../../base/logged.ts'
 import { signalSource } from '../../../base/signal.ts'
-import { isTemporary } from '../../../base/temporary-errors.ts'
+import { anyOutage, isTemporary } from '../../../base/temporary-errors.ts'
 import { optionsUnder } from '../../../kernel/calls/call-spans.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type Client, clientOf, type ObjectService, type Operations } from '../../../kernel/service.ts'
@@ -28,7 +29,7 @@ const objectsPerTransactionMax = 50
 const over = new CardumenError('closed', 'The transaction has ended; await each of its calls inside its function.')
 
 export interface AttemptParts {
-  readonly member: Pick<Member, 'tracer'>
+  readonly member: Pick<Member, 'tracer' | 'background'>
   readonly resources: Resources
   readonly queue: AttemptQueue
   ownersOf(service: string): ObjectOwners
@@ -192,7 +193,7 @@ export class TransactionAttempt {
         if (!(await owner.hold({ ref, token: held.token, mayWait }, this.#options))) return undefined
         this.#checkMayContinue()
       } catch (error) {
-        owner.endHold(held.token).catch(ignoreCardumenError)
+        owner.endHold(held.token).catch(reportAs(this.#parts.member, 'end the hold of a transaction', anyOutage))
         throw error
       }
       this.#held.set(id, held)

@@ -9,12 +9,13 @@
  *
  * The second row settles a commit whose answer was lost; the objects' own rows may have changed again by then.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
-import { CardumenError, ignoreCardumenError, invalidOption, withLastError } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, withLastError } from '../../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../../base/options.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
-import { isTemporaryFor } from '../../../base/temporary-errors.ts'
+import { engineOutage, isTemporaryFor } from '../../../base/temporary-errors.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import { refusalAfter } from '../../../kernel/ending.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
@@ -166,8 +167,9 @@ export class Transactions {
     checkFits(whole)
     const { succeeded, reads } = await ownership.transact({ ...whole, otherwise: [{ kind: 'get', key: mark }] }, signal)
     if (!succeeded && reads[0] === undefined) return false
-    if (key === undefined) engine.delete(mark).catch(ignoreCardumenError)
-    if (clock.now() - this.#sweptAtMs >= sweepEveryMs) this.#sweep().catch(ignoreCardumenError)
+    if (key === undefined) engine.delete(mark).catch(reportAs(engine, 'remove the mark of a transaction', engineOutage))
+    if (clock.now() - this.#sweptAtMs >= sweepEveryMs)
+      this.#sweep().catch(reportAs(engine, 'remove expired transaction keys', engineOutage))
     return true
   }
 

@@ -1,6 +1,7 @@
 /** Declares, steers and describes queues. It works on the engine alone, so it needs no live owner. */
+import { isUnexpected } from '../../../base/background-errors.ts'
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import {
   checkCount,
@@ -201,7 +202,14 @@ export class Queues {
       .then(() => this.#declare(target, limits, {}))
       .then(
         () => true,
-        (error: unknown) => ignoreCardumenError(error) ?? false,
+        (error: unknown) => {
+          // The next use of the queue gets the error, so this is no fault of a simulated program. But a worker may never use it.
+          if (isUnexpected(error, []))
+            this.#parts.member.notices.tell(
+              `The limits of a queue are not stored; its next use tries again. ${error.message}`,
+            )
+          return false
+        },
       )
       .finally(() => this.#declaring.get(target)?.isStored === isStored && this.#declaring.delete(target))
     this.#declaring.set(target, { limits, isStored })

@@ -4,11 +4,12 @@
  *
  * The owner calls it between its plans, and only while no batch exists: no runner can be executing a job that is merged.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import { mergingOf } from '../runs/client.ts'
 import { queuePrefixOf, runOfJobKey } from '../runs/state/queue-rows.ts'
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 
 /** A pass waits until no job has arrived for this long, so that a burst fills whole segments. */
 const quietMs = 100
@@ -54,7 +55,9 @@ export class Merger {
     const after = this.#cursor
     this.#cursor = undefined
     if (after === undefined) this.#added = this.#rowsLeft = 0
-    return (await this.#merge(after).catch(ignoreCardumenError)) || undefined
+    return (
+      (await this.#merge(after).catch(reportAs(this.#parts.member, 'merge queued jobs', engineOutage))) || undefined
+    )
   }
 
   async #merge(after: string | undefined): Promise<number> {

@@ -7,10 +7,12 @@
  * A queue without jobs is *dormant*: its owner keeps only the claim, the settings and one watch. That watch begins at the
  * revision at which the queue was read as empty, so it misses no job, and the queue continues without another read.
  */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { ignoreStop, reportAs } from '../../../base/background-errors.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import { type Address, type Revision, revision as revisionOf } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { levels } from '../../../base/version.ts'
@@ -206,10 +208,21 @@ class Owner {
     using _ = this.#stopper
     const { member, runners, channels, id, signal } = this.#parts
     const offer = async (keys: readonly string[]): Promise<number> =>
-      (await Promise.all(keys.map((key) => makeReady(member, key).catch(ignoreCardumenError)))).filter(Boolean).length
+      (
+        await Promise.all(
+          keys.map((key) => makeReady(member, key).catch(reportAs(member, 'make a delayed job ready', engineOutage))),
+        )
+      ).filter(Boolean).length
     const onRefused = (_: unknown, jobKeys: readonly string[]): Promise<number> => repairJobRows(member.engine, jobKeys)
-    new DueIndex(member, { prefix: queuePrefixOf(id, 'waiting'), isTimed: true, signal, offer, onRefused }).start()
-    this.#freeLostSlots().catch(ignoreCardumenError)
+    new DueIndex(member, {
+      task: 'make delayed jobs ready',
+      prefix: queuePrefixOf(id, 'waiting'),
+      isTimed: true,
+      signal,
+      offer,
+      onRefused,
+    }).start()
+    this.#freeLostSlots().catch(reportAs(member, 'free the slots of lost jobs', engineOutage))
     for (const session of sessions) this.#sessions.add(session, 'inherited', 0)
     this.#holds.onChanges(holds.map((entry) => ({ kind: 'put', ...entry })))
     const stopListening = runners.changed.add(this.#onNews)
@@ -311,7 +324,7 @@ class Owner {
             entries.map(({ key }) => key),
           ),
         )
-        .catch(ignoreCardumenError)
+        .catch(reportAs(engine, 'repair the index of a queue', engineOutage))
     }
   }
 
@@ -479,7 +492,9 @@ class Owner {
     this.#isSweeping = true
     for (let perMs = Infinity; perMs > 0 && !signal.aborted; ) {
       perMs = this.#state.limits.ratePerGroup?.perMs ?? 0
-      await forgetGroupStarts(member, id, perMs).catch(ignoreCardumenError)
+      await forgetGroupStarts(member, id, perMs).catch(
+        reportAs(member, 'remove the expired starts of groups', engineOutage),
+      )
       const pauseMs = Math.min(timerMsMax, Math.max(perMs, groupSweepMsMin))
       if (perMs > 0) await sleep(member.clock, pauseMs, signal, { background: true }).catch(() => undefined)
     }
@@ -607,12 +622,16 @@ class Owner {
       if (run === undefined || this.#awaited.has(run.key)) continue
       this.#awaited.add(run.key)
       void untilFinished(engine, run.key, signal)
-        .catch((error: unknown) => ignoreCardumenError(error) ?? pause(clock, 0, signal, retryMs))
+        .catch(
+          (error: unknown) =>
+            engine.background.report('watch a job that keeps its slot', error, engineOutage) ??
+            pause(clock, 0, signal, retryMs),
+        )
         .then(() => {
           this.#awaited.delete(run.key)
           state.leftKept.push(run.key)
           this.#onNews()
-        }, ignoreCardumenError)
+        }, ignoreStop)
     }
   }
 

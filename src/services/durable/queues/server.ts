@@ -2,7 +2,7 @@
  * Owns this member's share of the queues (`../runs/code/duties.ts`). Members may disagree for a moment on who should
  * own a queue, so it also claims each. Nothing here reads or watches until the system has a queue.
  */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../../base/text.ts'
@@ -62,10 +62,10 @@ export class QueueServer {
     for (const id of new Set([...this.#own.keys(), ...this.#registered])) this.#review(id)
     if (all.some(mustNotOwn))
       for (const [id, { stopper, isWaiting }] of this.#own)
-        if (isWaiting) this.#evictUnfit(id, stopper.signal).catch(ignoreCardumenError)
+        if (isWaiting) this.#evictUnfit(id, stopper.signal).catch(reportAs(this.#member, 'take a queue from its owner'))
     if (this.#isServing || !all.some((runner) => runner.address === address)) return
     this.#isServing = true
-    this.#serve().catch(ignoreCardumenError)
+    this.#serve().catch(reportAs(this.#member, 'serve queues'))
   }
 
   #review(id: string): void {
@@ -147,7 +147,7 @@ export class QueueServer {
       own.isWaiting = false
       return owned
     }
-    return offerDuty(member, { key: ownerKeyOf(id), signal, claim }, (owned) =>
+    return offerDuty(member, { task: 'hand out the jobs of a queue', key: ownerKeyOf(id), signal, claim }, (owned) =>
       ownQueue({ drawKey: this.#drawKey, member, runners: this.#runners, channels: this.#channels, id, owned, signal }),
     )
   }

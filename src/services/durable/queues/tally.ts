@@ -4,9 +4,10 @@
  * A member asks by writing the row `count` empty, and the owner writes the answer into it. The question arrives in the
  * same watch as the jobs, so the answer includes every change before it.
  */
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { compareCodePoints } from '../../../base/text.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -80,7 +81,7 @@ export async function askForTally(
       }
     return undefined
   }
-  const counts = ask().catch(ignoreCardumenError)
+  const counts = ask().catch(reportAs(engine, 'ask for the counts of a queue', engineOutage))
   return (await settlesWithin(clock, answerWaitMs, counts, signal)) ? await counts : undefined
 }
 
@@ -125,7 +126,7 @@ export class Tally {
     this.#grownRows = 0
     this.#read(this.#scan).catch((error: unknown) => {
       this.#scan = this.#askedAt = undefined
-      ignoreCardumenError(error)
+      this.#parts.member.background.report('count the jobs of a queue', error, engineOutage)
     })
   }
 
@@ -153,7 +154,7 @@ export class Tally {
     // The condition keeps a late answer out of a queue that was destroyed.
     engine
       .transact({ conditions: [{ kind: 'present', key }], then: [{ kind: 'put', key, value }] })
-      .catch(ignoreCardumenError)
+      .catch(reportAs(engine, 'store the counts of a queue', engineOutage))
     if (clock.now() - beganAtMs >= rescanMs) this.#beginScan()
   }
 }

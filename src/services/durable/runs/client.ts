@@ -5,17 +5,13 @@
  * through a member that can execute the run, which saves a commit and two watches. Its errors are ignored, because
  * the engine has the answer.
  */
-import {
-  CardumenError,
-  ignoreCardumenError,
-  invalidOption,
-  isCardumenError,
-  restated,
-} from '../../../base/cardumen-error.ts'
+import { reportAs } from '../../../base/background-errors.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { showCallSite } from '../../../base/call-site.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { Lazy } from '../../../base/lazy.ts'
 import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { timerMsMax } from '../../../kernel/sleep.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
@@ -267,7 +263,12 @@ export class DurableClient implements Runs {
         const input = await contents.store(plan.input, runKeyOf(key))
         const spec = withInstance(this.starts.specOf(template, input, startedAtMs, startId), plan)
         const runner = runners.choose(spec.module)
-        if (runner !== undefined && (await guard.write(() => runner.start(key, spec)).catch(ignoreCardumenError)))
+        if (
+          runner !== undefined &&
+          (await guard
+            .write(() => runner.start(key, spec))
+            .catch(reportAs(member, 'ask a worker to start a run', anyOutage)))
+        )
           return { isNew: true, runId: startId, firstOwner: runner }
         const { succeeded, reads } = await guard.transact({
           ...startOf(key, firstRow(spec)),
@@ -480,7 +481,9 @@ export class DurableClient implements Runs {
     // All else may be background work, and a simulation would then take the caller for stuck.
     if (this.#outcomeCalls++ === 0) this.#endKeepAlive = this.#parts.member.clock.after(timerMsMax, () => undefined)
     try {
-      const told = await owner.outcome(key)?.catch(ignoreCardumenError)
+      const told = await owner
+        .outcome(key)
+        ?.catch(reportAs(this.#parts.member, 'ask a worker for an outcome', anyOutage))
       // The member may be executing a later run with this key.
       return told?.startId === undefined || told.startId === runId ? told : undefined
     } finally {

@@ -131,20 +131,16 @@ export async function advanceBacklogs(parts: Parts, signal: Signal): Promise<voi
     const turn = signalSource()
     turns.set(entry.key, turn)
     const attempt = async (): Promise<void> => {
-      try {
-        const backlog = backlogOf(entry)
-        while (!turn.signal.aborted && (await advance(parts, backlog, turn.signal)));
-      } catch (error) {
-        member.warnIfUnreadable(error)
-        throw error
-      }
+      const backlog = backlogOf(entry)
+      while (!turn.signal.aborted && (await advance(parts, backlog, turn.signal)));
     }
-    void retryWhile(member.clock, retryDelayMs, () => !turn.signal.aborted, attempt)
+    void retryWhile(member, 'advance the backlog of a schedule', retryDelayMs, () => !turn.signal.aborted, attempt)
   }
   const stopAll = (): void => [...turns.keys()].forEach(stop)
   signal.addEventListener('abort', stopAll)
   const following = await retryWhile(
-    member.clock,
+    member,
+    'follow the backlogs of schedules',
     retryDelayMs,
     () => !signal.aborted,
     () =>

@@ -1,5 +1,5 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
-import { CardumenError, ignoreCardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { checkCount, checkOneOf, checkOptionNames } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
@@ -267,7 +267,7 @@ export class ScheduleClient implements Schedules {
       ...(row.runs && { runsLeft: runsLeftOf(row) }),
       ...(nextAtMs !== undefined && (nextAtMs === Infinity ? { hasEnded: true } : { nextAtMs })),
       // This process may not know a zone that the declaring one did.
-      upcomingAtMs: (await this.#upcoming(row).catch(ignoreCardumenError)) ?? [],
+      upcomingAtMs: (await this.#upcoming(row).catch(recoverWith(undefined, 'option-invalid'))) ?? [],
       backlog,
       ...(currentRun !== undefined && { currentRun }),
       skipped: skipped?.count ?? 0,

@@ -4,9 +4,11 @@
  * Schedules need no claim: the runs and the next instant are one transaction on the revision of the schedule's row, so
  * two members that both believe that they own it only cost a failed write.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
-import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { anyOutage, unreadableRow } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { dutySetter, isUnreadable, type KnownRunner, shareOf, together } from '../runs/client.ts'
@@ -86,8 +88,15 @@ export class ScheduleServer {
   #follow(module: string, signal: Signal): void {
     const { engine } = this.#parts.member
     const countOf = async (tries: readonly Promise<boolean>[]): Promise<number> =>
-      (await Promise.all(tries.map((each) => each.catch(ignoreCardumenError)))).filter(Boolean).length
+      (
+        await Promise.all(
+          tries.map((each) =>
+            each.catch(reportAs(engine, 'start the runs of a schedule', [...anyOutage, ...unreadableRow])),
+          ),
+        )
+      ).filter(Boolean).length
     new DueIndex(this.#parts.member, {
+      task: 'follow the schedules',
       prefix: duePrefixOf(module),
       isTimed: true,
       skipsRefused: true,
@@ -112,7 +121,9 @@ export class ScheduleServer {
         return false
       })
     } finally {
-      this.#warnOfProblems(id).catch(ignoreCardumenError)
+      this.#warnOfProblems(id).catch(
+        reportAs(this.#parts.member, 'look for problems of a schedule', [...anyOutage, ...unreadableRow]),
+      )
     }
   }
 

@@ -1,9 +1,12 @@
 /** Bounded caches of pieces of files. A piece is named by its content, so an entry is never invalid, only evicted. */
 import { concatBytes, equalBytes } from '../../../base/bytes.ts'
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { recoverWith } from '../../../base/cardumen-error.ts'
+import type { ErrorCode } from '../../../base/error-codes.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { ContentFiles } from '../../../platform/content-files.ts'
 
+/** A cache that fails only costs a read from the file's server. */
+const diskErrors: readonly ErrorCode[] = ['disk-full', 'disk-failed', 'state-unwritable', 'closed']
 const mebibyte = 1_048_576
 /** About what an entry costs besides its bytes, so that tiny entries are bounded too. */
 const entryBytes = 256
@@ -69,7 +72,7 @@ export class DiskCache {
   }
 
   async get(name: PieceName): Promise<Uint8Array | undefined> {
-    const slot = await this.#files.read(slotOf(name), name.sizeBytes).catch(ignoreCardumenError)
+    const slot = await this.#files.read(slotOf(name), name.sizeBytes).catch(recoverWith(undefined, ...diskErrors))
     if (slot === undefined || slot.length <= name.sizeBytes) return undefined
     const bytes = slot.subarray(0, name.sizeBytes)
     return equalBytes(slot.subarray(name.sizeBytes), this.#trailerOf(name, bytes)) ? bytes : undefined
@@ -77,7 +80,7 @@ export class DiskCache {
 
   async set(name: PieceName, bytes: Uint8Array): Promise<void> {
     const slot = concatBytes([bytes, this.#trailerOf(name, bytes)])
-    await this.#files.write(slotOf(name), slot).catch(ignoreCardumenError)
+    await this.#files.write(slotOf(name), slot).catch(recoverWith(undefined, ...diskErrors))
   }
 
   #trailerOf(name: PieceName, bytes: Uint8Array): Uint8Array {

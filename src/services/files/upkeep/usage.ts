@@ -1,6 +1,6 @@
 /** How the files of a system are used: counts from its rows, taken in one scan. It changes nothing. */
-import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Condition } from '../../../platform/engine.ts'
@@ -154,7 +154,7 @@ export class CountReporter {
         isDone = (await engine.transact({ conditions: [unchanged], then: [put] })).succeeded
       }
     } catch (error) {
-      if (!isCardumenError(error)) throw error
+      engine.background.report('store the counts of reads and writes', error, engineOutage)
     }
   }
 }

@@ -28,6 +28,12 @@ export const quantities: readonly Quantity[] = [
     valueOf: ({ engineWrites }) => engineWrites,
   },
   {
+    name: 'cardumen.background.errors',
+    type: 'counter',
+    help: 'Unexpected errors of background tasks.',
+    valueOf: ({ backgroundErrors }) => backgroundErrors,
+  },
+  {
     ...{ name: 'cardumen.cpu', type: 'counter', unit: 'seconds', help: 'Processor time of the process.' },
     valueOf: ({ cpuMs }) => cpuMs && cpuMs / 1_000,
   },

@@ -2,10 +2,11 @@
  * Fills the system's history. Of the members that offer it, the one that owns a row samples all members at each step
  * of the wall clock, and writes under that row's fence. The others wait for the row.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
-import { ignoreCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { MemberEntry } from '../../../kernel/membership.ts'
@@ -48,7 +49,7 @@ export async function sampleInTurn(member: Member, subjects: Subjects, signal?: 
   const deaths = new Deaths(member)
   const stopListening = member.left.add((entry) => deaths.onLeft(entry))
   const claim = (row: Claim): Promise<Owned> => member.reach.claimRole(row, ended.signal)
-  const duty = { key: samplerKey, signal: ended.signal, claim, retryDelayMs: sampleEveryMs }
+  const duty = { task: 'record the history', key: samplerKey, signal: ended.signal, claim, retryDelayMs: sampleEveryMs }
   await offerDuty(member, duty, (owned) => new Sampler(member, subjects, owned, deaths).run())
   stopListening()
 }
@@ -80,8 +81,10 @@ class Sampler {
     const { clock, engine, joined, left } = this.#member
     const { modules, queues, copies, isSparing = false } = this.#subjects
     const listeners = [
-      joined.add((entry) => void this.#onJoined(entry).catch(ignoreCardumenError)),
-      left.add((entry) => void this.#onLeft(entry).catch(ignoreCardumenError)),
+      joined.add(
+        (entry) => void this.#onJoined(entry).catch(reportAs(engine, 'record that a member has joined', anyOutage)),
+      ),
+      left.add((entry) => void this.#onLeft(entry).catch(reportAs(engine, 'record that a member has left', anyOutage))),
     ]
     try {
       let readMs = clock.now()

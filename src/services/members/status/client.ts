@@ -2,9 +2,11 @@
  * Finds out whether others can dial this member. If not, hands the servers that start on demand to a substitute
  * (`kernel/reach.ts`).
  */
+import { ignoreStop, reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
-import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { MemberEntry } from '../../../kernel/membership.ts'
@@ -39,7 +41,7 @@ export async function askSubstitute(member: Member, capability: Capability): Pro
 /** The next caller that needs the server starts it elsewhere. */
 export function closeForSubstitute(member: Member, served: Served): void {
   const stop = member.reach.onSubstitute(() => {
-    served.close().then(stop, ignoreCardumenError)
+    served.close().then(stop, reportAs(member, 'leave a server to a reachable member', engineOutage))
   })
 }
 
@@ -77,11 +79,11 @@ export async function keepReachChecked(member: Member): Promise<void> {
     if (isUnreachable || answers.includes('dialled')) {
       hasVerdict = true
       if (isUnreachable !== reach.isUnreachable()) round = 0
-      await reach.mark(isUnreachable).catch(ignoreCardumenError)
+      await reach.mark(isUnreachable).catch(reportAs(member, 'store whether it can be reached', engineOutage))
     }
     const isSettled = !isUnreachable && !answers.includes('none')
     const pauseMs = isSettled ? pauseMsMax : backoffMs(round, pauseMsMin, pauseMsMax)
-    await sleep(clock, pauseMs, woken.signal, { background: true }).catch(ignoreCardumenError)
+    await sleep(clock, pauseMs, woken.signal, { background: true }).catch(ignoreStop)
     if (woken.signal.aborted) round = 0
   }
 }
@@ -91,7 +93,7 @@ async function ask(member: Member, { id }: MemberEntry): Promise<Answer> {
     const witness = member.open(MemberService, memberServiceName(id))
     return (await witness.dialBack(undefined, { timeoutMs: witnessMsMax })) ? 'dialled' : 'not-dialled'
   } catch (error) {
-    ignoreCardumenError(error)
+    member.background.report('ask a member to dial back', error, [...anyOutage, 'operation-unknown'])
     return isCardumenError(error, 'operation-unknown') ? 'cannot-tell' : 'none'
   }
 }

@@ -118,6 +118,8 @@ export interface Measurements extends CallCounts, ProcessUse {
   /** The longest delay of the event loop in the last ten seconds. */
   readonly loopDelayMs: number
   readonly engineWrites: number
+  /** Not reported by 0.2.1. */
+  readonly backgroundErrors?: number | undefined
   /** Earlier releases report neither. */
   readonly functions?: RunCounts['functions'] | undefined
   readonly queues?: RunCounts['queues'] | undefined
@@ -135,6 +137,7 @@ const measurements: Schema<Measurements> = objectOf({
   ...{ version: text(100), upMs: amount, residentBytes: amount, cpuMs: amount, loopDelayMs: amount },
   ...{ calls: amount, errors: amount, latency: listOf(amount, latencyBoundsMs.length + 1), latencySumMs: amount },
   engineWrites: amount,
+  backgroundErrors: optional(amount),
   functions: optional(listOf(functionCounts, meteredMax)),
   queues: optional(listOf(objectOf({ id: name, served: amount, busyMs: amount }), meteredMax)),
 })

@@ -18,7 +18,16 @@ export function measurerOf(member: Member, runs: RunMeter, processUse: () => Pro
     const loopDelayMs = member.endError === undefined ? loopDelay.readMs() : 0
     const engineWrites = member.engine.writeCount ?? 0
     const counts = { ...member.meter.counts(), ...runs.counts() }
-    return { ...counts, version, upMs, residentBytes, cpuMs, loopDelayMs, engineWrites }
+    return {
+      ...counts,
+      version,
+      upMs,
+      residentBytes,
+      cpuMs,
+      loopDelayMs,
+      engineWrites,
+      backgroundErrors: member.background.count,
+    }
   }
 }
 

@@ -1,12 +1,14 @@
 /**
  * The server of the `member` service. It runs in every member and reports on its own process.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import type { RunMeter } from '../run-meter.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { MemberEntry } from '../../../kernel/membership.ts'
 import type { Operation } from '../../../platform/engine.ts'
 import type { TraceEvent } from '../../../platform/trace.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { cardumenVersion as version } from '../../../base/version.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
@@ -92,7 +94,18 @@ function hooksOf(member: Member, options: ServeMemberOptions): ObjectHooks {
     status: () => {
       const { callsInFlight, messagesRefused, engineTroubles } = member.status()
       const { pid, upMs, residentBytes, cpuMs, nodeVersion } = options.processStatus()
-      return { callsInFlight, messagesRefused, engineTroubles, pid, upMs, residentBytes, cpuMs, nodeVersion }
+      const backgroundErrors = member.background.count
+      return {
+        callsInFlight,
+        messagesRefused,
+        engineTroubles,
+        backgroundErrors,
+        pid,
+        upMs,
+        residentBytes,
+        cpuMs,
+        nodeVersion,
+      }
     },
   }
 }
@@ -166,6 +179,6 @@ export class Presence {
     engine
       .transact({ conditions: [{ kind: 'present', key: this.#key }], then })
       .catch(remove)
-      .catch(() => undefined)
+      .catch(reportAs(engine, 'record that it has left', engineOutage))
   }
 }

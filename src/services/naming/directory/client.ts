@@ -12,13 +12,7 @@ import type { Capability, Restriction } from '../../../kernel/capabilities/capab
 import { rightsOf } from '../../../kernel/capabilities/rights.ts'
 import type { CallOptions } from '../../../kernel/service.ts'
 import { sleep } from '../../../kernel/sleep.ts'
-import {
-  CardumenError,
-  ignoreCardumenError,
-  isCardumenError,
-  recoverWith,
-  restated,
-} from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith, restated } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { RequestOptions } from '../../../store/request.ts'
 import { masksIn, mayNotCreate } from './access.ts'
@@ -471,7 +465,7 @@ export function enterTogether(directory: Directory, changes: readonly Entering[]
  * @returns undefined for each name that does not exist.
  */
 export function lookUpTogether(directory: Directory, paths: readonly string[]): Promise<Found | undefined>[] {
-  const together = paths.length > 1 ? directory.lookupMany(paths).catch(ignoreCardumenError) : undefined
+  const together = paths.length > 1 ? directory.lookupMany(paths).catch(() => undefined) : undefined
   return paths.map(async (path, at) => {
     const found = await together
     return found === undefined ? await directory.lookup(path).catch(recoverWith(undefined, 'name-unknown')) : found[at]

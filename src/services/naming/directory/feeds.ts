@@ -12,6 +12,7 @@ import type { Engine, WatchBatch } from '../../../platform/engine.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import { decodeHead, type HeadChange, headKeyOf } from './rows.ts'
 import { sequenceOf, unknownDirectory } from './store.ts'
@@ -109,6 +110,7 @@ class Feed {
       } catch (error) {
         if (!isCardumenError(error)) throw error
         if (endings.includes(error.code) || error === gap) return this.#end(error)
+        engine.background.report('watch a directory', error, engineOutage)
         if (error.code === 'compacted') gap = error
         else await sleep(clock, retryDelayMs, signal).catch(() => undefined)
       }

@@ -11,7 +11,8 @@ import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { endErrors, refusalAfter } from '../../../kernel/ending.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { portKeyOf } from '../../../kernel/ports/server-rows.ts'
-import { ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { isCardumenError } from '../../../base/cardumen-error.ts'
+import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import { askSubstitute } from '../../members/status/client.ts'
 import { readRoot } from './root.ts'
 import { DirectoryConnection, type Ensure } from './connection.ts'
@@ -32,13 +33,15 @@ export class DirectoryHost implements AsyncDisposable {
   #cancelOffer: Cancel | undefined
   readonly #stopListening: (() => void)[] = []
   #isClosed = false
+  readonly #onWithdrawError = (error: unknown): void =>
+    this.#member.background.report('stop serving the directory', error, engineOutage)
 
   /** @param ensureOther - for other objects that are served on demand, so that they can say that they are not directories. */
   constructor(member: Member, ensureOther?: Ensure) {
     this.#ensureOther = ensureOther
     this.#member = member
     this.connection = new DirectoryConnection(member, (capability) => this.#ensureFor(capability))
-    this.#stopListening.push(member.reach.onSubstitute(() => void this.withdraw().catch(ignoreCardumenError)))
+    this.#stopListening.push(member.reach.onSubstitute(() => void this.withdraw().catch(this.#onWithdrawError)))
   }
 
   get isServing(): boolean {
@@ -103,7 +106,7 @@ export class DirectoryHost implements AsyncDisposable {
       const { reach } = this.#member
       const mayDefer = reach.isUnreachable() || reach.delegate !== undefined
       if (mayDefer && (await askSubstitute(this.#member, await this.root()))) return
-      const server = await DirectoryServer.start(this.#member, () => void this.withdraw().catch(ignoreCardumenError))
+      const server = await DirectoryServer.start(this.#member, () => void this.withdraw().catch(this.#onWithdrawError))
       if (this.#isClosed) await server.close()
       else this.#server = server
     } catch (error) {
@@ -126,8 +129,7 @@ export class DirectoryHost implements AsyncDisposable {
       const port = Capability.portOf(await this.root())
       if ((await this.#member.engine.get(portKeyOf(port))) === undefined) await this.ensure()
     } catch (error) {
-      ignoreCardumenError(error)
-      this.#member.warnIfUnreadable(error)
+      this.#member.background.report('take over the directory', error, anyOutage)
     }
   }
 

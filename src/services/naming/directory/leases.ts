@@ -5,8 +5,11 @@
  * when each other holder has dropped the name and called again, or its lease has expired. Leases live in the memory of the
  * server, so a holder drops everything when its call fails.
  */
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { ignoreStop, reportAs } from '../../../base/background-errors.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { ErrorCode } from '../../../base/error-codes.ts'
 import { signalSource } from '../../../base/signal.ts'
+import { anyOutage } from '../../../base/temporary-errors.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, sleep } from '../../../kernel/sleep.ts'
@@ -15,6 +18,14 @@ import { isOwner, mayKnowOf } from './access.ts'
 import type { PlannedChange } from './edits.ts'
 import { LeasingDirectoryService, rootObject, rowsPerPageMax } from './interface.ts'
 
+/** Without a lease nothing is cached, so each look-up gets such an error itself. */
+const leaseRefusals: readonly ErrorCode[] = [
+  ...anyOutage,
+  'object-unknown',
+  'right-missing',
+  'capability-revoked',
+  'capability-expired',
+]
 /** The longest that a holder which has died delays a change. */
 export const leaseMs = 4_000
 const renewalMs = 1_000
@@ -146,7 +157,7 @@ export class NameLease {
     const client = this.#options.member().open(LeasingDirectoryService, directory)
     await client
       .lease({ lease: held.id }, { timeoutMs: renewalMs })
-      .then(() => held.directories.add(object), ignoreCardumenError)
+      .then(() => held.directories.add(object), reportAs(this.#options.member(), 'lease a directory', leaseRefusals))
     return held === this.#held && held.directories.has(object)
   }
 
@@ -160,16 +171,16 @@ export class NameLease {
       await member()
         .open(LeasingDirectoryService, root)
         .recalls({}, { timeoutMs: renewalMs })
-        .catch(ignoreCardumenError)
+        .catch(reportAs(member(), 'return its lease of the directory', leaseRefusals))
   }
 
   async #renew(): Promise<void> {
     const { signal } = this.#closed
     while (!signal.aborted) {
-      await this.#hold().catch(ignoreCardumenError)
+      await this.#hold().catch(reportAs(this.#options.member(), 'renew its lease of the directory', leaseRefusals))
       const wasHeld = this.#held !== undefined
       this.#held = undefined
-      if (!wasHeld) await sleep(this.#clock, renewalMs, signal).catch(ignoreCardumenError)
+      if (!wasHeld) await sleep(this.#clock, renewalMs, signal).catch(ignoreStop)
       else if (!signal.aborted) await this.#options.drop('all')
     }
   }

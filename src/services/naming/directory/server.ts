@@ -5,6 +5,7 @@
  * watches (`feeds.ts`). It keeps nothing in memory that the next server would need. The root is object 1, created when
  * the directory is served for the first time.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { keyedHashBytes } from '../../../kernel/capabilities/keyed-hash.ts'
@@ -104,7 +105,8 @@ export class DirectoryServer {
     try {
       await store.write([], [rootWrite(served.capabilityFor(rootObject))])
     } catch (error) {
-      const again = (): void => void this.#storeRoot().catch(() => undefined)
+      const again = (): void =>
+        void this.#storeRoot().catch(reportAs(this.#member, 'store the capability of the root', ['engine-failed']))
       if (isCardumenError(error, 'engine-failed') && this.#member.endError === undefined)
         this.#member.clock.after(storeRetryDelayMs, again, { background: true })
       throw error

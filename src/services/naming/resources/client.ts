@@ -6,10 +6,11 @@
  * Durable objects are many, and a start should wait only for its commit. So the answers for objects and queues are renewed
  * from memory while nothing on their path has changed.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { Lazy } from '../../../base/lazy.ts'
-import { isTemporary } from '../../../base/temporary-errors.ts'
+import { engineOutage, isTemporary } from '../../../base/temporary-errors.ts'
 import type { Grant } from '../../../kernel/capabilities/authority.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { hasRights, rights, rightsText } from '../../../kernel/capabilities/rights.ts'
@@ -17,13 +18,7 @@ import { refusalAfter } from '../../../kernel/ending.ts'
 import { watchAfter } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
-import {
-  CardumenError,
-  ignoreCardumenError,
-  isCardumenError,
-  restated,
-  withLastError,
-} from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated, withLastError } from '../../../base/cardumen-error.ts'
 import { checkWait } from '../../../base/options.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import type { Change } from '../../../platform/engine.ts'
@@ -306,7 +301,7 @@ class NameChanges {
       }),
     )
     void Promise.race(watches)
-      .catch(ignoreCardumenError)
+      .catch(reportAs(engine, 'watch the names of resources', engineOutage))
       .then(() => {
         stopper.abort()
         this.#watching.reset()

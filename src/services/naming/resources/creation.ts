@@ -11,7 +11,7 @@ import { hasRights, rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { toHex } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
@@ -93,8 +93,9 @@ export class Creations {
     const expectedId = this.#expectedIds.get(way)
     this.#expectedIds.delete(way)
     // A resource is out of reach until it has a name, so it can be written while its directory is opened.
+    // If that fails, `#enter` writes it again.
     const early =
-      expectedId === undefined ? [] : chunks.map((chunk) => this.#add(expectedId, chunk).catch(ignoreCardumenError))
+      expectedId === undefined ? [] : chunks.map((chunk) => this.#add(expectedId, chunk).catch(() => undefined))
     let folder: Folder
     try {
       folder = await this.#openFolder(first)

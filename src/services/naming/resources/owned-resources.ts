@@ -5,9 +5,11 @@
  * A claim is only released after its `ActiveResource` has closed, so two members never answer for a resource at the
  * same time.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, ignoreCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type Claim, Owned } from '../../../kernel/ownership.ts'
 import type { Handlers, Operations } from '../../../kernel/service.ts'
@@ -113,7 +115,7 @@ export class OwnedResources<
         throw new CardumenError('port-taken', `This member serves ${sort} already; close that server first.`)
       this.#offer = { owned, served }
     } catch (error) {
-      await served.close().catch(ignoreCardumenError)
+      await served.close().catch(reportAs(this.#member, 'close a server that could not start', engineOutage))
       throw error
     }
     this.closing.addEventListener(
@@ -152,11 +154,14 @@ export class OwnedResources<
     const slot = this.#slots.get(id)
     if (slot === undefined) return
     slot.active = undefined
-    slot.released ??= slot.opening.then(async ({ active, owned }) => {
-      await active.close()
-      await owned.release()
-      this.#slots.delete(id)
-    }, ignoreCardumenError)
+    slot.released ??= slot.opening.then(
+      async ({ active, owned }) => {
+        await active.close()
+        await owned.release()
+        this.#slots.delete(id)
+      },
+      () => undefined,
+    )
     await slot.released
   }
 
@@ -250,7 +255,7 @@ export class OwnedResources<
     this.#self = now
     const { owned, served } = this.#offer
     const row = { key: owned.key, value: this.#offerOf(served), lease: this.#member.ownership.leaseId }
-    owned.commit({ then: [{ kind: 'put', ...row }] }).catch(ignoreCardumenError)
+    owned.commit({ then: [{ kind: 'put', ...row }] }).catch(reportAs(this.#member, 'update its offer to own resources'))
   }
 
   #offerOf({ capability }: Served): Uint8Array {

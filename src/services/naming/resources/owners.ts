@@ -4,17 +4,11 @@
  * A call goes to the member that owned the resource last, or to the one that should claim it. A member that is not the
  * owner and cannot become it answers `lease-lost`; the caller then reads the claim and tries again.
  */
+import { ignoreStop } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { showCallSite } from '../../../base/call-site.ts'
-import {
-  CardumenError,
-  type Executed,
-  ignoreCardumenError,
-  isCardumenError,
-  restated,
-  withLastError,
-} from '../../../base/cardumen-error.ts'
+import { CardumenError, type Executed, isCardumenError, restated, withLastError } from '../../../base/cardumen-error.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import { Lazy } from '../../../base/lazy.ts'
 import { isTemporaryFor } from '../../../base/temporary-errors.ts'
@@ -113,7 +107,7 @@ export class Owners<Ops extends Operations> {
         obstacle = error
       }
       const retryDelayMs = Math.min(backoffMs(failures, retryDelayMsMin, retryDelayMsMax), leftMs())
-      if (failures > 0) await sleep(clock, retryDelayMs, signal).catch(ignoreCardumenError)
+      if (failures > 0) await sleep(clock, retryDelayMs, signal).catch(ignoreStop)
     }
     if (signal?.aborted === true) throw errorOfFailure({ code: 'cancelled', executed: ran }, subject, signal.reason)
     const error = errorOfFailure({ code: 'timed-out', executed: ran }, subject)
@@ -170,7 +164,7 @@ export class Owners<Ops extends Operations> {
       const row = decodeRow(entry) as OfferRow
       this.#offers.set(row.address, { ...row, client: this.member.open(this.service, row.capability) })
     } catch (error) {
-      ignoreCardumenError(error)
+      this.member.background.report('read the offer of an owner', error)
     }
   }
 }

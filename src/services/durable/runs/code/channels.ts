@@ -6,8 +6,9 @@
  *
  *     durable/packet/RECEIVER/SENDER/NUMBER    a `Packet`, under the lease of its receiver, which deletes it
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import type { Address } from '../../../../base/identifiers.ts'
+import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -62,7 +63,7 @@ export class Channels {
     const onRow = (row: Row): void => {
       const packet = attempt(() => decodeRow(row) as Packet)
       if (packet !== undefined) this.onPacket(packet)
-      this.#retry(() => this.#member.engine.delete(row.key)).catch(ignoreCardumenError)
+      this.#retry(() => this.#member.engine.delete(row.key)).catch(reportAs(this.#member, 'remove a received packet'))
     }
     this.#following ??= await follow(this.#member, prefixOf(this.#member.address), {
       onListing: (entries) => entries.forEach(onRow),
@@ -83,7 +84,7 @@ export class Channels {
   send(to: Address, message: Message): void {
     const peer = this.#peerOf(to)
     peer.unsent.push(message)
-    if (!peer.isSending) this.#sendAll(to, peer).catch(ignoreCardumenError)
+    if (!peer.isSending) this.#sendAll(to, peer).catch(reportAs(this.#member, 'send to a worker'))
   }
 
   /** A runner whose link is silent may be dead, or only out of reach. It is asked through the engine. */
@@ -142,7 +143,8 @@ export class Channels {
 
   async #transmit({ address, client, lease }: KnownRunner, peer: Peer, packet: Packet): Promise<void> {
     const { clock, engine } = this.#member
-    const call = (): Promise<boolean | undefined> => client.tell(packet, callOptions).catch(ignoreCardumenError)
+    const call = (): Promise<boolean | undefined> =>
+      client.tell(packet, callOptions).catch(reportAs(engine, 'call a worker', anyOutage))
     if (peer.probesAtMs === undefined && (await call()) === true) return
     peer.probesAtMs ??= clock.now() + probeEveryMs
     if (peer.probesAtMs <= clock.now()) {

@@ -6,9 +6,10 @@
  * which version. A work goes to the members that serve it. Nothing here reads, writes or watches until the system's first
  * run is started, or a work is served.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
 import type { Signal } from '../../../../base/signal.ts'
+import { engineOutage } from '../../../../base/temporary-errors.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { followKeys, type Following } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -81,8 +82,9 @@ export class CodeOffer {
   #isInUse = false
   #isLeaving = false
   readonly #execute: Execute = (run, events) => this.threads?.execute(run, events)
-  readonly #publishNext = coalesced(() =>
-    this.#options.closed.aborted ? undefined : this.#options.retry(() => this.#publish()),
+  readonly #publishNext = coalesced(
+    () => (this.#options.closed.aborted ? undefined : this.#options.retry(() => this.#publish())),
+    (error) => this.#member.background.report('publish the code that it offers', error),
   )
 
   constructor(member: Member, options: Parts) {
@@ -276,7 +278,9 @@ export class CodeOffer {
       if (!offersThreads && !imported.has(module)) continue
       await runners.start()
       const choose = (): Promise<ChosenCode | undefined> => this.#ownCode.moduleOf(module, imported.get(module), role)
-      const chosen = await this.#options.retry(choose).catch(ignoreCardumenError)
+      const chosen = await this.#options
+        .retry(choose)
+        .catch(reportAs(this.#member, 'choose the code of a module', ['module-failed', 'module-differs']))
       if (chosen !== undefined) owned.set(module, chosen)
       else if (!moves.has(module)) {
         warnings?.onMissing(module)
@@ -299,7 +303,11 @@ export class CodeOffer {
     let owned = this.#chosen.get(module)
     // The watch may be late, and a run would then begin on the files that its own start has just replaced.
     const start =
-      owned?.startRevision === undefined ? undefined : await versions.lastStart(module).catch(ignoreCardumenError)
+      owned?.startRevision === undefined
+        ? undefined
+        : await versions
+            .lastStart(module)
+            .catch(reportAs(this.#member, 'read the latest start of a module', engineOutage))
     const isCurrent = (each: ChosenCode | undefined): each is ChosenCode =>
       each !== undefined && versions.filesAt(each.files.url)?.digest === each.files.digest
     if (!isCurrent(owned) || (start?.revision ?? 0) > (owned.startRevision ?? 0)) {

@@ -2,7 +2,7 @@
  * Makes runs ready again that did not fit the code, as soon as code is alive that they have not tried. The dispatcher
  * does this, so a deployment that mends or undoes a change needs no retry.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { pagesOf } from '../../../../kernel/engine-rows.ts'
 import { watchFromNow } from '../../../../kernel/follow.ts'
@@ -48,18 +48,21 @@ export function resumeIncompatibleRuns({ clock, engine }: Member, runners: Runne
       await Promise.all(runs.map((run) => resume(run, isListed)))
     }
   }
-  const look = coalesced(() => {
-    const indexKeys = mustList ? undefined : [...noted]
-    mustList = false
-    noted.clear()
-    return retryInBackground(clock, signal, async () => {
-      if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
-      for await (const { entries } of pagesOf(engine, incompatiblePrefix)) {
-        const listed = entries.map(({ key }) => key)
-        await resumeAll(listed, true)
-      }
-    })
-  })
+  const look = coalesced(
+    () => {
+      const indexKeys = mustList ? undefined : [...noted]
+      mustList = false
+      noted.clear()
+      return retryInBackground(clock, signal, async () => {
+        if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
+        for await (const { entries } of pagesOf(engine, incompatiblePrefix)) {
+          const listed = entries.map(({ key }) => key)
+          await resumeAll(listed, true)
+        }
+      })
+    },
+    reportAs(engine, 'resume the runs that wait for other code'),
+  )
   /** Without a key, all rows are looked at. */
   function note(indexKey?: string): void {
     if (indexKey !== undefined && noted.size < notedMax) noted.add(indexKey)
@@ -73,7 +76,7 @@ export function resumeIncompatibleRuns({ clock, engine }: Member, runners: Runne
       onListing: ([first]) => first && note(),
       onChange: ({ kind, key }) => (kind === 'put' ? note(key) : undefined),
     }),
-  ).catch(ignoreCardumenError)
+  ).catch(reportAs(engine, 'watch the runs that wait for other code'))
   return note
 }
 

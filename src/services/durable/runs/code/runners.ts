@@ -4,7 +4,6 @@
  * Each has the row `durable/runner/ADDRESS` under its lease. Its runs are written on the condition that this row exists,
  * and taken over on the condition that it does not. An address is never used twice, so a row that is gone stays gone.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
@@ -382,7 +381,7 @@ export class Runners {
         load: { runs: 0, askedAtMs: 0 },
       }
     } catch (error) {
-      return ignoreCardumenError(error)
+      return this.#member.background.report('read the row of a worker', error, ['state-newer'])
     }
   }
 }

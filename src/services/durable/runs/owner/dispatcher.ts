@@ -5,7 +5,7 @@
  * Each runner follows the indexes of its share of the modules, and the senior does the rest (`duties.ts`). They make offers and
  * conditional writes, so they need no fence: two with one duty for a moment cost some failed claims.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
@@ -32,6 +32,7 @@ import { type KnownRunner, runnerKeyOf } from '../code/runners.ts'
 import { keepStateIndex } from '../state/state-index.ts'
 import type { RunContext } from './run-record.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
+import { anyOutage } from '../../../../base/temporary-errors.ts'
 
 /** A runner that takes longer to answer gets no further offers until it has. */
 const answerMsMax = 500
@@ -80,7 +81,14 @@ export class Dispatcher {
     })
     keepStateIndex(member, signal)
     const offer = (keys: readonly string[]): Promise<number> => this.#enforceDeadlines(keys)
-    new DueIndex(member, { prefix: deadlinePrefix, isTimed: true, signal, offer, onRefused: this.#repair }).start()
+    new DueIndex(member, {
+      task: 'enforce deadlines',
+      prefix: deadlinePrefix,
+      isTimed: true,
+      signal,
+      offer,
+      onRefused: this.#repair,
+    }).start()
     this.#upkeep = { stopper, onCodeChanged }
   }
 
@@ -92,6 +100,7 @@ export class Dispatcher {
   #follow(module: string, signal: Signal): void {
     for (const prefix of [readyPrefix, timerPrefix])
       new DueIndex(this.#context.member, {
+        task: 'dispatch runs',
         prefix: scoped(prefix, module),
         isTimed: prefix === timerPrefix,
         signal,
@@ -110,15 +119,18 @@ export class Dispatcher {
       .length
   }
 
-  readonly #searchOrphans = coalesced(async () => {
-    const { clock } = this.#context.member
-    const signal = this.#upkeep?.stopper.signal
-    for (let rounds = 0; signal?.aborted === false; ) {
-      const { found, taken } = await retryInBackground(clock, signal, () => this.#offerOrphans())
-      if (found === 0) return
-      if (taken === 0) await pause(clock, rounds++, signal)
-    }
-  })
+  readonly #searchOrphans = coalesced(
+    async () => {
+      const { clock } = this.#context.member
+      const signal = this.#upkeep?.stopper.signal
+      for (let rounds = 0; signal?.aborted === false; ) {
+        const { found, taken } = await retryInBackground(clock, signal, () => this.#offerOrphans())
+        if (found === 0) return
+        if (taken === 0) await pause(clock, rounds++, signal)
+      }
+    },
+    (error) => this.#context.member.background.report('take over the runs of a lost worker', error),
+  )
 
   /** Offers a page of the runs of each owner that is gone. */
   async #offerOrphans(): Promise<{ readonly found: number; readonly taken: number }> {
@@ -155,7 +167,7 @@ export class Dispatcher {
   }
 
   async #offer({ address, client }: KnownRunner, keys: readonly string[]): Promise<number> {
-    const answer = client.take(keys).catch(ignoreCardumenError)
+    const answer = client.take(keys).catch(reportAs(this.#context.member, 'offer runs to a worker', anyOutage))
     if (await settlesWithin(this.#context.member.clock, answerMsMax, answer)) return (await answer) ?? 0
     this.#late.add(address)
     void answer.finally(() => this.#late.delete(address))

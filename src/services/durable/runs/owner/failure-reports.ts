@@ -3,13 +3,15 @@
  *
  * The member that has committed the state reports it, so a crash right after the commit loses the report.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import { type BackgroundOwner, reportAs } from '../../../../base/background-errors.ts'
+import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { oneLine } from '../../../../base/safe-text.ts'
 import { attempt, isError, messageOf } from '../../../../base/thrown.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel, Clock } from '../../../../platform/clock.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
+import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
@@ -27,7 +29,7 @@ const reportMsMax = 2_000
 type Fields = Readonly<Record<string, string>>
 export type LogFailure = (text: string, fields: Fields) => void
 
-interface Parts {
+interface Parts extends BackgroundOwner {
   readonly clock: Clock
   readonly contents: Values
   readonly runners: Runners
@@ -114,7 +116,9 @@ export class FailureReports {
   }
 
   async #load(value: StoredValue): Promise<Uint8Array | undefined> {
-    return value instanceof Uint8Array ? value : await this.#parts.contents.load(value).catch(ignoreCardumenError)
+    return value instanceof Uint8Array
+      ? value
+      : await this.#parts.contents.load(value).catch(reportAs(this.#parts, 'load the error of a failed run', anyOutage))
   }
 
   #print(subject: string, text: string, fields: Fields, run: string, thrown: unknown): void {

@@ -8,7 +8,7 @@
  *
  * The jobs of a segment commit their outcomes together. If one must be claimed or given back, the segment is unpacked.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import type { ExecutionEnd } from '../../../../platform/journal.ts'
@@ -365,7 +365,7 @@ export class JobBatch {
     }
     this.#track(
       retry(() => unpackedJobsOf(engine, segment.run))
-        .catch(ignoreCardumenError)
+        .catch(reportAs(engine, 'unpack a segment'))
         .then(continueSingly),
     )
   }
@@ -420,7 +420,7 @@ export class JobBatch {
 
   #track(work: Promise<unknown>): void {
     this.#pendingCount++
-    void work.catch(ignoreCardumenError).then(() => {
+    void work.catch(reportAs(this.#context.member, 'execute a batch of jobs')).then(() => {
       this.#pendingCount--
       this.#review()
     })

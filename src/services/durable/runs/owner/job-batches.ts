@@ -2,8 +2,8 @@
  * The worker's side of queues: takes the batches that their owners send in a session (`queue-rows.ts`),
  * puts each into its line, and reports back.
  */
+import { reportAs } from '../../../../base/background-errors.ts'
 import { BoundedMap } from '../../../../base/bounded-map.ts'
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
 import type { Following } from '../../../../kernel/follow.ts'
 import type { Channels } from '../code/channels.ts'
@@ -188,7 +188,9 @@ export class JobBatches {
   }
 
   #track(work: Promise<unknown>): void {
-    const ending: Promise<unknown> = work.catch(ignoreCardumenError).finally(() => this.#endings.delete(ending))
+    const ending: Promise<unknown> = work
+      .catch(reportAs(this.#context.member, 'end a batch of jobs'))
+      .finally(() => this.#endings.delete(ending))
     this.#endings.add(ending)
   }
 }

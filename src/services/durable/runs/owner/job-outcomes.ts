@@ -1,5 +1,5 @@
 /** Stores the outcomes of jobs that were executed without a claim, in commits that they share. */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import { type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
 import type { Outcome } from '../../../../platform/journal.ts'
@@ -124,7 +124,9 @@ export class JobOutcomes {
   async #commit(changes: readonly Waiting[]): Promise<void> {
     const { member, engine, retry } = this.#context
     const isRunner: RunChange = { conditions: [{ kind: 'present', key: runnerKeyOf(member.address) }], then: [] }
-    const result = await retry(() => engine.transact(together(isRunner, ...changes))).catch(ignoreCardumenError)
+    const result = await retry(() => engine.transact(together(isRunner, ...changes))).catch(
+      reportAs(member, 'store the outcomes of jobs'),
+    )
     if (result?.succeeded === false && changes.length > 1)
       await Promise.all(changes.map((change) => this.#commit([change])))
     else for (const { resolve } of changes) resolve(result?.succeeded === true)

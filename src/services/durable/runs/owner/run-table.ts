@@ -6,7 +6,8 @@
  *
  * A commit of this member that would make a run ready may claim it instead, which saves the way through the dispatcher.
  */
-import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { memberOf } from '../../../../base/identifiers.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Settled } from '../../../../kernel/ownership.ts'
@@ -46,6 +47,7 @@ import { enter } from '../state/transitions.ts'
 import { type OfferedCode } from '../code/code.ts'
 import { type RunContext } from './run-record.ts'
 import { Counters } from '../../../../base/counters.ts'
+import { anyOutage, engineOutage, unreadableRow } from '../../../../base/temporary-errors.ts'
 
 interface Claimed {
   readonly run: StoredRun
@@ -217,14 +219,23 @@ export class RunTable {
   async #passOn(key: string, others: readonly KnownRunner[]): Promise<boolean> {
     if (others.length === 0) return false
     const other = others[this.#context.member.random.below(others.length)]
-    return (await other?.client.takeOver(key, { timeoutMs: passOnMsMax }).catch(ignoreCardumenError)) === true
+    return (
+      (await other?.client
+        .takeOver(key, { timeoutMs: passOnMsMax })
+        .catch(reportAs(this.#context.member, 'pass a run on', anyOutage))) === true
+    )
   }
 
   /** Claims a job that its queue has handed to this member, with its execution if that has begun. The caller has its slot. */
   async takeJob(run: StoredRun, code: OfferedCode, early: EarlyExecution | undefined): Promise<boolean> {
     const { runners } = this.#context
     if (early !== undefined || runners.isUsual(run.row, code.version)) return await this.#claimJob(run, code, early)
-    const others = await runners.othersFor(run.row).catch((error: unknown) => ignoreCardumenError(error) ?? [])
+    const others = await runners
+      .othersFor(run.row)
+      .catch(
+        (error: unknown) =>
+          this.#context.member.background.report('find the code for a job', error, engineOutage) ?? [],
+      )
     // Its batch holds the job's slot in the queue until the other member has claimed it.
     return await (others === undefined ? this.#claimJob(run, code) : this.#passOn(run.key, others))
   }
@@ -299,7 +310,7 @@ export class RunTable {
     if (queue !== undefined) this.#filled.add(queue, 1)
     const held: Held = { queue, early, run: undefined, slots: undefined, isInboxStale: false, outcome: undefined }
     this.#entries.set(key, held)
-    const claiming = claim().catch(ignoreCardumenError)
+    const claiming = claim().catch(reportAs(this.#context.member, 'claim a run', [...anyOutage, ...unreadableRow]))
     held.outcome = this.#hold(key, held, claiming)
     return (await claiming) !== undefined
   }
@@ -317,7 +328,7 @@ export class RunTable {
       const end = await held.run.execute(claimed.code, claimed.inbox)
       return startId === undefined ? end : end && { ...end, startId }
     } catch (error) {
-      return ignoreCardumenError(error)
+      return member.background.report('execute a run', error)
     } finally {
       held.early?.interrupt()
       this.#entries.delete(key)
@@ -367,7 +378,7 @@ export class RunTable {
 
 /** The inbox with an item that may not be stored yet. Undefined if it cannot be read. */
 async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<InboxItem[] | undefined> {
-  const others = (await readInbox(engine, key).catch(ignoreCardumenError))?.filter(({ id }) => id !== item.id)
+  const others = (await readInbox(engine, key).catch(() => undefined))?.filter(({ id }) => id !== item.id)
   return others?.toSpliced(others.findLastIndex(({ id }) => id < item.id) + 1, 0, item)
 }
 

@@ -1,6 +1,7 @@
 /** Makes a member a runner of durable runs: serves `Runner`, dispatches its share of the runs, and hands them over when it leaves. */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import { signalSource } from '../../../../base/signal.ts'
+import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
 import { followKeys, type Following } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -113,7 +114,7 @@ export class DurableServer {
     this.offer
       .review()
       .then(() => standBy(this.#context))
-      .catch(ignoreCardumenError)
+      .catch(reportAs(member, 'keep modules loaded'))
     return served.capability
   }
 
@@ -144,7 +145,9 @@ async function standBy({ member, engine, closed, runners, offer }: RunContext): 
   const tried = new Map<string, string>()
   for (;;) {
     const sample = runners.hasPeers
-      ? await engine.list(livePrefix, { entriesMax: sampleEntries }).catch(ignoreCardumenError)
+      ? await engine
+          .list(livePrefix, { entriesMax: sampleEntries })
+          .catch(reportAs(engine, 'sample the running runs', engineOutage))
       : undefined
     for (const module of new Set(sample?.entries.map(({ value }) => fromUtf8(value) ?? ''))) {
       const code = runners.takes(module) ? await offer.codeOf(module) : undefined

@@ -2,7 +2,8 @@
  * Warns of runs that no member can take, and of awaited runs that a child or a paused queue holds up. They wait without an error, so a program would
  * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { anyOutage, unreadableRow } from '../../../../base/temporary-errors.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
@@ -74,7 +75,7 @@ export class StuckWarnings {
     }
     const lookAfter = (ms: number): void => {
       const onDue = (): void => {
-        look().catch(ignoreCardumenError)
+        look().catch(reportAs(engine, 'look for a stuck run', [...anyOutage, ...unreadableRow]))
         lookAfter(Math.min(lookAgainMsMax, 2 * ms))
       }
       cancel = clock.after(ms, onDue, { background: true })
@@ -104,7 +105,11 @@ export class StuckWarnings {
   #lookLater(): void {
     if (this.#isLookDue) return
     this.#isLookDue = true
-    this.#member.clock.after(graceMs, () => void this.#look().catch(ignoreCardumenError), { background: true })
+    this.#member.clock.after(
+      graceMs,
+      () => void this.#look().catch(reportAs(this.#member, 'look for stuck runs', [...anyOutage, ...unreadableRow])),
+      { background: true },
+    )
   }
 
   async #look(): Promise<void> {

@@ -5,9 +5,11 @@
  * runs while it runs, since every step rewrites its own row, and otherwise that row. Many runs share one watch on the
  * index of ended runs, which carries a key for every run of the system.
  */
-import { ignoreCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
+import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import { untilChanged, watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { sleep, timerMsMax } from '../../../../kernel/sleep.ts'
@@ -131,7 +133,7 @@ export class Endings {
     const mayIgnore = (indexKey ?? segment) === undefined ? ignorableChangesOf(run) : undefined
     await untilChanged(engine, indexKey ?? runKeyOf(segment ?? key), revision, signal, mayIgnore).catch(
       (error: unknown) => {
-        ignoreCardumenError(error)
+        engine.background.report('watch a run', error, engineOutage)
         return sleep(clock, retryDelayMs, signal).catch(() => undefined)
       },
     )
@@ -144,7 +146,9 @@ export class Endings {
     if (deadlineAtMs === undefined || deadlineKeyOf(run.key, run.row) === undefined) return undefined
     const leftMs = Math.max(0, Math.ceil(deadlineAtMs - clock.wallMs()))
     return clock.after(Math.min(timerMsMax, leftMs + deadlineGraceMs), () => {
-      void enforceDeadline(this.#parts, run, clock.wallMs()).catch(ignoreCardumenError).then(wake)
+      void enforceDeadline(this.#parts, run, clock.wallMs())
+        .catch(reportAs(this.#member, 'enforce a deadline', anyOutage))
+        .then(wake)
     })
   }
 
@@ -157,7 +161,7 @@ export class Endings {
         onListing: () => this.#wakeAll(),
         onChange: ({ kind, key }) =>
           this.#onIndexed(key.slice(key.indexOf('/', endedPrefix.length) + 1), kind === 'put'),
-      }).catch(ignoreCardumenError)
+      }).catch(reportAs(engine, 'watch the endings of runs', engineOutage))
       this.#wakeAll()
       await sleep(clock, retryDelayMs, signal).catch(() => undefined)
     }

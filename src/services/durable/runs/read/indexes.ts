@@ -3,7 +3,8 @@
  * there are. It reads the indexes up to a bound, and only some of the rows that they lead to, so its cost does not grow
  * with the number of runs.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { entriesBelow, partsUnder } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../../platform/engine.ts'
@@ -125,7 +126,9 @@ export async function unfinishedKeys(engine: Engine): Promise<string[]> {
 /** An earlier release removes a run without its row by state, as does the removal of a damaged run. */
 export async function forgetCandidates(engine: Engine, gone: readonly Candidate[]): Promise<void> {
   const indexKeys = [...new Set(gone.map(({ indexKey }) => indexKey))].filter((key) => key.startsWith(statePrefix))
-  await repairIndexRows(engine, indexKeys.map(runOfStateKey), indexKeys).catch(ignoreCardumenError)
+  await repairIndexRows(engine, indexKeys.map(runOfStateKey), indexKeys).catch(
+    reportAs(engine, 'repair the index of runs', engineOutage),
+  )
 }
 
 /** Undefined if there are more than `max`. Without `select`, the rows of other functions are read and count too. */

@@ -250,7 +250,7 @@ describe('a listing of runs', () => {
       play(async (stage) => {
         const { engine } = stage
         // Keeps the senior from taking the running runs over.
-        await engine.put('durable/runner/elsewhere@1', value)
+        await engine.put('durable/runner/elsewhere@1', encode([2, {}]))
         const leave = await enterAsEarlierRelease(engine, await drawAsEarlierRelease(engine))
         const later: Operation[][] = []
         const changed: string[] = []

@@ -1,5 +1,6 @@
 /** Reads the rows that a filter may match in the order of their keys, from the indexes or by a scan. */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { entriesAt } from '../../../../kernel/engine-rows.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
 import { type Candidate, candidatesOf, forgetCandidates, isByMarks } from './indexes.ts'
@@ -114,7 +115,8 @@ export async function pageOfRuns(engine: Engine, filter: RunFilter): Promise<Run
   const found = new Set(runs.map(keyOfRun))
   const gone = keys.filter((key) => !found.has(key))
   const indexKeys = gone.map((key) => table + key)
-  if (gone.length > 0) await repairIndexRows(engine, gone, indexKeys).catch(ignoreCardumenError)
+  if (gone.length > 0)
+    await repairIndexRows(engine, gone, indexKeys).catch(reportAs(engine, 'repair the index of tags', engineOutage))
   return { entries: runs, last }
 }
 

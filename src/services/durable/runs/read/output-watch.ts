@@ -1,6 +1,7 @@
 /** Tells the readers of a run's output when there may be more to read. They share one watch, and one wait for the run's end. */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
+import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { watchFromNow } from '../../../../kernel/follow.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Participant } from '../../../../store/participant.ts'
@@ -56,7 +57,9 @@ export class OutputWatch {
     const tell = (): void => this.#tell(this.counts.ends)
     while (!signal.aborted && member.endError === undefined) {
       const follower = { onListing: tell, onChange: tell }
-      await watchFromNow(member.engine, headKeyOf(this.#key), signal, follower).catch(ignoreCardumenError)
+      await watchFromNow(member.engine, headKeyOf(this.#key), signal, follower).catch(
+        reportAs(member, 'watch the output of a run', engineOutage),
+      )
       tell()
       await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
     }

@@ -2,9 +2,10 @@
  * Tells the owner of a queue about jobs that were just stored, so that it need not wait for its watch, and their worker
  * need not read them. It is only a short cut: an announcement may be lost.
  */
+import { reportAs } from '../../../../base/background-errors.ts'
 import { BoundedMap } from '../../../../base/bounded-map.ts'
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
+import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import type { Operation } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { holderOf } from '../code/duties.ts'
@@ -42,7 +43,7 @@ export class Announcer {
     known.revision = revision
     this.#queues.set(queue, known)
     // A program that adds one job and ends has no use for the runners.
-    if (after > 0) runners.start().catch(ignoreCardumenError)
+    if (after > 0) runners.start().catch(reportAs(this.#member, 'follow the workers', engineOutage))
     const owner = holderOf(queue, runners.all())
     if (owner === undefined || clock.now() < known.pausedUntilMs) return
     if (this.#calls >= callsMax) return
@@ -60,7 +61,7 @@ export class Announcer {
     this.#calls++
     void owner.client
       .announce(message, callOptions)
-      .catch(ignoreCardumenError)
+      .catch(reportAs(this.#member, 'announce jobs', anyOutage))
       .then(onAnswer)
       .finally(() => this.#calls--)
   }

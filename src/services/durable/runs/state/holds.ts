@@ -6,9 +6,10 @@
  * truth, and the job does not begin while the hold's row exists. The question goes through the engine, so that a thin
  * client can ask too, and a new owner knows of it.
  */
-import { ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
+import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { untilChanged } from '../../../../kernel/follow.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
@@ -53,7 +54,8 @@ export async function holdQueue(asker: Asker, queue: string, wait: Wait, job?: s
   const count = (holdCounts.get(asker) ?? 0) + 1
   holdCounts.set(asker, count)
   const key = `${queuePrefixOf(queue, 'hold')}${address}.${count}`
-  const release = (): Promise<unknown> => engine.delete(key).catch(ignoreCardumenError)
+  const release = (): Promise<unknown> =>
+    engine.delete(key).catch(reportAs(engine, 'release the hold of a queue', engineOutage))
   const hold: Hold = { conditions: [{ kind: 'present', key }], then: [{ kind: 'delete', key }], release }
   const askedAt = await engine.put(key, encodeRow({ job } satisfies HoldRow))
   // An owner that opens a session after this listing sees the hold before it hands out a job.

@@ -4,8 +4,10 @@
  *     durable/sent/"KEY"/           how many messages the run was sent; their numbers order them, whatever the clocks say
  *     durable/sent/"KEY"/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
  */
-import { CardumenError, ignoreCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
+import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { Engine } from '../../../../platform/engine.ts'
@@ -141,7 +143,9 @@ export async function storeMessage(
     const delivery = { run, message, sent, countedAt: counter?.revision }
     const isPlain = also === noChange && run.row.job === undefined && message.bytes.length <= inlineBytesMax
     if (deliver !== undefined && isPlain && awaitsMessage(run.row.state, message.name)) {
-      const isStored = await deliver(delivery, progress).catch(ignoreCardumenError)
+      const isStored = await deliver(delivery, progress).catch(
+        reportAs(engine, 'ask a worker to store a message', anyOutage),
+      )
       if (isStored === true) return
     }
     const change = together(await changeOfDelivery(parts, delivery), also as RunChange)

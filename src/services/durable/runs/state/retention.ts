@@ -1,7 +1,9 @@
 /** Removes ended runs when their retention is over, or sooner on request. Every write is conditional, so two members may do this at once. */
-import { ignoreCardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
 import type { Signal } from '../../../../base/signal.ts'
+import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import { compareCodePoints } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { asRead, pagesOf } from '../../../../kernel/engine-rows.ts'
@@ -58,9 +60,13 @@ export async function removeExpiredRuns(
   afterSweep: () => Promise<void>,
 ): Promise<void> {
   while (!signal.aborted) {
-    await sweep(engine, clock.wallMs() - sweepEveryMs, signal).catch(ignoreCardumenError)
-    await sweepReplaced(engine, clock.wallMs() - replacedKeptMs).catch(ignoreCardumenError)
-    await afterSweep().catch(ignoreCardumenError)
+    await sweep(engine, clock.wallMs() - sweepEveryMs, signal).catch(
+      reportAs(engine, 'remove expired runs', engineOutage),
+    )
+    await sweepReplaced(engine, clock.wallMs() - replacedKeptMs).catch(
+      reportAs(engine, 'remove the outcomes of replaced runs', engineOutage),
+    )
+    await afterSweep().catch(reportAs(engine, 'tidy up after removed runs', anyOutage))
     await sleep(clock, sweepEveryMs, signal, { background: true }).catch(() => undefined)
   }
 }
@@ -90,7 +96,11 @@ async function removeIndexed(engine: Engine, indexKeys: readonly string[]): Prom
   const due = new Set<string | undefined>(indexKeys)
   const keys = indexKeys.map((indexKey) => parseTimedKey(endedPrefix, indexKey).key)
   const runs = (await readableRunsAt(engine, keys)).filter(({ key, row }) => due.has(indexKeyOf(key, row)))
-  await removeAll(engine, runs, (_, error) => ignoreCardumenError(error) ?? 0)
+  await removeAll(
+    engine,
+    runs,
+    (_, error) => engine.background.report('remove an expired run', error, engineOutage) ?? 0,
+  )
   if (runs.length < indexKeys.length) await repairIndexRows(engine, keys, indexKeys)
 }
 

@@ -30,7 +30,7 @@
  * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
  * Within a format, fields may be added but never renamed. So a problem is stored as `trouble`, and incompatible code as `misfits`.
  */
-import { CardumenError, ignoreCardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
 import { asRead, entriesAt, entriesBelow, malformed } from '../../../../kernel/engine-rows.ts'
 import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
@@ -633,7 +633,7 @@ export function readableRunOf(entry: Parameters<typeof runOf>[0]): StoredRun | u
   try {
     return runOf(entry)
   } catch (error) {
-    return ignoreCardumenError(error)
+    return unlessUnreadable(error)
   }
 }
 

@@ -5,6 +5,7 @@
  * missing rows, and stores in a mark for which upgrade it has done so. The mark is out of date as soon as such a member
  * joins again, even if no member of this release is alive to see it.
  */
+import { ignoreStop } from '../../../../base/background-errors.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -27,7 +28,10 @@ export async function isStateIndexComplete(engine: Engine): Promise<boolean> {
 /** Checks now, and whenever a member joins or leaves, until the signal aborts. Two members may do this at once. */
 export function keepStateIndex(member: Member, signal: Signal): void {
   const isWanted = (): boolean => !signal.aborted
-  const pass = coalesced(() => retryWhile(member.clock, sweepEveryMs, isWanted, () => complete(member, signal)))
+  const pass = coalesced(
+    () => retryWhile(member, 'index the runs by state', sweepEveryMs, isWanted, () => complete(member, signal)),
+    ignoreStop,
+  )
   const check = (): void => void pass()
   for (const stop of [member.joined.add(check), member.left.add(check)]) signal.addEventListener('abort', stop)
   check()
