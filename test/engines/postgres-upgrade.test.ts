@@ -1,8 +1,7 @@
-/** The procedures in PostgreSQL have versions, which stand side by side. The other side here is the engine of the release 8aeaee55. */
+/** The procedures in PostgreSQL have versions, which stand side by side. The old member here has the first version. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
@@ -13,14 +12,17 @@ import type { CardumenError } from '../../src/base/cardumen-error.ts'
 import { revision } from '../../src/base/identifiers.ts'
 import { routinesVersion } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
-import { routinesSql } from '../../src/engines/postgres/schema.ts'
+import { routinesSql, upgradeScript } from '../../src/engines/postgres/schema.ts'
 import { bytes, textOf, WatchReader } from '../conformance/engine-assertions.ts'
 import { onlyIf } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { extractSources, releaseCommits } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { countFlushes, putWithoutFlush } from './fixtures/routines.ts'
 
-const release = '8aeaee55'
+const release = releaseCommits['0.2.0']
+/** A commit with each version of the procedures. The second was never released. */
+const commits = [release, 'd81225af', releaseCommits['0.2.1']]
 
 it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
@@ -32,21 +34,24 @@ it('the version of the procedures changes with their text', () => {
 })
 
 describe(
-  'beside the previous release',
+  'beside earlier versions',
   needsPostgres.skip === false ? onlyIf(isCommit(release), 'in a whole clone') : needsPostgres,
   () => {
     const stack = new AsyncDisposableStack()
     let server: TestPostgres
     let openOld: typeof openPostgresEngine
+    const openers = new Map<string, typeof openPostgresEngine>()
+    const openerOf = (commit: string): typeof openPostgresEngine => openers.get(commit) ?? assert.fail()
     before(async () => {
       const { path } = stack.use(temporaryFolder())
-      const parts = ['package.json', ...['base', 'engines', 'os', 'platform'].map((name) => `src/${name}`)]
-      execFileSync('tar', ['x', '-C', path], {
-        input: execFileSync('git', ['archive', release, ...parts], { cwd: root, maxBuffer: 2 ** 26 }),
-      })
-      symlinkSync(join(root, 'node_modules'), join(path, 'node_modules'))
-      const module = pathToFileURL(join(path, 'src/engines/postgres/postgres-engine.ts')).href
-      openOld = ((await import(module)) as { openPostgresEngine: typeof openOld }).openPostgresEngine
+      const parts = ['base', 'engines', 'os', 'platform'].map((name) => `src/${name}`)
+      for (const commit of commits) {
+        const module = pathToFileURL(
+          join(extractSources(commit, path, parts), 'src/engines/postgres/postgres-engine.ts'),
+        )
+        openers.set(commit, ((await import(module.href)) as { openPostgresEngine: typeof openOld }).openPostgresEngine)
+      }
+      openOld = openerOf(release)
       server = stack.use(await TestPostgres.start())
       await server.addStandby()
     })
@@ -100,12 +105,28 @@ describe(
       assert.deepEqual([(await old.get('k'))?.revision, await flushes()], [written, 1])
     })
 
-    it('an old member joins a system that this version has created', async () => {
+    it('the previous release joins a system that this version has created', async () => {
       const address = server.newSystem()
       await using engine = await openPostgresEngine({ address })
-      await using old = await openOld({ address })
-      await assertWorkTogether(engine, old)
+      await using previous = await openerOf(releaseCommits['0.2.1'])({ address })
+      await assertWorkTogether(engine, previous)
     })
+
+    for (const [index, commit] of commits.entries())
+      it(`the SQL of an upgrade from version ${index + 1} changes nothing when it runs again`, async () => {
+        const address = server.newSystem()
+        await using old = await openerOf(commit)({ address })
+        const upgrade = async (): Promise<readonly { proname: string }[]> => {
+          await server.sql(upgradeScript(old.database.address.schema))
+          const sql = `select proname::text, xmin::text from pg_proc where pronamespace = to_regnamespace('@') order by oid`
+          return (await old.database.query<{ proname: string }>(sql, [], { isRead: true })).rows
+        }
+        const routines = await upgrade()
+        assert.ok(routines.some(({ proname }) => proname === `turn_${routinesVersion}`))
+        assert.deepEqual(await upgrade(), routines)
+        await using engine = await openPostgresEngine({ address })
+        await assertWorkTogether(old, engine)
+      })
 
     it('a role that may not install them is told the command whose SQL does, and then works', async () => {
       const address = server.newSystem()

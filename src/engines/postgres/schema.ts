@@ -28,10 +28,16 @@ const earlierHeadsSql = ['head', 'head_2'].map(
   ) => `create or replace function @."${name}"(system_id text, seen bigint) returns bigint language plpgsql stable as $$
 begin return @.head(system_id, seen); end $$;`,
 )
-/** The routines belong to the owner of the tables, whichever of its members installs them. */
-const upgradeSql = `do $$ begin
+const isCurrentSql = `to_regproc('@.turn_${routinesVersion}') is not null`
+/**
+ * The routines belong to the owner of the tables, whichever of its members installs them. A second run changes nothing, so
+ * it cannot undo a later upgrade either.
+ */
+const upgradeSql = `do $upgrade$ begin
+  if ${isCurrentSql} then return; end if;
   perform set_config('role', pg_get_userbyid(relowner), true) from pg_class where oid = '@.system'::regclass;
-end $$;${routinesSql}${earlierHeadsSql.join('\n')}`
+  execute $routines$${routinesSql}${earlierHeadsSql.join('\n')}$routines$;
+end $upgrade$;`
 
 /** The tables belong to the owner of the schema, so that all its members can use them, whichever came first. */
 const asOwnerSql = `do $$ begin
@@ -120,7 +126,7 @@ export async function createSystem(
       `PostgreSQL at ${label} has version ${version}; Cardumen needs ${serverVersionMin} or later.`,
     )
   if (exists) await checkSchemaIsEmpty(database, options)
-  // These routines also answer the calls of the first version, so that its members can join a new system.
+  // The routines also get the names of the first version: in a user's transaction, every release calls `stage` without a suffix.
   const sql = `${exists ? asOwnerSql : 'create schema @;'} ${tablesSql} ${expanded(routinesSql, schema, 1)} ${routinesSql}
     insert into @.system values (${literal(system.id)}, ${postgresFormat}, 0, @.incarnation(), ${literal(system.closed)}, ${literal(system.transfer)});
     insert into @.commits (revision, seq) values (1, 1);`
@@ -145,7 +151,7 @@ export async function upgradeRoutines(
 ): Promise<void> {
   const { label, config } = database.address
   const look = async (): Promise<{ readonly isCurrent: boolean; readonly owner: string } | undefined> => {
-    const sql = `select to_regproc('@.turn_${routinesVersion}') is not null as "isCurrent", pg_get_userbyid(relowner)::text as owner
+    const sql = `select ${isCurrentSql} as "isCurrent", pg_get_userbyid(relowner)::text as owner
       from pg_class where oid = '@.system'::regclass`
     return (await database.query<{ isCurrent: boolean; owner: string }>(sql, [], { signal, timeoutMs, isRead: true }))
       .rows[0]
