@@ -55,7 +55,7 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'test/kernel/links': ['traffic'],
   'test/kernel/ports': ['impostor', 'moves', 'moving'],
   'test/members': ['draining', 'membership', 'restart'],
-  'test/members/metrics': ['daemons', 'history', 'other-members', 'runs'],
+  'test/members/metrics': ['daemons', 'history', 'on-etcd', 'runs'],
   'test/members/telemetry': ['short-programs'],
   'test/naming/directory': ['killed', 'watches'],
   'test/naming/resources': ['daemons', 'environment', 'standard-operations', 'unprotected'],

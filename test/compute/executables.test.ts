@@ -95,7 +95,7 @@ describe('an executable', () => {
     await assert.rejects(start, { code: 'right-missing' })
   })
 
-  it('passes over members of a release without executables, and says so', async () => {
+  it('passes over a member that refuses the question, and says why', async () => {
     await using old = await join({ home: sandbox.home, name: 'old' })
     await old.serve(
       defineService('run', { processes: { right: 'read' } }),
@@ -105,7 +105,7 @@ describe('an executable', () => {
     await until(() => system.internals.member.servers('run').length === 3, 'it is seen')
     assert.equal((await (await system.exec('true')).exit).code, 0)
     await assert.rejects(system.exec('true', { on: 'old' }), {
-      message: /its release of Cardumen cannot run executables/,
+      message: /findExecutable/,
     })
   })
 

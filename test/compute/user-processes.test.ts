@@ -142,6 +142,6 @@ describe('a user process', () => {
       { name: 'run' },
     )
     await until(() => system.internals.member.servers('run').length === 2, 'the old member is seen')
-    await assert.rejects(outcomesOf('inherit', { on: 'old' }), { code: 'module-differs', message: /earlier release/ })
+    await assert.rejects(outcomesOf('inherit', { on: 'old' }), { code: 'operation-unknown' })
   })
 })

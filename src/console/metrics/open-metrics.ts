@@ -38,7 +38,7 @@ const families: readonly Family[] = [
   },
   {
     ...{ name: 'cardumen_member', type: 'info', help: 'The version of Cardumen that the member runs.' },
-    samplesOf: (values) => (values?.version === undefined ? [] : [['_info', 1, { version: values.version }]]),
+    samplesOf: (values) => (values === undefined ? [] : [['_info', 1, { version: values.version }]]),
   },
   ...quantities.map(
     ({ name, type, unit, help, valueOf }): Family => ({
@@ -113,8 +113,8 @@ function nameOf(name: string, unit: string | undefined): string {
 }
 
 function histogramOf(values: Reading['values']): readonly Sample[] {
-  if (values?.latency === undefined) return []
-  const { latency, latencySumMs = 0 } = values
+  if (values === undefined) return []
+  const { latency, latencySumMs } = values
   let count = 0
   const buckets = [...latencyBoundsMs, Infinity].map((boundMs, bucket): Sample => {
     count += latency[bucket] ?? 0

@@ -38,19 +38,8 @@ export function decodeError(body: Uint8Array): CardumenError {
   return new CardumenError(isErrorCode(code) ? code : 'handler-failed', received(fields['message']), {
     executed: isExecuted(executed) ? executed : 'unknown',
     hint: received(fields['hint']) || undefined,
-    cause: causeOf(fields['cause']),
+    cause: isError(fields['cause']) ? fields['cause'] : undefined,
   })
-}
-
-/** Members of version 0.1.0 send a cause as an object with these fields. */
-function causeOf(sent: unknown): Error | undefined {
-  if (isError(sent) || typeof sent !== 'object' || sent === null) return isError(sent) ? sent : undefined
-  const { name, message, stack, code, cause } = sent as Record<string, unknown>
-  const inner = causeOf(cause)
-  const error = new Error(received(message), inner && { cause: inner })
-  error.name = received(name) || 'Error'
-  error.stack = received(stack)
-  return received(code) === '' ? error : Object.assign(error, { code })
 }
 
 function fieldsOf(body: Uint8Array): Record<string, unknown> {

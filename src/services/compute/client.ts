@@ -22,7 +22,6 @@ import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec/codec.ts'
 import type { Bundles } from './bundles/client.ts'
-import { cannotSend } from './bundles/interface.ts'
 import { capabilitySet } from '../naming/environment.ts'
 import { ExpectedVersion } from './jobs/expected-version.ts'
 import { allocations, Allocator } from './jobs/allocator.ts'
@@ -172,8 +171,6 @@ export class RunClient implements CallSites {
     try {
       return await this.#startProgram(site, url, options)
     } catch (refusal) {
-      if ((options.bundle ?? options.folder) !== undefined && isCardumenError(refusal, 'operation-unknown'))
-        throw cannotSend(`${site.memberId} is of an earlier release.`)
       if ((options.bundle ?? options.folder?.program) !== undefined) throw refusal
       if (!isCardumenError(refusal, 'module-differs') || bundles === undefined || options.sendCode === false)
         throw refusal

@@ -55,8 +55,7 @@ export class Copies {
           for (const peer of peers) {
             const answer = await send(peer).catch(failureOfPeer)
             if (!isCardumenError(answer)) return void made.add(peer.host)
-            // A member of an older version is passed over.
-            if (answer.code !== 'operation-unknown') refusal = refusalOf(peer, answer)
+            refusal = refusalOf(peer, answer)
           }
       }
       await Promise.all(Array.from({ length: Math.min(wanted, choices.length) }, makeOne))

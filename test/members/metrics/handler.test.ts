@@ -71,7 +71,7 @@ test('/metrics has the counts of every member, and none of commands', async (con
   assert.ok(body.endsWith('\n# EOF\n'))
 })
 
-test('a silent member is only down, one of the first release has only its process, and labels stay text', async () => {
+test('a silent member is only down, and labels stay text', async () => {
   await using sandbox = new Sandbox()
   await using system = await join({ home: sandbox.home, name: 'm1' })
   const entry = { ...(system.members()[0] ?? assert.fail()), host: 'a"}\\\nb' }
@@ -81,11 +81,6 @@ test('a silent member is only down, one of the first release has only its proces
       .split('\n')
       .filter((line) => /^cardumen_(?!problems)/.test(line))
   assert.deepEqual(samplesOf(undefined), ['cardumen_member_up 0'])
-  assert.deepEqual(samplesOf({ upMs: 1, cpuMs: 1_500, residentBytes: 7 }), [
-    'cardumen_member_up 1',
-    'cardumen_cpu_seconds_total 1.5',
-    'cardumen_memory_bytes 7',
-  ])
 })
 
 test('a member is not ready while its engine fails or it closes, and not live afterwards', async (context) => {

@@ -12,7 +12,7 @@ const ticketKeptMs = 1_000
 const receiveMsMin = 30_000
 /** The slowest transfer that is waited for. */
 const bytesPerMsMin = 500
-const failuresOfSending = /^(?:module-differs|operation-unknown|content-missing|unreachable|disk-|state-)/
+const failuresOfSending = /^(?:module-differs|content-missing|unreachable|disk-|state-)/
 
 export class ModuleSender {
   readonly #bundles: Bundles
@@ -73,7 +73,7 @@ export function isFailureOfSending(error: unknown): error is CardumenError {
 
 /** Adds to a refusal why sending did not help. */
 export function notSent(refusal: CardumenError, cause: CardumenError): CardumenError {
-  const why = isCardumenError(cause, 'operation-unknown') ? 'the member is of an earlier release.' : messageOf(cause)
+  const why = messageOf(cause)
   const sentence = /The module cannot be sent: .*/s.exec(why)?.[0] ?? cannotSend(why).message
   return new CardumenError(refusal.code, `${refusal.message} ${sentence}`, {
     executed: 'no',

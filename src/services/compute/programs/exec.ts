@@ -119,8 +119,7 @@ async function askAll(
       candidate.offer = offer
     } catch (error) {
       if (!isCardumenError(error)) throw error
-      const lack = isAttached ? 'has neither terminals nor working folders in the system' : 'cannot run executables'
-      candidate.obstacle = error.code === 'operation-unknown' ? `its release of Cardumen ${lack}` : error.message
+      candidate.obstacle = error.message
     }
   }
   let cancel: (() => void) | undefined

@@ -274,9 +274,7 @@ function obstacleOf({ options: { on }, refusals }: Wanted, placed: number, count
     on === undefined
       ? `There are members for only ${placed} of ${count} programs.`
       : `The member ${on} is not available.`
-  const reasons = Array.from(refusals, ([{ memberId }, { code, message }]) =>
-    code === 'operation-unknown' ? `${memberId} is of an earlier release.` : `${memberId}: ${message}`,
-  )
+  const reasons = Array.from(refusals, ([{ memberId }, { message }]) => `${memberId}: ${message}`)
   return [shortage, ...reasons.slice(0, reasonsToldMax)].join(' ')
 }
 

@@ -171,13 +171,10 @@ class Sampler {
   }
 
   async #onLeft(entry: MemberEntry): Promise<void> {
-    const { address, id, host } = entry
-    const last = this.#last.get(address)
+    const { address } = entry
     this.#last.delete(address)
     this.#newcomers.delete(address)
-    if (last !== undefined && last.version === undefined)
-      await this.#commit([putMark({ kind: 'gone', atMs: this.#member.clock.wallMs(), member: id, host }, address)])
-    else if (isMeasured(entry)) await this.#deaths.mark(this.#owned, this.#signal)
+    if (isMeasured(entry)) await this.#deaths.mark(this.#owned, this.#signal)
   }
 
   #isLive({ address }: MemberEntry): boolean {

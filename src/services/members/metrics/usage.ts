@@ -9,7 +9,7 @@ export interface Usage {
   readonly cpuMs: number
   /** The largest reading. */
   readonly residentBytes: number
-  /** Undefined for members of the first release. */
+  /** Undefined in stored samples of members of 0.1.0. */
   readonly work: Work | undefined
 }
 
@@ -47,11 +47,13 @@ export const packedUsage: Schema<PackedUsage> = checked(
 /** What a member did between two of its readings. */
 export function usageBetween(before: Values, after: Values): Usage {
   const growthOf = (name: 'calls' | 'errors' | 'engineWrites' | 'cpuMs' | 'upMs'): number =>
-    Math.max(0, (after[name] ?? 0) - (before[name] ?? 0))
-  const work = after.latency && {
-    ...{ calls: growthOf('calls'), errors: growthOf('errors'), engineWrites: growthOf('engineWrites') },
-    loopDelayMs: after.loopDelayMs ?? 0,
-    latency: after.latency.map((count, bucket) => Math.max(0, count - (before.latency?.[bucket] ?? 0))),
+    Math.max(0, after[name] - before[name])
+  const work = {
+    calls: growthOf('calls'),
+    errors: growthOf('errors'),
+    engineWrites: growthOf('engineWrites'),
+    loopDelayMs: after.loopDelayMs,
+    latency: after.latency.map((count, bucket) => Math.max(0, count - (before.latency[bucket] ?? 0))),
   }
   return { sampledMs: growthOf('upMs'), cpuMs: growthOf('cpuMs'), residentBytes: after.residentBytes, work }
 }

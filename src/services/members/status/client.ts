@@ -45,7 +45,7 @@ export function closeForSubstitute(member: Member, served: Served): void {
   })
 }
 
-type Answer = 'dialled' | 'not-dialled' | 'cannot-tell' | 'none'
+type Answer = 'dialled' | 'not-dialled' | 'none'
 
 /**
  * Finds out whether other hosts can dial this member, by asking members there to try. A member cannot tell by itself: behind
@@ -93,7 +93,7 @@ async function ask(member: Member, { id }: MemberEntry): Promise<Answer> {
     const witness = member.open(MemberService, memberServiceName(id))
     return (await witness.dialBack(undefined, { timeoutMs: witnessMsMax })) ? 'dialled' : 'not-dialled'
   } catch (error) {
-    member.background.report('ask a member to dial back', error, [...anyOutage, 'operation-unknown'])
-    return isCardumenError(error, 'operation-unknown') ? 'cannot-tell' : 'none'
+    member.background.report('ask a member to dial back', error, anyOutage)
+    return 'none'
   }
 }

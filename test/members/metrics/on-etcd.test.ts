@@ -1,4 +1,4 @@
-/** The sampler on etcd, and beside a member of the first release. */
+/** The sampler on etcd. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { join } from '../../../src/cardumen.ts'
@@ -27,21 +27,4 @@ test('on etcd, samples are stored, and a lost lease is told from a leave', slowW
   await until(async () => (await readMarks(engine)).length === 2, 'both have a mark')
   const marks = (await readMarks(engine)).map(({ member, kind }) => `${member} ${kind}`)
   assert.deepEqual(marks.toSorted(), ['leaver left', 'victim died'])
-})
-
-test('a member of the first release is asked only for its status, and its end is not called a death', async (context) => {
-  await using sandbox = new Sandbox()
-  await using old = await join({ home: sandbox.home, name: 'old' })
-  await using sampler = await join({ home: sandbox.home, tags: command })
-  const { engine } = sampler.internals.member
-  const status = async (): Promise<object> => ({ upMs: 1, residentBytes: 1, cpuMs: 1 })
-  context.mock.method(sampler.internals.member, 'open', () => ({
-    status,
-    measure: () => assert.fail('it has no such operation'),
-  }))
-  void offerSampling(sampler.internals.member)
-  await until(async () => (await engine.get('metrics/versions')) !== undefined, 'it was asked')
-  await old.close()
-  await until(async () => (await readMarks(engine)).length > 0, 'its end is marked')
-  assert.partialDeepStrictEqual(await readMarks(engine), [{ kind: 'gone', member: 'old' }])
 })
