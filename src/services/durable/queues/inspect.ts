@@ -11,7 +11,6 @@ import { type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../ru
 import type { QueueCounts, QueueOptions } from '../types.ts'
 import { describeQueue, type ListedQueue } from './client.ts'
 import {
-  countOfJobs,
   ownerKeyOf,
   pagesOfQueues,
   readySinceMs,

@@ -5,7 +5,7 @@
  * everything at once, including what an old release still starts. `moveRuns` only renames the stored runs afterwards.
  */
 import { attempt } from '../../../../base/thrown.ts'
-import { entriesBelow, entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
