@@ -159,7 +159,8 @@ export class System implements AsyncDisposable {
       const given = environment.capabilities ?? { [rootName]: await readRoot(member) }
       const joined = new System(member, environment, capabilitySet(given))
       system = joined
-      await joined.#wiring.checkReleases(signal)
+      // A member that joins again is not checked, or one outdated process could lock out a running system.
+      if (environment.joinsAnyRelease !== true) await joined.#wiring.checkReleases(signal)
       await joined.#wiring.serveMember((options) => joined.stop(options))
       if (signal?.aborted === true) throw joiningCancelled(signal)
       return joined

@@ -322,9 +322,9 @@ export class Wiring {
     })
   }
 
-  /** Only the first member of a system asks: one that joins again must not be locked out. @throws CardumenError `release-mismatch` */
-  async checkReleases(signal: Signal | undefined): Promise<void> {
-    if (this.#machine.joinsAnyRelease !== true) await checkReleases(this.member, signal)
+  /** @throws CardumenError `release-mismatch` beside a live member that cannot work with this one. */
+  checkReleases(signal?: Signal): Promise<void> {
+    return checkReleases(this.member, signal)
   }
 
   /** Serves the operations that every member has, such as its status. */

@@ -137,6 +137,8 @@ async function startMissing(options: UpOptions, environment: MemberEnvironment):
   if (system === undefined) return await startWaiting(processes, how, timeoutMs, { isWaiting: true })
   if (agentHost !== undefined)
     await (await import('../hosts/copied-host.ts')).refuseCopy(folder, system.internals.member.engine)
+  // Each daemon would be refused, and say why only in its log.
+  await system.internals.checkReleases()
   if (host !== undefined && (await system.internals.member.engine.get(drainedKeyOf(host))) !== undefined) {
     const daemons = await startWaiting(processes, how, timeoutMs, { isDrained: true })
     if (agentHost !== undefined) await untilAgentServes(system, agentHost, timeoutMs)
