@@ -29,7 +29,7 @@ function isPrime(number: number): boolean {
 async function work(): Promise<void> {
   try {
     for (;;) {
-      await using task = await space.in({ kind: 'task' }, { signal: stopper.signal })
+      await using task = await space.in({ kind: 'task' }, { attempts: 5, signal: stopper.signal })
       const { job, from, to } = task.tuple
       const primes = Array.from({ length: to - from }, (_, at) => from + at).filter(isPrime).length
       await task.done({ kind: 'count', job, primes })

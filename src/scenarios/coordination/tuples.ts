@@ -72,7 +72,8 @@ class TuplesRun extends SystemRun {
   async #work(system: System): Promise<void> {
     const { world } = this
     const lane = this.pick(lanes)
-    await using task = await spaceOf(system).in({ kind: 'task', lane }, { timeoutMs: this.pick([5, 1_000]) })
+    const options = { timeoutMs: this.pick([5, 1_000]), attempts: lane === 0 ? undefined : Infinity }
+    await using task = await spaceOf(system).in({ kind: 'task', lane }, options)
     const { tuple } = task
     world.expect(tuple.kind === 'task' && tuple.lane === lane, 'match', `lane ${lane} got ${JSON.stringify(tuple)}`)
     await system.sleep(world.random.below(500))

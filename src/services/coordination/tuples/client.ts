@@ -62,7 +62,8 @@ interface Space {
 interface Search extends Space {
   readonly use: 'in' | 'rd'
   readonly terms: readonly string[]
-  readonly attempts: number
+  /** Undefined if the caller gave none. The end of its block then returns the tuple without a failure. */
+  readonly attempts: number | undefined
   /** Time until the first backoff ends, among the tuples that the latest pass has skipped. */
   waitMs: number
 }
@@ -95,8 +96,8 @@ export class TupleSpaces {
     const space = { target, schema }
     const finder = (use: Search['use'], waits: boolean) => async (pattern: unknown, options?: TupleTakeOptions) => {
       warnOfUnknownOptions(use, options, use === 'in' ? ['signal', 'timeoutMs', 'attempts'] : ['signal', 'timeoutMs'])
-      const attempts = options?.attempts ?? attemptsDefault
-      if (attempts !== Infinity) checkCount('attempts', attempts, 1)
+      const attempts = options?.attempts ?? undefined
+      if (attempts !== undefined && attempts !== Infinity) checkCount('attempts', attempts, 1)
       const search = { ...space, use, terms: termsOfPattern(this.#member.crypto, pattern), attempts, waitMs: 0 }
       const found = await this.#find(search, waits, options)
       return use === 'in' ? found : found?.tuple
@@ -258,7 +259,7 @@ export class TupleSpaces {
       return undefined
     }
     const [takes, attempt] = [(tried?.takes ?? 0) + 1, (tried?.attempts ?? 0) + 1]
-    const isLast = attempt >= search.attempts
+    const isLast = attempt >= (search.attempts ?? attemptsDefault)
     const noting = (attempts: number, next: TriedRow['next']): Operation => {
       const value = encodeRow({ takes, attempts, atMs: clock.wallMs(), next } satisfies TriedRow)
       return { kind: 'put', key: isUnchanged.key, value }
@@ -285,22 +286,24 @@ export class TupleSpaces {
       finishing = Promise.allSettled([finishing, finished])
       await finished
     }
-    const giveBack = async (failure: string | undefined): Promise<void> => {
+    const giveBack = async (attempts: number, failure?: string): Promise<void> => {
       // `return task.done()` ends the block of `await using` while the commit is on its way.
       await finishing
       if (isDone) return
       owned.forget()
-      const note = failure === undefined ? noting(attempt - 1, 'return') : noting(attempt, 'back-off')
+      const note = noting(attempts, failure === undefined ? 'return' : 'back-off')
       const then: Operation[] =
         failure !== undefined && isLast ? settingAside(attempt, failure) : [note, { kind: 'delete', key: takenKey }]
       await engine
         .transact({ conditions: [owned.fence], then })
         .catch(() => ownership.removeLater(owned.fence, [takenKey]))
     }
-    const release = (): Promise<void> => (released ??= giveBack(undefined))
+    const release = (): Promise<void> => (released ??= giveBack(attempt - 1))
     const fail = (error: unknown = 'Its worker did not call done.'): Promise<void> =>
-      (released ??= giveBack(messageOf(error).slice(0, reasonCharactersMax).toWellFormed()))
-    return { tuple, signal: owned.signal, done, release, fail, [Symbol.asyncDispose]: () => fail() }
+      (released ??= giveBack(attempt, messageOf(error).slice(0, reasonCharactersMax).toWellFormed()))
+    // Disposal cannot see whether its block has thrown. It resets the count, so that rare deaths never use up a token.
+    const dispose = (): Promise<void> => (search.attempts === undefined ? (released ??= giveBack(0)) : fail())
+    return { tuple, signal: owned.signal, done, release, fail, [Symbol.asyncDispose]: dispose }
   }
 
   async *#failed(space: Space, options: RequestOptions | undefined): AsyncGenerator<FailedTuple> {

@@ -24,7 +24,10 @@ export interface TupleWaitOptions {
 
 /** The options of `in` and `tryIn`. */
 export interface TupleTakeOptions extends TupleWaitOptions {
-  /** Failed attempts after which the tuple is set aside. Default 20; may be Infinity. */
+  /**
+   * Failed attempts after which the tuple is set aside. Default 20; may be Infinity. If you set it, disposing of the tuple
+   * before `done` or `release` is a failed attempt too.
+   */
   readonly attempts?: number | undefined
 }
 
@@ -49,7 +52,7 @@ export interface TupleSpaceDescription {
   readonly failed: number
 }
 
-/** A tuple that no other worker sees. The attempt fails if this member dies, or disposes of it before `done`. */
+/** A tuple that no other worker sees. Disposing of it returns it: at once, or like `fail` if it was taken with `attempts`. */
 export interface TakenTuple<Tuple, Input = Tuple> extends AsyncDisposable {
   readonly tuple: Tuple
   /** Aborts when the tuple is no longer held, or shortly before another worker can get it. */

@@ -46,7 +46,7 @@ export interface TakenRow {
 
 export interface TriedRow {
   readonly takes: number
-  /** The takes that did not end with `release`. */
+  /** The takes that have failed since it was last borrowed and returned. */
   readonly attempts: number
   /** When it was last taken or returned. */
   readonly atMs: number

@@ -138,7 +138,7 @@ test('a tuple that keeps failing backs off, is set aside, and can be retried or 
     const space = system.tuples(path, Item)
     await space.out({ kind: 'task', n: 0 })
     const startMs = system.clock.now()
-    for (const _ of range(5)) await (await space.in({}))[Symbol.asyncDispose]()
+    for (const _ of range(5)) await (await space.in({}, { attempts: 6 }))[Symbol.asyncDispose]()
     assert.equal(await space.tryIn({}), undefined)
     assert.equal((await space.tryRd({}))?.n, 0)
     await (await space.in({}, { attempts: 6 })).fail(new Error('cut off'))
@@ -169,6 +169,19 @@ test('a released tuple uses no attempt, and does not starve the others', () =>
       await task?.release()
     }
     assert.deepEqual(order, [0, 0, 1, 1, 0, 1, 0])
+  }))
+
+test('borrowed tuples return at once and in turn, and occasional failures do not add up', () =>
+  inMember(async (system) => {
+    const space = system.tuples(path, Item)
+    for (const n of range(2)) await space.out({ kind: 'task', n })
+    for (const round of range(90)) {
+      await using seat = await space.tryIn({})
+      assert.equal(seat?.tuple.n, round < 4 ? Math.floor(round / 2) : round % 2)
+      await system.sleep(5)
+      if (round % 4 === 0) await seat.fail()
+    }
+    assert.deepEqual(await space.describe(), { waiting: 2, taken: 0, failed: 0 })
   }))
 
 test('a tuple that kills its workers is set aside', () =>
