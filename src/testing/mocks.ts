@@ -1,15 +1,19 @@
 /**
- * The functions that a test puts in the place of steps, and the refusal of one whose name no step has.
+ * The functions that a test puts in the place of steps, and the checks of their names.
  *
- * A step that is left real may come before one that is mocked, so only the end of a run shows that a mock matches nothing.
- * Before that, real code is held back only if its name is one typo away from a mock that has not matched yet.
+ * A mock that has not matched may be for a later step, or for a path that only other tests take. So it is refused only if
+ * real code is about to run under a name that is one typo away. Otherwise it gets a warning at the end.
  */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { warnOnce } from '../base/options.ts'
 
 /** For a step it gets the context of the body; for a child, the arguments of its function. */
 // oxlint-disable-next-line typescript/no-explicit-any -- the arguments are those of whichever step has the name
 export type Replacement = (...args: any[]) => unknown
 
+/** Shorter words often differ in one letter on purpose, like "get" and "set". */
+const wordLengthMin = 4
+const hint = 'Correct the name. If it is for a step that this test does not reach, wrap the mock in optional().'
 const optionals = new WeakSet<Replacement>()
 const never = new Promise<never>(() => undefined)
 
@@ -65,31 +69,46 @@ export class Mocks {
     for (const mock of this.#unmatched) if (isTypoOf(mock, name)) this.#suspects.set(mock, name)
   }
 
-  /** @param isFinal - the run has ended, and some of its code was real. */
-  refusal(isFinal: boolean): CardumenError | undefined {
-    const [mock] = isFinal ? this.#unmatched : this.#suspects.keys()
-    if (mock === undefined) return undefined
-    const name = this.#suspects.get(mock)
-    const fact = name === undefined ? 'no step has that name, and real bodies have run' : `the step is named "${name}"`
-    return new CardumenError('option-invalid', `The option steps has "${mock}", but ${fact}.`, {
-      hint: 'Correct the name. If it is for a step that this test does not reach, wrap the mock in optional().',
+  /** @throws CardumenError `option-invalid`. */
+  refuseSuspect(): void {
+    const [suspect] = this.#suspects
+    if (suspect === undefined) return
+    const [mock, name] = suspect
+    throw new CardumenError('option-invalid', `The option steps has "${mock}", but the step is named "${name}".`, {
+      hint,
     })
+  }
+
+  /** Call this when a run has ended, if some of its code was real. */
+  warnOfUnmatched(): void {
+    for (const mock of this.#unmatched) {
+      const text = `The option steps has "${mock}", but the run has reached no such step, and real bodies have run.`
+      warnOnce('CARDUMEN_UNUSED_STEP', text, () => hint)
+    }
   }
 }
 
 /** Whether the mock would match but for case, punctuation and one wrong, missing, extra or swapped letter. */
 function isTypoOf(mock: string, name: string): boolean {
-  const plain = (text: string): string => text.toLowerCase().replaceAll(/[^\p{L}\p{N}]/gu, '')
   // A pattern is compared with each beginning of the name. One that ends in a separator needs a separator there too.
   const ends = /[\p{L}\p{N}]\*$/u.test(mock) ? /./gu : /[^\p{L}\p{N}]/gu
   const parts = mock.endsWith('*') ? [...name.matchAll(ends)].map(({ index }) => name.slice(0, index + 1)) : [name]
-  return parts.some((part) => isOneEditApart(plain(mock), plain(part)))
+  return parts.some((part) => areNearlyEqual(wordsOf(mock), wordsOf(part)))
 }
 
-/** Names that differ in a digit, and very short ones, differ on purpose. */
+function wordsOf(name: string): string[] {
+  return name.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? []
+}
+
+function areNearlyEqual(left: readonly string[], right: readonly string[]): boolean {
+  if (!isOneEditApart(left.join(''), right.join(''))) return false
+  return left.length !== right.length || left.every((word, index) => isOneEditApart(word, right[index] ?? ''))
+}
+
+/** Words that differ in a digit, and very short ones, differ on purpose. */
 function isOneEditApart(left: string, right: string): boolean {
   if (left === right) return left !== ''
-  if (Math.max(left.length, right.length) < 4 || left.replaceAll(/\D/g, '') !== right.replaceAll(/\D/g, ''))
+  if (Math.max(left.length, right.length) < wordLengthMin || left.replaceAll(/\D/g, '') !== right.replaceAll(/\D/g, ''))
     return false
   let at = 0
   while (left[at] === right[at]) at++

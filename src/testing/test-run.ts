@@ -33,7 +33,8 @@ const noSystem = new Proxy(
 export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'attemptTimeoutMs' | 'backoff'> {
   /**
    * Replaces the bodies and the children that have these names, also within children. A name may end in `*`. A replacement
-   * gets what the body would get, or the child's arguments. One that matches no step is refused, unless it is `optional`.
+   * gets what the body would get, or the child's arguments. Unless it is `optional`, a name that is one typo away from a real
+   * step is refused, and any other that matches no step gets a warning.
    */
   readonly steps?: Readonly<Record<string, Replacement>> | undefined
   /** What steps get as `system`: a real one, or an object with the methods that they use. By default, using it throws. */
@@ -175,7 +176,7 @@ export class FamilyRun implements TestRun {
     if (outcome === undefined) throw this.#stuck('waits, and no time will end that')
     // A child that has not begun may still ask for any step.
     const haveAllBegun = this.runs.every((run) => run.outcome !== undefined || run.stepNames.size > 0)
-    await this.#checkMocks(haveAllBegun && this.runs.some((run) => run.hasRunRealCode))
+    if (haveAllBegun && this.runs.some((run) => run.hasRunRealCode)) this.#family.mocks.warnOfUnmatched()
     if (outcome.kind === 'done') return decode(outcome.value)
     throw decode(outcome.value)
   }
@@ -231,18 +232,17 @@ export class FamilyRun implements TestRun {
     for (const run of this.runs) run.close()
   }
 
-  async #checkMocks(isFinal: boolean): Promise<void> {
+  async #refuseMisspeltMocks(): Promise<void> {
     const { mocks } = this.#family
-    for (const run of this.runs) if (mocks.refusal(isFinal) !== undefined) await rehearseOtherPaths(run, this.#family)
-    const refusal = mocks.refusal(isFinal)
-    if (refusal !== undefined) throw refusal
+    for (const run of this.runs) if (mocks.hasSuspect) await rehearseOtherPaths(run, this.#family)
+    mocks.refuseSuspect()
   }
 
   async #pass(untilMs: number, isOver: () => boolean): Promise<void> {
     const { time, mocks } = this.#family
     for (let timers = 0; ; timers++) {
       await time.idle()
-      if (mocks.hasSuspect) await this.#checkMocks(false)
+      if (mocks.hasSuspect) await this.#refuseMisspeltMocks()
       if (isOver() || !time.fireNext(untilMs)) return
       if (timers === timersMax) throw this.#stuck(`has not ended after ${timersMax} sleeps and timeouts`)
     }

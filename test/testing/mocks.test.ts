@@ -58,20 +58,28 @@ describe('a mock that the run does not reach', () => {
     assert.equal(realCount, 1)
   })
 
-  it('is refused at the end if no such path has it, unless it is optional or no real code has run', async () => {
-    const refusal = { code: 'option-invalid', message: /"review", but no step has that name/ }
-    await assert.rejects(testRun(order, [1], mocksOf('review')).result(), refusal)
-    await assert.rejects(checkCrashes(order, [1], mocksOf('review')), refusal)
-    await assert.rejects(testRun(real, [], mocksOf('review')).result(), refusal)
+  it('gets one warning, unless it is optional or no real code has run', async (test) => {
+    const warnings = test.mock.method(process, 'emitWarning', () => undefined).mock
     assert.equal(await testRun(order, [1], { steps: { review: optional(mock), remind: optional(mock) } }).result(), 0)
     assert.equal(await testRun(order, [1], mocksOf('review', 'price', 'charge', 'remind')).result(), 0)
+    assert.equal(warnings.callCount(), 0)
+    assert.equal(await testRun(order, [1], mocksOf('review', 'remind')).result(), 0)
+    await checkCrashes(order, [1], mocksOf('review', 'remind'))
+    assert.equal(warnings.callCount(), 1)
+    assert.match(String(warnings.calls[0]?.arguments[0]), /"review", but the run has reached no such step/)
   })
 
-  it('is refused although the function loops for as long as a step fails', async () => {
+  it('may differ from a real step in a short word, and causes no further call of the function', async (test) => {
+    const load = test.mock.fn(() => step('get plan a', real))
+    assert.equal(await testRun(load, [], mocksOf('set plan a', 'get plan b', 'set *')).result(), 1)
+    assert.equal(load.mock.callCount(), 1)
+  })
+
+  it('is refused for a typo although the function loops for as long as a step fails', async () => {
     const insist = async () => {
       while (!(await step('load', real).catch(() => false)));
     }
-    await assert.rejects(testRun(insist, [], mocksOf('payment')).result(), { code: 'option-invalid' })
+    await assert.rejects(testRun(insist, [], mocksOf('laod')).result(), { code: 'option-invalid' })
   })
 
   it('may be for a child that has not begun', async () => {
