@@ -12,6 +12,13 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     replace: '',
   },
   {
+    name: 'memory-creator-resigns',
+    breaks: "A writer's death loses a segment that its creator has mapped for writing.",
+    file: owners,
+    find: "this.ask(source, 'hold',",
+    replace: "this.ask(source, 'read',",
+  },
+  {
     name: 'memory-lent-keeps-writes',
     breaks: 'The end of a loan loses writes.',
     file: owners,

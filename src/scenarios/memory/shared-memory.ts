@@ -88,6 +88,7 @@ class SharedMemoryRun extends SystemRun<Variant> {
     world.check(checkLinearizable(pairEvents(this.history.events, kv), kv))
     await this.#checkSections()
     await this.#checkBudgets()
+    await this.#checkCreator()
     await this.#checkDepartures()
   }
 
@@ -100,6 +101,25 @@ class SharedMemoryRun extends SystemRun<Variant> {
         this.world.expect(residentBytes <= residentBytesMax, 'budget', `${name} keeps ${residentBytes} bytes.`)
         if (residentBytes < region.sizeBytes) this.count('evicted')
       })
+  }
+
+  /** A creator maps a new segment, and another member writes first and dies. */
+  async #checkCreator(): Promise<void> {
+    const { world } = this
+    const [creator, writer] = world.names.filter((name) => name !== lent && world.isUp(name))
+    if (creator === undefined || writer === undefined) return
+    const claimed = '/memory/claimed'
+    await world.on(creator, async (system) => {
+      await system.segments.create(claimed, { sizeBytes: pageBytes, pageBytes })
+      await system.map(claimed, { protection: 'read-write' })
+    })
+    await world.on(writer, async (system) => (await system.segments.open(claimed)).write(0, Uint8Array.of(1)))
+    world.crash(writer)
+    await world.restart(writer)
+    const bytes = await this.expectSuccess(`a read after the death of ${writer}`, () =>
+      world.on(creator, async (system) => (await system.segments.open(claimed)).read(0, 1)),
+    )
+    world.expect(bytes?.[0] === 1, 'durability', `Writes were lost with ${writer}.`)
   }
 
   /** Each departing member is the first to use a new segment, and nothing is flushed. */
@@ -191,7 +211,8 @@ class SharedMemoryRun extends SystemRun<Variant> {
       this.count('restored')
     const residentBytesMax = this.#budgets.get(system) ?? this.pick(budgets)
     this.#budgets.set(system, residentBytesMax)
-    const region = await system.map(segment, { protection: 'read-write', residentBytesMax, ...limits })
+    const protection = system.internals.member.id === reader ? 'read' : 'read-write'
+    const region = await system.map(segment, { protection, residentBytesMax, ...limits })
     const mapped = { segment, region, residentBytesMax }
     this.#mapped.set(system, mapped)
     return mapped

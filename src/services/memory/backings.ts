@@ -12,11 +12,11 @@ import {
   type Change,
   type Claim,
   everything,
+  type MapRequest,
   type Pager,
   type Range,
   rangeOf,
   type SegmentSource,
-  type Source,
 } from './protocol.ts'
 import { RangeLocks, withinLimits } from './waits.ts'
 
@@ -40,8 +40,8 @@ export interface Writes {
   flush(options: MemoryOptions): Promise<void>
 }
 
-export async function readsOf(pager: Pager, source: Source, budgetBytes: number): Promise<Reads> {
-  const { handle } = await pager.map({ source, budgetBytes }, {})
+export async function readsOf(pager: Pager, request: MapRequest, limits: MemoryOptions = {}): Promise<Reads> {
+  const { handle } = await pager.map(request, limits)
   return {
     async view(range, options) {
       const view = await pager.fault({ handle, ...range }, options)

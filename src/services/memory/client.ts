@@ -1,4 +1,5 @@
 /** `system.segments` and `system.map`. As with locks, the member checks a capability itself, at most a second before each use. */
+import { BoundedMap } from '../../base/bounded-map.ts'
 import { toHex } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkCount, checkOneOf } from '../../base/options.ts'
@@ -36,6 +37,7 @@ const pageBytesDefault = 65_536
 const pageSizes = Array.from({ length: 9 }, (_, power) => 4_096 * 2 ** power)
 /** The widest element of a typed array. */
 const alignmentBytes = 8
+const createdKnownMax = 4_096
 const reading: ResourceUse = { rights: rights.read, operation: 'read' }
 const writing: ResourceUse = { rights: rights.modify, operation: 'write' }
 
@@ -54,8 +56,14 @@ interface Opened {
   readonly file?: FileStat
 }
 
+interface KnownSegments {
+  readonly opened: WeakMap<object, Opened>
+  /** The ids of those for which this program has called `create`. */
+  readonly created: BoundedMap<string, true>
+}
+
 /** By system, since a segment outlives the member that has opened it. */
-const openedBySystem = new WeakMap<object, WeakMap<object, Opened>>()
+const knownBySystem = new WeakMap<object, KnownSegments>()
 
 export class SharedMemory implements Segments {
   readonly pager: Pager
@@ -83,6 +91,7 @@ export class SharedMemory implements Segments {
       }),
     )
     const segment = await this.open(capability, limits)
+    this.#known.created.set(id, true)
     if (segment.sizeBytes === sizeBytes && segment.pageBytes === pageBytes) return segment
     const shape = `${segment.sizeBytes} bytes in pages of ${segment.pageBytes}`
     throw new CardumenError('name-exists', `The segment ${resource.path} exists already, with ${shape}.`)
@@ -116,7 +125,7 @@ export class SharedMemory implements Segments {
     const budgetBytes = Math.max(residentBytesMax, paging === 'whole' ? wholeBytes : 0)
     const { reads, writes } =
       protection === 'read'
-        ? { reads: await readsOf(this.pager, source, budgetBytes), writes: undefined }
+        ? { reads: await readsOf(this.pager, { source, budgetBytes }), writes: undefined }
         : await this.#writable(target, opened, budgetBytes, limits)
     const mayWrite = async (given: MemoryOptions): Promise<Writes> => {
       if (writes === undefined)
@@ -164,13 +173,17 @@ export class SharedMemory implements Segments {
     const { member, system } = this.#parts
     if (source.kind === 'segment') {
       await this.#check(capability, writing, options)
-      return { reads: await readsOf(this.pager, source, budgetBytes), writes: writesOf(this.pager, source) }
+      const claims = this.#known.created.get(source.id) === true
+      return {
+        reads: await readsOf(this.pager, { source, budgetBytes, claims }, options),
+        writes: writesOf(this.pager, source),
+      }
     }
     if (typeof target !== 'string' || file === undefined)
       throw new CardumenError('right-missing', 'A capability names one version of a file; map its path to write to it.')
     // Checks the right to edit.
     await system.files.edit(target)
-    const open = (stat: FileStat): Promise<Reads> => readsOf(this.pager, sourceOf(stat), budgetBytes)
+    const open = (stat: FileStat): Promise<Reads> => readsOf(this.pager, { source: sourceOf(stat), budgetBytes })
     const writable = new WritableFile({ member, files: system.files, path: target, open }, file, await open(file))
     return { reads: writable, writes: writable }
   }
@@ -194,11 +207,11 @@ export class SharedMemory implements Segments {
     })
   }
 
-  get #opened(): WeakMap<object, Opened> {
+  get #known(): KnownSegments {
     const { memberships } = this.#parts.system
-    const opened = openedBySystem.get(memberships) ?? new WeakMap<object, Opened>()
-    openedBySystem.set(memberships, opened)
-    return opened
+    const known = knownBySystem.get(memberships) ?? { opened: new WeakMap(), created: new BoundedMap(createdKnownMax) }
+    knownBySystem.set(memberships, known)
+    return known
   }
 
   #segmentOf(source: SegmentSource, capability: Capability): Segment {
@@ -229,13 +242,13 @@ export class SharedMemory implements Segments {
       },
       destroy: () => this.#parts.system.standard(capability).destroy(),
     }
-    this.#opened.set(segment, { source, capability })
+    this.#known.opened.set(segment, { source, capability })
     return segment
   }
 
   async #resolve(target: Segment | string | Capability, options: MemoryOptions): Promise<Opened> {
     if (typeof target !== 'string' && !(target instanceof Capability)) {
-      const opened = this.#opened.get(target)
+      const opened = this.#known.opened.get(target)
       if (opened !== undefined) return opened
       throw invalidOption(
         'What to map',

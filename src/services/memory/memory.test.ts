@@ -235,6 +235,27 @@ it('a writer takes a segment over from a reader, which learns when it is lost', 
   }),
 )
 
+describe('a creator that has mapped its segment', () => {
+  const cases = [
+    { protection: 'read-write', victim: 'm2', readers: [] },
+    { protection: 'read-write', victim: 'm2', readers: ['m1'] },
+    { protection: 'read-write', victim: 'm2', readers: ['m3'] },
+    { protection: 'read', victim: 'm1', readers: ['m1'] },
+  ] as const
+  for (const { protection, victim, readers } of cases)
+    it(`as ${protection} loses no write with ${victim}, after ${readers[0] ?? 'no member'} has read`, notQuick, () =>
+      playOnHosts(async (world) => {
+        await world.system('m1').segments.create(path, { sizeBytes: pageBytes, pageBytes })
+        for (const name of readers) await cell(await world.system(name).map(path))
+        const writer = await world.system('m2').map(path, { protection: 'read-write' })
+        await world.system('m1').map(path, { protection })
+        await add(writer)
+        await kill(world, victim)
+        assert.equal(await cell(await world.system('m3').map(path)), 1)
+      }),
+    )
+})
+
 describe('budgets', () => {
   it('evict the least recently used page, and leave earlier views whole', notQuick, () =>
     play(async ({ world, segment }) => {

@@ -2,7 +2,7 @@
  * Finds and calls the owners of segments, and owns those that have none when this member needs them.
  *
  * Only a member that writes to a segment, and is neither lent nor leaving, keeps writes in its memory. Any other owner
- * writes through, and resigns when such a member asks.
+ * writes through, and resigns when such a member asks. A creator counts as a writer once it maps the segment for writing.
  */
 import { reportAs } from '../../base/background-errors.ts'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
@@ -124,6 +124,12 @@ export class SegmentOwners {
         throw error
       }
     })
+  }
+
+  /** Takes the segment if a write would. It calls no owner, so it must not rely on one that it knew. */
+  claimAsWriter(source: SegmentSource, signal: Signal): Promise<void> {
+    this.#known.delete(keyOf(source))
+    return this.ask(source, 'hold', signal, () => Promise.resolve())
   }
 
   /** Call this when the member begins to close, so that its running work does not use up the time to flush. */

@@ -5,7 +5,7 @@
  * owner, also a later one, knows every member that it has to ask before a write.
  */
 import { reportAs } from '../../base/background-errors.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { Lazy } from '../../base/lazy.ts'
@@ -85,7 +85,11 @@ export class MemberPager implements Pager {
     return this.#owners.handOver()
   }
 
-  async map({ source, budgetBytes }: RequestOf<'map'>): ReturnType<Pager['map']> {
+  async map(
+    { source, budgetBytes, claims = false }: RequestOf<'map'>,
+    options: MemoryOptions,
+  ): ReturnType<Pager['map']> {
+    if (claims && source.kind === 'segment') await this.#claim(source, options)
     this.#owners.checkIsOpen()
     const copy = this.#copies.get(keyOf(source)) ?? this.#newCopy(source)
     const { frames } = copy.cache
@@ -157,6 +161,12 @@ export class MemberPager implements Pager {
     this.#mappings.delete(handle)
     if (copy === undefined || --copy.regions > 0 || this.#copies.get(keyOf(copy.source)) !== copy) return
     copy.cancelDrop = this.#member.clock.after(lingerMs, () => this.#drop(copy), { background: true })
+  }
+
+  /** If the segment is lost or gone, the first access says so. */
+  async #claim(source: SegmentSource, options: MemoryOptions): Promise<void> {
+    const claimed = withinLimits(this.#member, options, (signal) => this.#owners.claimAsWriter(source, signal))
+    await claimed.catch(recoverWith(undefined, 'segment-lost', 'object-unknown'))
   }
 
   /** Calls `use` in the same turn in which it finds all pages current. */

@@ -74,15 +74,19 @@ export const PagerService = defineService('memory', {
   invalidate: { input: objectOf({ key, pages: listOf(wholeNumber(), 2 * changesMax) }) },
 })
 
+export interface MapRequest {
+  readonly source: Source
+  readonly budgetBytes: number
+  /** Set if the creator of a segment maps it for writing. It then becomes the owner, as by a write. */
+  readonly claims?: boolean
+}
+
 /**
  * The pages of one process. Requests and results can be cloned, since the thread of a job uses the pager of the member
  * that runs it. The caller has checked rights and bounds.
  */
 export interface Pager {
-  map(
-    request: { readonly source: Source; readonly budgetBytes: number },
-    options: MemoryOptions,
-  ): Promise<{ readonly handle: number }>
+  map(request: MapRequest, options: MemoryOptions): Promise<{ readonly handle: number }>
   /** Resolves at a moment when all pages of the range are current. */
   fault(request: Range & { readonly handle: number }, options: MemoryOptions): Promise<View>
   /** Like `fault`, and copies the range at that moment. */
