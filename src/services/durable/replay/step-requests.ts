@@ -181,7 +181,13 @@ export function stepOver(taker: StepTaker): Step {
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */
 export function stepKey(runKey: string, { name, occurrence, repeats }: StepIdentity, generation = 0): string {
-  const key = `${encodeURI(runKey.toWellFormed())}${generation === 0 ? '' : `/@${generation + 1}`}/${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}${repeats === undefined ? '' : `@${repeats + 1}`}`
+  const step = `${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}${repeats === undefined ? '' : `@${repeats + 1}`}`
+  return keyBelow(runKey, generation, step)
+}
+
+/** @param step - the last part of a step's key. */
+export function keyBelow(runKey: string, generation: number, step: string): string {
+  const key = `${encodeURI(runKey.toWellFormed())}${generation === 0 ? '' : `/@${generation + 1}`}/${step}`
   if (key.length <= keyLengthMax) return key
   const digest = bytesToHex(sha256(toUtf8(key)))
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`

@@ -58,6 +58,7 @@ import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, runNow, unpi
 import { dependsOnUndoneChild } from './state/children.ts'
 import { describeRun, type PageReader, readerOf, searchRuns, storedProblemOf, summariesOf } from './read/inspect.ts'
 import { criteriaOf } from './read/run-filter.ts'
+import { withStoredKey } from './read/short-keys.ts'
 import type { Situation } from './read/stuck-children.ts'
 import type { FailureReports } from './owner/failure-reports.ts'
 import type { StuckWarnings } from './owner/stuck-warnings.ts'
@@ -369,12 +370,16 @@ export class DurableClient implements Runs {
       unpin: (options = {}) => {
         warnOfRequestOptions('unpin', options)
         const { member } = this.#latest.#parts
-        return request(member, about('unpin', key, options), (guard) => unpinRun(member, key, guard))
+        return request(member, about('unpin', key, options), (guard) =>
+          withStoredKey(member.engine, key, (stored) => unpinRun(member, stored, guard)),
+        )
       },
       runNow: (options = {}) => {
         warnOfRequestOptions('runNow', options)
         const { member } = this.#latest.#parts
-        return request(member, about('runNow', key, options), (guard) => runNow(member, key, guard))
+        return request(member, about('runNow', key, options), (guard) =>
+          withStoredKey(member.engine, key, (stored) => runNow(member, stored, guard)),
+        )
       },
       fork: (step, options = {}) => this.#latest.#fork(key, step, options),
       describe: (options = {}) => this.#latest.#describe(key, options),
@@ -390,7 +395,7 @@ export class DurableClient implements Runs {
     const parts = this.#parts
     return request(parts.member, about('cancel', key, options), async (guard) => {
       try {
-        return await this.#withStaged(key, () => cancelRun(parts, key, options.force === true, guard))
+        return await this.#withRun(key, (stored) => cancelRun(parts, stored, options.force === true, guard))
       } catch (error) {
         const mayRemove = options.force === true && isCardumenError(error, 'state-damaged')
         if (mayRemove && (await removeDamagedRun(parts, key, guard))) return true
@@ -403,7 +408,7 @@ export class DurableClient implements Runs {
     warnOfUnknownOptions('describe', options, ['stepsLimit', 'stepsAfter', 'signal', 'timeoutMs'])
     const { member } = this.#parts
     return request(member, about('describe', key, options), () =>
-      this.#withStaged(key, () => describeRun(member.engine, key, options, (row) => this.problemOf(row))),
+      this.#withRun(key, (stored) => describeRun(member.engine, stored, options, (row) => this.problemOf(row))),
     )
   }
 
@@ -411,6 +416,11 @@ export class DurableClient implements Runs {
     const loaded = await Promise.all([this.#parts.staged(), stagedRuns.get()])
     ;[this.#staged] = loaded
     return loaded
+  }
+
+  /** Asks about a run whose start may still be staged, or whose key may be short. */
+  #withRun<Answer>(key: string, ask: (storedKey: string) => Promise<Answer>): Promise<Answer> {
+    return withStoredKey(this.#parts.member.engine, key, (stored) => this.#withStaged(stored, () => ask(stored)))
   }
 
   /** Lets committed writes take effect that are still staged: at once if they are this process's, or else if the run is missing. */
@@ -436,7 +446,7 @@ export class DurableClient implements Runs {
   ): AsyncIterable<Item> {
     const runs = this.#latest
     const { member } = runs.#parts
-    const find: OutputSource['find'] = () => runs.#withStaged(key, () => existingRun(member.engine, key))
+    const find: OutputSource['find'] = () => runs.#withRun(key, (stored) => existingRun(member.engine, stored))
     const items = read({ member, endings: runs.#endings, key, find }, options)
     if (runs !== this || start === undefined) return items
     return (async function* (): AsyncGenerator<Item> {
@@ -461,10 +471,10 @@ export class DurableClient implements Runs {
       if (start !== undefined) await start.settled(guard)
       const told = await this.#askOutcome(key, firstOwner, runId)
       const onGivenUp = told === undefined ? this.#parts.warnings?.onAwaited(key) : undefined
-      const wait = (): Promise<FinalState> => this.#endings.wait(key, guard.signal, runId)
+      const wait = (stored: string): Promise<FinalState> => this.#endings.wait(stored, guard.signal, runId)
       const end =
         told ??
-        (await (start === undefined ? this.#withStaged(key, wait) : wait().catch(asRolledBack)).finally(onGivenUp))
+        (await (start === undefined ? this.#withRun(key, wait) : wait(key).catch(asRolledBack)).finally(onGivenUp))
       if (end.kind !== 'stopped') return { kind: end.kind, bytes: await contents.load(end.value) }
       throw stoppedRun(end.message)
     })
@@ -499,7 +509,7 @@ export class DurableClient implements Runs {
       return await stageMessage(this.#parts, staged, options.transaction, key, message, about('send to', key, options))
     }
     await this.#inOrder(key, about('send to', key, options), (guard) =>
-      this.#withStaged(key, () => storeMessage({ ...this.#parts, deliver: this.#deliver }, key, message, guard)),
+      this.#withRun(key, (stored) => storeMessage({ ...this.#parts, deliver: this.#deliver }, stored, message, guard)),
     )
   }
 
@@ -544,7 +554,10 @@ export class DurableClient implements Runs {
     checkCount('occurrence', occurrence, 1)
     const fork = { key, startId, isKeyDrawn: key === startId, from: { key: source, step, occurrence: occurrence - 1 } }
     const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (guard) =>
-      forkRun(this.#parts, fork, guard),
+      withStoredKey(this.#parts.member.engine, source, (stored) => {
+        fork.from.key = stored
+        return forkRun(this.#parts, fork, guard)
+      }),
     )
     return startedRun(this.#handleOf(key, undefined, runId), isNew)
   }
@@ -555,7 +568,9 @@ export class DurableClient implements Runs {
     let run: StoredRun | undefined
     return request(member, about('retry', key, options), async (guard) => {
       // Read only once: a repeated attempt must not retry a run that has failed again since.
-      run ??= await (options.skipUnasked === true ? afterTrial(member, key) : existingRun(member.engine, key))
+      run ??= await withStoredKey(member.engine, key, (stored) =>
+        options.skipUnasked === true ? afterTrial(member, stored) : existingRun(member.engine, stored),
+      )
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return false
@@ -566,7 +581,7 @@ export class DurableClient implements Runs {
       await retryRun(member, this.#endings, run, options.skipUnasked === true, guard)
       // Only its code can help a run that lacks a worker, or is under way.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined)) return isAdopted
-      return !(await (hasUndoneChild ? failsAgain(member, key) : endsAsBefore(member, run)))
+      return !(await (hasUndoneChild ? failsAgain(member, run.key) : endsAsBefore(member, run)))
     })
   }
 

@@ -119,10 +119,11 @@ function offsetOf(after: EventsOptions['after']): number {
 }
 
 async function* pagesOf<Item>(
-  { member, endings, key, find }: OutputSource,
+  source: OutputSource,
   stream: Stream,
   { from, follow, signal }: { readonly from: number; readonly follow: boolean; readonly signal: Signal | undefined },
 ): AsyncGenerator<Page<Item>> {
+  const { member, endings, key, find } = source
   checkFlag('follow', follow)
   checkWait({ signal })
   const asked = { subject: `${stream} of run ${JSON.stringify(key)}`, signal, timeoutMs: follow ? Infinity : undefined }
@@ -160,6 +161,16 @@ async function* pagesOf<Item>(
   await Promise.resolve()
   for (let page: WatchedPage<Item> | undefined; ; ) {
     page = (await request(member, asked, () => pageAfter(page))) as WatchedPage<Item>
+    if (page.run.key !== key) {
+      // The key was short, and a watch needs the stored one.
+      const stored = page.run.key
+      reading.abort()
+      return yield* pagesOf({ ...source, key: stored, find: () => existingRun(member.engine, stored) }, stream, {
+        from,
+        follow,
+        signal,
+      })
+    }
     yield page
     if (page.hasMore) continue
     if (!follow || isFinal(page.run)) return

@@ -9,6 +9,7 @@ import { toHex } from '../../../../base/bytes.ts'
 import type { Applier } from '../../../../store/absorber.ts'
 import { type Request, request, WriteGuard } from '../../../../store/request.ts'
 import type { StagedWrite } from '../../../../store/staged-rows.ts'
+import { withStoredKey } from '../read/short-keys.ts'
 import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
 import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
 import { noChange } from '../state/changes.ts'
@@ -65,26 +66,24 @@ export async function stageMessage(
   { member }: Parts,
   staged: StagedWrites,
   transaction: unknown,
-  run: string,
+  key: string,
   message: Message,
   asked: Request,
 ): Promise<void> {
   const { engine } = member
-  const lane = runLaneOf(run)
   const isOpen = (found: StoredRun | undefined): boolean => found !== undefined && !hasEnded(found.row.state)
   checkValueSize(message.bytes)
-  await staged.stage(transaction, () =>
-    request(member, asked, async () => {
-      if (!staged.isPending(lane) && !isOpen(await readRun(engine, run))) {
-        await staged.catchUp(lane)
-        const { state } = (await existingRun(engine, run)).row
-        if (hasEnded(state) && (await engine.get(sentPrefixOf(run) + message.key)) === undefined) throw endedRun(state)
-      }
-      const subject = `send ${JSON.stringify(message.name)} to run ${JSON.stringify(run)}`
-      const write: StagedMessage = { kind: 'send', subject, run, ...message }
-      return [lane, write] as const
-    }),
-  )
+  const writeTo = async (run: string): Promise<readonly [string, StagedMessage]> => {
+    const lane = runLaneOf(run)
+    if (!staged.isPending(lane) && !isOpen(await readRun(engine, run))) {
+      await staged.catchUp(lane)
+      const { state } = (await existingRun(engine, run)).row
+      if (hasEnded(state) && (await engine.get(sentPrefixOf(run) + message.key)) === undefined) throw endedRun(state)
+    }
+    const subject = `send ${JSON.stringify(message.name)} to run ${JSON.stringify(run)}`
+    return [lane, { kind: 'send', subject, run, ...message }]
+  }
+  await staged.stage(transaction, () => request(member, asked, () => withStoredKey(engine, key, writeTo)))
 }
 
 export function runAppliers(parts: Parts): { start: Applier<StagedStart>; send: Applier<StagedMessage> } {

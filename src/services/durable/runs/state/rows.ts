@@ -297,11 +297,12 @@ export function runIdOf({ startId, startedAtMs }: RunSpec): string {
  * The number in the keys of the run's steps, which grows with each `step.continueAs`. Unless a child's key was chosen, it tells
  * it from the children of other runs already, and a child that is started again must repeat its steps with the same keys.
  */
-export function generationOf({ continuation, instance = 0, parent, hasShortKeys }: RunRow): number {
-  return (
-    continuation?.generation ??
-    ((parent !== undefined && parent.isKeyChosen !== true) || hasShortKeys === true ? 0 : instance)
-  )
+export function generationOf(row: RunRow): number {
+  return row.continuation?.generation ?? firstGenerationOf(row)
+}
+
+export function firstGenerationOf({ instance = 0, parent, hasShortKeys }: RunRow): number {
+  return (parent !== undefined && parent.isKeyChosen !== true) || hasShortKeys === true ? 0 : instance
 }
 
 /** Tells a journal from those of earlier and later generations and runs with its key. */
