@@ -7,10 +7,22 @@ import { judge } from './verdict.ts'
 const s = (kind: string, name: string, more = {}, ...inner: object[]): object => ({ kind, name, inner, ...more })
 const fails = 'in the first attempt'
 
+const slowAndFailing = [s('step', 'stepC', { durationMs: 7000 }), s('step', 'stepD', { fails })]
+
 const trials: Record<string, [program: object[], incidents: [kind: string, afterMs: number][], attempts: number]> = {
   'a map is renamed during a further attempt': [
     [s('map', 'mapA', { edit: 'rename', durationMs: 3000, fails: 'always' })],
     [['shutdown', 4000]],
+    2,
+  ],
+  'an undo waits for a straggler across a crash': [
+    [s('catch', 'catchA', {}, s('all', 'allB', {}, ...slowAndFailing))],
+    [['crash', 6000]],
+    1,
+  ],
+  'a straggler is awaited before a further attempt': [
+    [s('allThenSettled', 'allB', {}, ...slowAndFailing)],
+    [['crash', 6000]],
     2,
   ],
   'a map grows during a further attempt': [

@@ -145,6 +145,7 @@ class Interpreter {
     }
     switch (kind) {
       case 'all':
+      case 'allThenSettled':
       case 'allSettled':
         return this.#combine(statement)
       case 'race': {

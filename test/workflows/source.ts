@@ -68,6 +68,20 @@ function linesOf(statement: Statement, release: Release): string[] {
   switch (kind) {
     case 'all':
       return [`seen.${name} = await Promise.all([`, ...inputs(), '])']
+    case 'allThenSettled':
+      return [
+        `const ${name} = [`,
+        ...inputs(),
+        ']',
+        ...braces(
+          `seen.${name} = await Promise.all(${name}).catch(async (error) =>`,
+          [
+            `for (const { reason } of await Promise.allSettled(${name})) if (reason?.code === 'cancelled') throw reason`,
+            'throw error',
+          ],
+          '})',
+        ),
+      ]
     case 'allSettled':
       return [
         `const ${name} = await Promise.allSettled([`,

@@ -21,7 +21,7 @@ export interface Statement extends Body {
   /** `source.ts` shows the code of each kind. Those of the first line are tasks: one call of `step`. */
   readonly kind:
     | ('step' | 'map' | 'sleep' | 'receive' | 'call' | 'start')
-    | ('all' | 'allSettled' | 'race' | 'step.all' | 'step.race' | 'branch')
+    | ('all' | 'allThenSettled' | 'allSettled' | 'race' | 'step.all' | 'step.race' | 'branch')
     | ('catch' | 'rethrow' | 'finally')
     | ('forget' | 'listen' | 'loop' | 'tell' | 'launch')
   /** Unique in its program. */
@@ -115,7 +115,7 @@ const edited = fc.tuple(fc.oneof(body('step'), sleep, body('map')), fc.nat(5)).m
 const simple = mixOf(
   [6, task],
   [3, edited],
-  [5, around(['all', 'allSettled', 'race'], some(mixOf([1, body('step')], [1, task]), 2, 3))],
+  [5, around(['all', 'allThenSettled', 'allSettled', 'race'], some(mixOf([1, body('step')], [1, task]), 2, 3))],
   [2, around(['forget'], some(mixOf([1, child], [2, task]), 1, 1))],
   [2, fc.oneof(leaf('listen'), leaf('loop'), leaf('tell'), leaf('launch'))],
   ['all' in step ? 2 : 0, around(['step.all', 'step.race'], some(branch, 2, 2))],

@@ -37,8 +37,20 @@ describe('the rules of a run', () => {
         (work) => Promise.all([slow(work, 'book', 900), fail('car')]),
         ['book', 'undo'],
       ],
-      'after a sibling that had to be aborted': [
+      'after a sibling that outlasts its grace': [
         (work) => Promise.all([fail('car'), slow(work, 'book', 9_000)]),
+        ['book', 'undo'],
+      ],
+      'after all items of such a map': [
+        (work) =>
+          Promise.all([
+            fail('car'),
+            step.map('book', ['a', 'b', 'c'], (room) => work(4_000, 0).then(() => log.push(room)), { concurrency: 1 }),
+          ]),
+        ['a', 'b', 'c', 'undo'],
+      ],
+      'after a sibling that had to be aborted': [
+        (work) => Promise.all([fail('car'), slow(work, 'book', 34_000)]),
         ['book, aborted', 'undo'],
       ],
       'at once beside steps that only share a handler': [
@@ -61,11 +73,50 @@ describe('the rules of a run', () => {
     for (const [when, [main, expected]] of Object.entries(cases))
       it(when, async () => {
         const run = new VirtualRun((work) => (main(work) as Promise<unknown>).catch(() => note('undo')))
-        assert.equal(resultOf(await run.executeFor(20_000)), 'undo')
+        assert.equal(resultOf(await run.executeFor(40_000)), 'undo')
         assert.deepEqual(log.slice(0, expected.length), expected)
         const { length } = run.journal
         assert.deepEqual([resultOf(await run.finish()), run.journal.length], ['undo', length])
       })
+  })
+
+  describe('the sibling of a failure in Promise.all', () => {
+    it('gives its result to a function that awaits it, however late, and also after a crash', async () => {
+      for (const crashAtMs of [1_000, 6_000, 50_000]) {
+        const run = new VirtualRun(async (work) => {
+          const steps = [step('upload', () => work(100_000, 'uploaded')), fail('preview')]
+          await Promise.all(steps).catch(() => Promise.allSettled(steps))
+          return await steps[0]
+        })
+        await run.executeFor(crashAtMs)
+        assert.equal(resultOf(await run.executeFor(200_000)), 'uploaded')
+      }
+    })
+
+    it('is aborted and awaited before the run fails', async () => {
+      const run = new VirtualRun((work) => Promise.all([slow(work, 'book', 9_000), fail('car')]))
+      assert.equal(await run.executeFor(8_000), undefined)
+      assert.equal((await run.executeFor(10_000))?.kind, 'failed')
+    })
+
+    it('holds nothing up for good if only its signal ends it', async () => {
+      const failing = () => Promise.all([step('heartbeat', hang), fail('car')])
+      const caught = () => failing().catch(() => undefined)
+      const cases: [main: () => unknown, endMs: number][] = [
+        [failing, 5_000],
+        [caught, 30_000],
+        [() => caught().then(() => note('undo')), 30_000],
+        [() => caught().then(() => step.call('undo', () => 0)), 30_000],
+        [() => caught().then(caught), 60_000],
+        [() => step.all('trip', { failing }), 5_000],
+        [() => step.all('trip', { caught }), 30_000],
+      ]
+      for (const [main, endMs] of cases) {
+        const run = testRun(main)
+        await run.result().catch((error: Error) => assert.match(error.message, /car has failed/))
+        assert.deepEqual([run.elapsedMs, run.problem], [endMs, undefined], String(main))
+      }
+    })
   })
 
   it('a deadline ends a failed Promise.all of a step that is not cancellable and one that waits for its retry', async () => {

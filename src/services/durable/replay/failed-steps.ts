@@ -21,7 +21,7 @@ interface Ended {
 interface Failure extends Ended {
   readonly id: string
   readonly tracked: TrackedStep
-  /** It was cancelled because a step beside it had failed. */
+  /** It was cancelled, or left as a straggler, because a step beside it had failed. */
   readonly isCollateral: boolean
   /** The function had returned, or a scope has dropped the error. */
   isDropped: boolean
@@ -72,10 +72,10 @@ export class FailedSteps {
     else this.#successes.push({ identity, isOnce: isOnce(step), number, askedCount })
   }
 
-  onFailed(step: PendingStep, askedCount: number, isAfterReturn: boolean): void {
+  onFailed(step: PendingStep, askedCount: number, isAfterReturn: boolean, isStraggler: boolean): void {
     const { id, identity, number, tracked, cancellation } = step
     if (cancellation?.isLoser === true) return
-    const isCollateral = cancellation !== undefined
+    const isCollateral = cancellation !== undefined || isStraggler
     const ended = { identity, isOnce: isOnce(step), number, askedCount }
     this.#failures.push({ ...ended, id, tracked, isCollateral, isDropped: isAfterReturn, isAnswered: false })
   }

@@ -168,7 +168,7 @@ export class FunctionCall {
 
   settle(step: PendingStep, outcome: Outcome): void {
     const { kind, value } = outcome
-    this.pending.onDelivered(step, outcome)
+    this.pending.onDelivered(step, outcome, this.askedCount)
     this.locations.after = step.id
     this.#races.onOutcome(step.tracked)
     // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
@@ -179,7 +179,7 @@ export class FunctionCall {
       this.failed.onDone(step, this.askedCount)
       return step.resolve(standIns === undefined ? decoded : standIns.resultOf(step, decoded))
     }
-    this.failed.onFailed(step, this.askedCount, this.returned !== undefined)
+    this.failed.onFailed(step, this.askedCount, this.returned !== undefined, this.pending.isStraggler(step))
     step.reject(this.#caller.errors.revive(decoded, step.identity))
   }
 

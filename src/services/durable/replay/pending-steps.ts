@@ -1,24 +1,43 @@
 /**
  * The steps whose outcome the function has not got yet, by id and in the order in which it asked. The way in which it has
  * combined them decides which may begin, take a message or deliver their outcome.
+ *
+ * A *straggler* is a body or map that has not ended when its `Promise.all` throws. It goes on, since the function may await
+ * it. But any later step may be its undo, so that waits for it, and aborts it if it takes too long.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { graceMs } from './cleanup.ts'
 import type { LiveSteps, Outcome, PendingStep } from './live-steps.ts'
-import { hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
+import { type AllInput, hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
 import { idOf } from './recorded-steps.ts'
-import { labelOf } from './step-requests.ts'
+import { hasEffect, labelOf } from './step-requests.ts'
 
 type Group = readonly { readonly identity: StepIdentity }[]
 
-/** How many steps at the start of a group have ended, or been cancelled. Without these, each failure would look at all. */
-const [endedCounts, cancelledCounts] = [new WeakMap<Group, number>(), new WeakMap<Group, number>()]
+/** The failure of a `Promise.all` that has left stragglers. */
+interface AllFailure {
+  readonly step: StepIdentity
+  readonly atMs: number
+  /** How many steps the function had asked for by then. */
+  readonly askedCount: number
+}
+
+/** A straggler that holds up its run is aborted this long after the failure. Some bodies end only by their signal. */
+const stragglerMsMax = 30_000
+/** How many steps at the start of a group no failure waits for. Without this, each failure would look at all. */
+const endedCounts = new WeakMap<Group, number>()
+/** Likewise, how many have been searched for stragglers. */
+const searchedCounts = new WeakMap<Group, number>()
+/** The groups whose failure waits only for bodies that are not cancellable. */
+const pastGrace = new WeakSet<Group>()
 
 export class PendingSteps extends Map<string, PendingStep> {
   /** The steps that were cancelled by themselves, not with their run, and the errors for that. */
   cancelled: WeakSet<object> | undefined
   readonly #live: LiveSteps
+  /** In the order of their failures. */
+  #stragglers: Map<AllInput, AllFailure> | undefined
 
   constructor(live: LiveSteps) {
     super()
@@ -73,7 +92,7 @@ export class PendingSteps extends Map<string, PendingStep> {
 
   /**
    * An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind: those
-   * that were cancelled with it, and the other bodies of its `Promise.all`.
+   * that were cancelled with it, and for a grace the other bodies of its `Promise.all`.
    */
   *deliverable(): Generator<[PendingStep, Outcome]> {
     let busy: Set<Group | undefined> | undefined
@@ -93,6 +112,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     for (let index = endedCounts.get(group) ?? 0; index < group.length; endedCounts.set(group, ++index)) {
       const step = this.get(idOf((group[index] as Group[number]).identity))
       if (step === undefined || (type !== undefined && step.request.type !== type)) continue
+      if (pastGrace.has(group) && this.#isAbortable(step)) continue
       const outcome = this.#live.isOver(step) ? this.#live.ended.get(step) : undefined
       if (outcome === undefined || (outcome.kind === 'done' && !this.#failsAll(step, outcome))) return true
     }
@@ -104,39 +124,90 @@ export class PendingSteps extends Map<string, PendingStep> {
     return input.all !== undefined && input.pending.size === 1 && (kind === 'failed' || input.hasFailedItem === true)
   }
 
-  /** When an input of a `Promise.all` has failed, its other bodies get a grace to end by themselves. Returns when the next is over. */
+  /** Ends the graces that are over. Returns when a failure that waits for one can be delivered. */
   endGraces(nowMs: number): number {
-    if (this.#live.ended.size === 0) return Infinity
-    const seen = new Set<unknown>()
     let nextMs = Infinity
     for (const [step, outcome] of this.#live.ended) {
-      if (seen.has(step.tracked.input.all) || !this.#failsAll(step, outcome)) continue
-      seen.add(step.tracked.input.all)
-      if (outcome.atMs + graceMs <= nowMs) this.#cancelBodiesBeside(step)
-      else nextMs = Math.min(nextMs, outcome.atMs + graceMs)
+      const group = step.tracked.input.all
+      if (group === undefined || pastGrace.has(group) || !this.#failsAll(step, outcome)) continue
+      if (outcome.atMs + graceMs <= nowMs) pastGrace.add(group)
+      nextMs = Math.min(nextMs, Math.max(nowMs, outcome.atMs + graceMs))
     }
     return nextMs
   }
 
-  /** In a replay, this is where a failure cancels the bodies beside it: none may begin again after what it sets off. */
-  onDelivered(step: PendingStep, outcome: Outcome): void {
+  onDelivered(step: PendingStep, outcome: Outcome, askedCount: number): void {
     const { input } = step.tracked
     this.delete(step.id)
-    if (this.#failsAll(step, outcome)) this.#cancelBodiesBeside(step)
+    if (this.#failsAll(step, outcome) && step.cancellation === undefined)
+      this.#addStragglers(input.all as Group, { step: step.identity, atMs: outcome.atMs, askedCount })
     if (outcome.kind === 'failed') input.hasFailedItem = true
+    // A replay does not know whether the straggler was aborted, so all its failures count as that.
+    if (outcome.kind === 'failed' && this.isStraggler(step)) (this.cancelled ??= new WeakSet()).add(step.identity)
     input.pending.delete(step.tracked)
     step.branch?.lineage.forEach(({ steps }) => steps.delete(step))
   }
 
-  #cancelBodiesBeside(step: PendingStep): void {
-    const group = step.tracked.input.all
-    if (group === undefined || step.cancellation !== undefined) return
-    const open = group
-      .slice(cancelledCounts.get(group))
-      .flatMap(({ identity }) => (identity.type === 'step' ? (this.get(idOf(identity)) ?? []) : []))
-      .filter((other) => other.cancellation === undefined && !isShielded(other) && !this.#live.ended.has(other))
-    cancelledCounts.set(group, group.length)
-    if (open.length > 0) this.cancel(open, `The ${labelOf(step.identity)} beside it has failed.`, false)
+  #addStragglers(group: Group, failure: AllFailure): void {
+    for (const step of this.#bodiesAmong(group.slice(searchedCounts.get(group)))) {
+      const hasFailed = this.#live.isOver(step) && this.#live.ended.get(step)?.kind === 'failed'
+      if (!hasFailed && !this.isStraggler(step)) (this.#stragglers ??= new Map()).set(step.tracked.input, failure)
+    }
+    searchedCounts.set(group, group.length)
+  }
+
+  isStraggler({ tracked }: PendingStep): boolean {
+    return this.#stragglers?.has(tracked.input) === true
+  }
+
+  /** Whether the step must not begin yet, because it may undo a straggler. */
+  awaitsStraggler(step: PendingStep): boolean {
+    if (this.#stragglers === undefined) return false
+    for (const [input, failure] of this.#stragglers) {
+      if (this.#bodiesAmong([...input.pending]).length > 0) return this.#follows(step, failure)
+      this.#stragglers.delete(input)
+    }
+    return false
+  }
+
+  /** The later items of a straggling map belong to the time before its own failure. */
+  #follows({ identity, number, tracked, latest, cancellation }: PendingStep, { askedCount }: AllFailure): boolean {
+    if (!hasEffect(identity) || latest !== undefined || cancellation !== undefined) return false
+    return number >= askedCount && (this.#stragglers?.get(tracked.input)?.askedCount ?? Infinity) > askedCount
+  }
+
+  /** Aborts the stragglers whose time is up, if a step or the end of the run or branch waits for them. Returns when the next is due. */
+  limitStragglers(nowMs: number, hasReturned: boolean): number {
+    if (this.#stragglers === undefined) return Infinity
+    const held = [...this.#live.waiting].filter((step) => this.awaitsStraggler(step))
+    let nextMs = Infinity
+    for (const [input, failure] of this.#stragglers) {
+      const isAtEnd = hasReturned || this.#bodiesAmong([...input.pending]).some(isInEndingBranch)
+      if (!isAtEnd && !held.some((step) => this.#follows(step, failure))) continue
+      if (failure.atMs + stragglerMsMax <= nowMs) this.#abortStraggler(input, failure)
+      else nextMs = Math.min(nextMs, failure.atMs + stragglerMsMax)
+    }
+    return nextMs
+  }
+
+  /** Aborts all stragglers now. Returns whether the body of any is still in its grace. */
+  abortStragglers(): boolean {
+    if (this.#stragglers === undefined) return false
+    for (const [input, failure] of this.#stragglers) this.#abortStraggler(input, failure)
+    return this.#live.stoppingBodies.some((step) => this.isStraggler(step))
+  }
+
+  #abortStraggler({ pending }: AllInput, failure: AllFailure): void {
+    const open = this.#bodiesAmong([...pending]).filter((step) => this.#isAbortable(step))
+    if (open.length > 0) this.cancel(open, `The ${labelOf(failure.step)} beside it has failed.`, false)
+  }
+
+  #isAbortable(step: PendingStep): boolean {
+    return step.cancellation === undefined && !isShielded(step) && !this.#live.ended.has(step)
+  }
+
+  #bodiesAmong(group: Group): PendingStep[] {
+    return group.flatMap(({ identity }) => (identity.type === 'step' ? (this.get(idOf(identity)) ?? []) : []))
   }
 
   cancel(together: readonly PendingStep[], reason: string, isLoser: boolean): Error {
@@ -158,6 +229,10 @@ export class PendingSteps extends Map<string, PendingStep> {
  */
 export function isShielded({ request, location }: PendingStep, isCatchingUp = false): boolean {
   return request.type === 'step' && (!request.cancellable || (isCatchingUp && location.isInserted === true))
+}
+
+function isInEndingBranch({ branch }: PendingStep): boolean {
+  return branch?.lineage.some(({ state, cancelled }) => state !== 'running' || cancelled !== undefined) === true
 }
 
 export function messagesOf({ request }: PendingStep): string[] {

@@ -474,6 +474,8 @@ export class Replayer {
       }
       this.#live.onDelivered(step, outcome)
       this.#writer.append(outcome)
+      // Otherwise a crash could let the straggler run again after its undo.
+      if (this.#pending.isStraggler(step)) for (const each of this.#live.waiting) each.needsLength = this.#writer.length
       this.#moveTo(step.identity)
       this.#isPastRecords = true
       this.#settle(step, outcome)
@@ -570,7 +572,9 @@ export class Replayer {
     const live = this.#live
     const nowMs = this.#thread.clock.wallMs()
     const endedBefore = live.ended.size
-    let wakeAtMs = this.#pending.endGraces(nowMs)
+    if (this.#isShielding) this.#pending.abortStragglers()
+    const abortAtMs = this.#pending.limitStragglers(nowMs, this.#call.returned !== undefined)
+    let wakeAtMs = Math.min(abortAtMs, this.#pending.endGraces(nowMs))
     let awaitsCommit = false
     const isListening = this.#listenerTest()
     const mayBegin = this.#pending.beginTest()
@@ -584,6 +588,7 @@ export class Replayer {
       if (this.#call.returned !== undefined && mayHaveLost(step.tracked)) continue
       const isHeld = this.#isShielding && !isShielded(step, this.#recorded.unasked !== undefined)
       if (!mayBegin(step) || (isHeld && step.cancellation === undefined)) continue
+      if (this.#pending.awaitsStraggler(step)) continue
       // The next owner could not run a `once` step that is recorded as begun.
       if (this.#isDraining && step.request.type === 'step' && step.latest?.kind !== 'began') continue
       live.advance(step, nowMs, isListening(step))
@@ -667,6 +672,11 @@ export class Replayer {
       return this.#isStopping()
         ? this.#advance()
         : this.#endCancelled(cleanup.cutShort?.remark ?? cleanupFailureOf(this.#call, this.#errors, this.#cancelReason))
+    }
+    // The parent's undo, or the next attempt, must not overtake them. Their end causes another turn.
+    if (this.#pending.abortStragglers()) {
+      if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
+      return
     }
     // A child exists once its call was made, even if the function has failed.
     for (const step of this.#live.waiting)
