@@ -8,7 +8,7 @@
 import { evictOldest } from './bounded-map.ts'
 import { type CardumenError, isCardumenError } from './cardumen-error.ts'
 import type { ErrorCode } from './error-codes.ts'
-import { unreadableRow } from './temporary-errors.ts'
+import { unreadableCodes } from './temporary-errors.ts'
 
 /** The task's signal has aborted, or what it works for has ended. */
 const stopCodes: readonly ErrorCode[] = ['cancelled', 'closed', 'lease-lost']
@@ -39,7 +39,7 @@ export class BackgroundErrors {
     if (!isUnexpected(error, expected) || this.#isClosed) return
     this.#count++
     // Each unreadable row needs its own repair, whichever task meets it.
-    const cause = unreadableRow.includes(error.code) ? error.message : `${task} ${error.code}`
+    const cause = unreadableCodes.includes(error.code) ? error.message : `${task} ${error.code}`
     if (this.#logged.has(cause)) return
     evictOldest(this.#logged.add(cause), causesKeptMax)
     const hint = error.hint === undefined ? '' : ` ${error.hint}`

@@ -73,7 +73,7 @@ export const anyOutage: readonly ErrorCode[] = [
 ]
 
 /** These pass only with a repair or an upgrade. */
-export const unreadableRow: readonly ErrorCode[] = ['state-newer', 'state-damaged']
+export const unreadableCodes: readonly ErrorCode[] = ['state-newer', 'state-damaged']
 
 export type RetriedWork = keyof typeof retried
 

@@ -10,7 +10,7 @@ import { failureProblem, postgresProblems } from '../../admin/problems/engine.ts
 import type { Problem } from '../../admin/problems/problem.ts'
 import { type CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
-import { engineOutage, unreadableRow } from '../../base/temporary-errors.ts'
+import { engineOutage, unreadableCodes } from '../../base/temporary-errors.ts'
 import type { ServerReport } from '../../engines/postgres/inspector.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { type HostReport, hostReports } from '../../node/hosts/host-rows.ts'
@@ -71,7 +71,7 @@ export async function joinOrExplain(
     report,
     stored: report.isReadable
       ? await read(inspector).catch(
-          recoverWith(undefined, ...outageCodes, ...engineOutage, ...unreadableRow, 'system-absent'),
+          recoverWith(undefined, ...outageCodes, ...engineOutage, ...unreadableCodes, 'system-absent'),
         )
       : undefined,
   }

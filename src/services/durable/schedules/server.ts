@@ -8,7 +8,7 @@ import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
-import { anyOutage, unreadableRow } from '../../../base/temporary-errors.ts'
+import { anyOutage, unreadableCodes } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { dutySetter, isUnreadable, type KnownRunner, shareOf, together } from '../runs/client.ts'
@@ -91,7 +91,7 @@ export class ScheduleServer {
       (
         await Promise.all(
           tries.map((each) =>
-            each.catch(reportAs(engine, 'start the runs of a schedule', [...anyOutage, ...unreadableRow])),
+            each.catch(reportAs(engine, 'start the runs of a schedule', [...anyOutage, ...unreadableCodes])),
           ),
         )
       ).filter(Boolean).length
@@ -122,7 +122,7 @@ export class ScheduleServer {
       })
     } finally {
       this.#warnOfProblems(id).catch(
-        reportAs(this.#parts.member, 'look for problems of a schedule', [...anyOutage, ...unreadableRow]),
+        reportAs(this.#parts.member, 'look for problems of a schedule', [...anyOutage, ...unreadableCodes]),
       )
     }
   }

@@ -47,7 +47,7 @@ import { enter } from '../state/transitions.ts'
 import { type OfferedCode } from '../code/code.ts'
 import { type RunContext } from './run-record.ts'
 import { Counters } from '../../../../base/counters.ts'
-import { anyOutage, engineOutage, unreadableRow } from '../../../../base/temporary-errors.ts'
+import { anyOutage, engineOutage, unreadableCodes } from '../../../../base/temporary-errors.ts'
 
 interface Claimed {
   readonly run: StoredRun
@@ -310,7 +310,7 @@ export class RunTable {
     if (queue !== undefined) this.#filled.add(queue, 1)
     const held: Held = { queue, early, run: undefined, slots: undefined, isInboxStale: false, outcome: undefined }
     this.#entries.set(key, held)
-    const claiming = claim().catch(reportAs(this.#context.member, 'claim a run', [...anyOutage, ...unreadableRow]))
+    const claiming = claim().catch(reportAs(this.#context.member, 'claim a run', [...anyOutage, ...unreadableCodes]))
     held.outcome = this.#hold(key, held, claiming)
     return (await claiming) !== undefined
   }

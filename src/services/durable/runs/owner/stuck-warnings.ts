@@ -3,7 +3,7 @@
  * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
-import { anyOutage, unreadableRow } from '../../../../base/temporary-errors.ts'
+import { anyOutage, unreadableCodes } from '../../../../base/temporary-errors.ts'
 import { fromUtf8 } from '../../../../base/text.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
@@ -75,7 +75,7 @@ export class StuckWarnings {
     }
     const lookAfter = (ms: number): void => {
       const onDue = (): void => {
-        look().catch(reportAs(engine, 'look for a stuck run', [...anyOutage, ...unreadableRow]))
+        look().catch(reportAs(engine, 'look for a stuck run', [...anyOutage, ...unreadableCodes]))
         lookAfter(Math.min(lookAgainMsMax, 2 * ms))
       }
       cancel = clock.after(ms, onDue, { background: true })
@@ -107,7 +107,7 @@ export class StuckWarnings {
     this.#isLookDue = true
     this.#member.clock.after(
       graceMs,
-      () => void this.#look().catch(reportAs(this.#member, 'look for stuck runs', [...anyOutage, ...unreadableRow])),
+      () => void this.#look().catch(reportAs(this.#member, 'look for stuck runs', [...anyOutage, ...unreadableCodes])),
       { background: true },
     )
   }
