@@ -1,4 +1,4 @@
-/** The releases of Cardumen. Their only list is the table in the manual, so the checks cannot disagree with it. */
+/** The commits of the releases. Their only list is the table in the manual, so the checks cannot disagree with it. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from './tools.ts'

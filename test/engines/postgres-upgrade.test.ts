@@ -16,13 +16,13 @@ import { routinesSql, upgradeScript } from '../../src/engines/postgres/schema.ts
 import { bytes, textOf, WatchReader } from '../conformance/engine-assertions.ts'
 import { onlyIf } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
-import { extractSources, releaseCommits } from '../support/releases.ts'
+import { commitOf, extractSources } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { countFlushes, putWithoutFlush } from './fixtures/routines.ts'
 
-const release = releaseCommits['0.2.0']
+const release = commitOf('0.2.0')
 /** A commit with each version of the procedures. The second was never released. */
-const commits = [release, 'd81225af', releaseCommits['0.2.1']]
+const commits = [release, 'd81225af', commitOf('0.2.1')]
 
 it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
@@ -108,7 +108,7 @@ describe(
     it('the previous release joins a system that this version has created', async () => {
       const address = server.newSystem()
       await using engine = await openPostgresEngine({ address })
-      await using previous = await openerOf(releaseCommits['0.2.1'])({ address })
+      await using previous = await openerOf(commitOf('0.2.1'))({ address })
       await assertWorkTogether(engine, previous)
     })
 

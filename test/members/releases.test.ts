@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
+import { earlierReleases } from '../../scripts/releases.ts'
 import { sourceFiles } from '../../scripts/source-files.ts'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
@@ -15,7 +16,7 @@ import { join, type JoinOptions, type System } from '../../src/cardumen.ts'
 import type { Entry } from '../../src/platform/engine.ts'
 import { decodeRow, encodeRow } from '../../src/store/rows.ts'
 import { onlyIf, slow } from '../support/effort.ts'
-import { extractSources, releaseCommits } from '../support/releases.ts'
+import { commitOf, extractSources } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
 
@@ -105,14 +106,14 @@ async function runnerRowOf(system: System, name: string): Promise<Entry> {
 
 describe(
   'beside a real member',
-  slow.skip === false ? onlyIf(isCommit(releaseCommits['0.1.0']), 'in a whole clone') : slow,
+  slow.skip === false ? onlyIf(isCommit(commitOf('0.1.0')), 'in a whole clone') : slow,
   () => {
     const stack = new DisposableStack()
     const folders = new Map<string, string>()
     const folderOf = (version: string): string => folders.get(version) ?? assert.fail()
     before(() => {
       const { path } = stack.use(temporaryFolder())
-      for (const [version, commit] of Object.entries(releaseCommits)) folders.set(version, extractSources(commit, path))
+      for (const { version, commit } of earlierReleases()) folders.set(version, extractSources(commit, path))
     })
     after(() => stack.dispose())
 

@@ -21,7 +21,20 @@ export interface Outcome {
   readonly failure?: string
 }
 
-export const corrections: readonly Correction[] = []
+export const corrections: readonly Correction[] = [
+  {
+    file: 'test/testing/mocks.test.ts',
+    test: 'is refused at the end if no such path has it, unless it is optional or no real code has run',
+    failure: /Missing expected rejection/,
+    changelog: 'A mock that matches no step passes with a warning',
+  },
+  {
+    file: 'test/testing/mocks.test.ts',
+    test: 'is refused although the function loops for as long as a step fails',
+    failure: /Missing expected rejection/,
+    changelog: 'A mock that matches no step passes with a warning',
+  },
+]
 
 /** Returns the failures that are not listed, and the entries that match no failure. */
 export function differences(outcomes: readonly Outcome[], listed: readonly Correction[]): readonly string[] {

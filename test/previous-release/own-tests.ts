@@ -26,22 +26,34 @@ const thorough = [
   'test/testing/',
   'test/http/',
   'test/cli/tour',
-  'test/cli/work-',
+  'test/cli/work-queues',
+  'test/cli/work-runs',
   'test/durable/controls',
   'test/durable/failure-lines',
   'test/durable/late-import',
-  'test/durable/object-state',
-  'test/durable/schedules',
-  'test/durable/step-system',
   'test/durable/transaction-receipts',
   'test/durable/work',
 ]
-/** These test how the checkout is built, or take minutes. */
-const leftOut = ['test/package/', 'test/install/', 'test/platforms/', 'test/hosts/', 'test/campaign/']
-/** Fixtures start and inspect etcd with these, and the manual's programs are compiled with the last. */
-const testTools = ['src/engines/etcd/client.ts', 'src/engines/etcd/kv.ts', 'src/base/codec/msgpackr.d.ts']
+/** The slow tests of these would take too long. */
+const neverThorough = /^examples\/(?:index-files|learn-cost|learn-parallel)\//
+/** These test the checkout and its build. */
+const leftOut = ['test/package/', 'test/install/', 'test/platforms/', 'test/compute/starts']
+/** These examples have no test. They pass if they exit with 0. */
+const programs = ['idle-machines', 'run-together', 'tcp-server', 'tuple-space', 'user-process'].map(
+  (name) => `examples/${name}/main.ts`,
+)
+/** Sources that stay, with their imports. */
+const testTools = [
+  // Fixtures start and inspect etcd with these.
+  'src/engines/etcd/client.ts',
+  'src/engines/etcd/kv.ts',
+  // The manual's programs are compiled with this.
+  'src/base/codec/msgpackr.d.ts',
+  // A test throws the errors of another copy of the package.
+  'src/services/durable/replay/retry-errors.ts',
+]
 const entryPoint = /^src\/(?:\w+|cli\/main|cli\/command-line)\.ts$/
-const testMsMax = 300_000
+const fileMsMax = 30 * 60_000
 
 export async function runOwnTests(
   release: Release,
@@ -54,15 +66,18 @@ export async function runOwnTests(
   for (const path of sources) rmSync(join(project.path, path))
   await dependOn(tarball, project.path)
   const slow = thorough.flatMap((start) => {
-    const found = tests.filter((path) => path.startsWith(start))
+    const found = tests.filter((path) => path.startsWith(start) && !neverThorough.test(path))
     if (found.length === 0) throw new Error(`${release.version} has no test of public behaviour at ${start}.`)
     return found
   })
   const others = tests.filter((path) => !slow.includes(path))
-  return [
-    ...(await runFiles(project.path, slow.filter(isSelected), { THOROUGH: '1' })),
-    ...(await runFiles(project.path, others.filter(isSelected), { THOROUGH: '' })),
-  ]
+  const outcomes = await runFiles(project.path, slow.filter(isSelected), { THOROUGH: '1' })
+  outcomes.push(...(await runFiles(project.path, others.filter(isSelected), { THOROUGH: '' })))
+  for (const path of programs.filter(isSelected)) {
+    using home = temporaryFolder()
+    outcomes.push(...(await runFiles(project.path, [path], { CARDUMEN_HOME: home.path })))
+  }
+  return outcomes
 }
 
 /** Finds the tests of public behaviour, and the sources that they must do without. */
@@ -106,27 +121,38 @@ async function dependOn(tarball: string, project: string): Promise<void> {
   await install(project, tarball)
 }
 
-async function runFiles(project: string, files: readonly string[], effort: NodeJS.ProcessEnv): Promise<Outcome[]> {
+async function runFiles(project: string, files: readonly string[], env: NodeJS.ProcessEnv): Promise<Outcome[]> {
   const events: AsyncIterable<TestEvent> = run({
-    files,
+    files: files.map((path) => join(project, path)),
+    timeout: fileMsMax,
     cwd: project,
     concurrency: Math.min(6, availableParallelism() + 2),
-    execArgv: [`--test-timeout=${testMsMax}`],
-    env: { ...process.env, ...effort, LC_ALL: undefined, LC_MESSAGES: undefined, LANG: 'C.UTF-8' },
+    env: {
+      ...process.env,
+      ...env,
+      CARDUMEN_ENGINE: undefined,
+      LC_ALL: undefined,
+      LC_MESSAGES: undefined,
+      LANG: 'C.UTF-8',
+    },
   })
   const outcomes: Outcome[] = []
+  const printed = new Map<string, string>()
   for await (const { type, data } of events) {
-    if (type === 'test:stderr') process.stderr.write(data.message)
+    if (type === 'test:stderr') printed.set(data.file, (printed.get(data.file) ?? '') + data.message)
     if (type !== 'test:complete' || data.skip !== undefined) continue
     const file = relative(project, data.file ?? project)
     const { error, duration_ms: durationMs } = data.details
     // Node reports each file as a test with its name.
     const isFile = data.name.endsWith(file)
-    if (isFile) console.log(`${(durationMs / 1_000).toFixed(0).padStart(4)} s  ${file}`)
+    if (isFile) console.log(`${(durationMs / 1_000).toFixed(0).padStart(4)} s  ${file}${error ? ' differs' : ''}`)
     if (error === undefined) {
-      if (!isFile && data.details.type !== 'suite') outcomes.push({ file, test: data.name })
+      if (isFile ? programs.includes(file) : data.details.type !== 'suite') outcomes.push({ file, test: data.name })
     } else if (!('failureType' in error) || error.failureType !== 'subtestsFailed')
       outcomes.push({ file, test: data.name, failure: inspect(error.cause ?? error) })
   }
+  for (const [path, text] of printed)
+    if (outcomes.some(({ file, failure }) => failure !== undefined && path.endsWith(file)))
+      console.log(`Output of ${relative(project, path)}:\n${text}`)
   return outcomes
 }

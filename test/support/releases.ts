@@ -1,15 +1,16 @@
 /** The sources of earlier releases, from the history of this clone. They run with today's packages. */
+import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { earlierReleases } from '../../scripts/releases.ts'
 import { root } from '../../scripts/tools.ts'
 
-export const releaseCommits = {
-  '0.1.0': '6a9344e',
-  '0.1.1': 'e04848e4',
-  '0.2.0': '8aeaee55',
-  '0.2.1': 'cd460bcb',
-} as const
+export function commitOf(version: string): string {
+  return (
+    earlierReleases().find((each) => each.version === version)?.commit ?? assert.fail(`${version} is not released.`)
+  )
+}
 
 /** Returns the new folder in `parent` that has the commit's `src`, or these parts of it. */
 export function extractSources(commit: string, parent: string, parts: readonly string[] = ['src']): string {
