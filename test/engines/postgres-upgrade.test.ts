@@ -128,6 +128,12 @@ describe(
         await assertWorkTogether(old, engine)
       })
 
+    it('the SQL of an upgrade succeeds in several sessions at once', async () => {
+      await using old = await openOld({ address: server.newSystem() })
+      const script = upgradeScript(old.database.address.schema)
+      await Promise.all([script, script, script].map((sql) => server.sql(sql)))
+    })
+
     it('a role that may not install them is told the command whose SQL does, and then works', async () => {
       const address = server.newSystem()
       await using old = await openOld({ address })

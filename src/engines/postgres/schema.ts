@@ -31,11 +31,12 @@ begin return @.head(system_id, seen); end $$;`,
 const isCurrentSql = `to_regproc('@.turn_${routinesVersion}') is not null`
 /**
  * The routines belong to the owner of the tables, whichever of its members installs them. A second run changes nothing, so
- * it cannot undo a later upgrade either.
+ * it cannot undo a later upgrade either. The lock makes simultaneous runs take turns, and blocks no read or write.
  */
 const upgradeSql = `do $upgrade$ begin
-  if ${isCurrentSql} then return; end if;
   perform set_config('role', pg_get_userbyid(relowner), true) from pg_class where oid = '@.system'::regclass;
+  lock table @.gaps in share update exclusive mode;
+  if ${isCurrentSql} then return; end if;
   execute $routines$${routinesSql}${earlierHeadsSql.join('\n')}$routines$;
 end $upgrade$;`
 
