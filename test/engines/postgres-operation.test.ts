@@ -240,6 +240,24 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
       assert.equal(lines.filter((line) => says.test(line)).length, 1, lines.join('\n'))
     })
 
+  for (const condition of ['raise_exception', 'check_violation', 'insufficient_privilege'])
+    it(`writes that a trigger rejects with ${condition} are all counted, and logged once`, async () => {
+      const lines: string[] = []
+      await using engine = await open(shared.newSystem(), lines)
+      const { schema } = engine.database.address
+      await shared.sql(`
+        create function ${schema}.reject() returns trigger language plpgsql as $$
+          begin raise ${condition} using message = 'not audited'; end $$;
+        create trigger audit before insert on ${schema}.kv for each row when (new.value = 'bad')
+          execute function ${schema}.reject()`)
+      for (const key of ['a', 'b', 'c']) {
+        await assert.rejects(engine.put(key, bytes('bad')), /not audited/)
+        await engine.put(key, bytes('good'))
+      }
+      const reports = lines.filter((line) => /could not write to the database.*not audited/.test(line))
+      assert.deepEqual([engine.background.count, reports.length], [3, 1])
+    })
+
   it('a restart ends no lease of a holder that its pooler keeps out for longer', async () => {
     await using server = await TestPostgres.start()
     const [direct, pooler] = [server.newSystem(), await server.pooler()]

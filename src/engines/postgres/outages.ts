@@ -3,8 +3,10 @@
  *
  * Renewals, writes and reads fail apart: a full disk may stop only writes, and a changed password only new connections.
  */
+import type { CardumenError } from '../../base/cardumen-error.ts'
 import type { Failure } from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
+import { isRejection } from './postgres-failure.ts'
 
 type Activity = 'renewals' | 'writes' | 'reads'
 
@@ -15,6 +17,8 @@ const outageCodes: readonly string[] = ['engine-failed', 'engine-refused', 'disk
 export class Outages {
   /** Set while the engine is open. Before and after that, the caller gets the error. */
   warn: ((text: string) => void) | undefined
+  /** Gets each write that the server rejects. By its code, a task takes that for an outage, and retries in silence. */
+  onRejected: ((error: CardumenError) => void) | undefined
   readonly #label: string
   readonly #failing = new Map<Activity, Failure>()
   /** The hints of the causes that were told in this outage. Messages differ in their details. */
@@ -33,8 +37,10 @@ export class Outages {
       this.#onFailure(activity, failure)
   }
 
-  readonly onStatement = (isRead: boolean, failure?: Failure): void =>
-    this.onOutcome(isRead ? 'reads' : 'writes', failure)
+  readonly onStatement = (isRead: boolean, error?: CardumenError): void => {
+    this.onOutcome(isRead ? 'reads' : 'writes', error)
+    if (!isRead && error !== undefined && isRejection(error)) this.onRejected?.(error)
+  }
 
   #onFailure(activity: Activity, failure: Failure): void {
     clearTimeout(this.#timer)

@@ -97,6 +97,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   constructor(systemId: string, database: Database, outages: Outages) {
     super(systemId, () => this.#startThread())
     this.#outages = outages
+    // Each attempt to join again opens an engine. Its `warn` is quiet until the attempt has succeeded.
+    if (outages.warn !== undefined) {
+      this.background.warn = outages.warn
+      outages.onRejected = reportAs(this, 'write to the database')
+    }
     this.database = database
     this.objectStore = new ObjectTable(database)
     this.staging = new StagingTable(this, systemId, database)

@@ -71,6 +71,14 @@ export function isPassing(error: unknown): boolean {
   return state === undefined || passingStates.test(state) || isAfterCommit || isOfPooler
 }
 
+/** Whether the server works, but rejects this statement: a trigger, a constraint or a missing privilege does that. */
+export function isRejection(error: CardumenError): boolean {
+  const state = sqlStateOf(error)
+  // The schema is gone, which ends the engine with an error of its own.
+  if (state === '3F000') return false
+  return state === '42501' || (error.code === 'engine-failed' && !isPassing(error))
+}
+
 function isTlsRefusal(error: unknown): boolean {
   return isWithoutTls(error) || tlsCodes.test(String((Object(error) as { code?: string }).code))
 }
