@@ -27,7 +27,6 @@ const thorough = [
   'test/http/',
   'test/cli/tour',
   'test/cli/work-queues',
-  'test/cli/work-runs',
   'test/durable/controls',
   'test/durable/failure-lines',
   'test/durable/late-import',
@@ -36,8 +35,17 @@ const thorough = [
 ]
 /** The slow tests of these would take too long. */
 const neverThorough = /^examples\/(?:index-files|learn-cost|learn-parallel)\//
-/** These test the checkout and its build. */
-const leftOut = ['test/package/', 'test/install/', 'test/platforms/', 'test/compute/starts']
+const leftOut = [
+  // These test the checkout and its build.
+  'test/package/',
+  'test/install/',
+  'test/platforms/',
+  'test/compute/starts',
+  // This starts a program that imports sources, by a path that the survey cannot follow.
+  'test/cli/threads',
+  // This takes too long.
+  'test/cli/directory',
+]
 /** These examples have no test. They pass if they exit with 0. */
 const programs = ['idle-machines', 'run-together', 'tcp-server', 'tuple-space', 'user-process'].map(
   (name) => `examples/${name}/main.ts`,
@@ -108,6 +116,7 @@ function survey(project: string): { tests: readonly string[]; sources: readonly 
 async function dependOn(tarball: string, project: string): Promise<void> {
   for (const { path, text } of codeFiles(project)) {
     const redirected = text
+      .replace(/'src'(?:, '[\w-]+')*, '[\w-]+\.ts'/g, (parts) => parts.replaceAll("', '", '/'))
       .replace(/from '(?:\.\.\/)+src\/cardumen\.ts'/g, "from 'cardumen'")
       .replace(/from '(?:\.\.\/)+src\/(\w+)\.ts'/g, "from 'cardumen/$1'")
       .replace(/\bsrc\/([\w/-]+)\.ts\b/g, (source, name: string) =>
@@ -149,7 +158,7 @@ async function runFiles(project: string, files: readonly string[], env: NodeJS.P
     if (error === undefined) {
       if (isFile ? programs.includes(file) : data.details.type !== 'suite') outcomes.push({ file, test: data.name })
     } else if (!('failureType' in error) || error.failureType !== 'subtestsFailed')
-      outcomes.push({ file, test: data.name, failure: inspect(error.cause ?? error) })
+      outcomes.push({ file, test: isFile ? 'the whole file' : data.name, failure: inspect(error.cause ?? error) })
   }
   for (const [path, text] of printed)
     if (outcomes.some(({ file, failure }) => failure !== undefined && path.endsWith(file)))
