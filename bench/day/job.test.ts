@@ -1,3 +1,4 @@
+/** The seeded jobs, and the check that a contender has run them. Nothing is timed here. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { checkExecutions, drawJobs, type Execution, FUNCTIONS, idealMs } from './job.ts'
