@@ -1,3 +1,4 @@
+/** Which errors of background tasks are counted and logged. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BackgroundErrors, ignoreStop } from './background-errors.ts'
@@ -48,4 +49,13 @@ test('after the end only a bug is heard of', () => {
 test('a wait ignores only its stop', () => {
   ignoreStop(new CardumenError('cancelled', 'It was stopped.'))
   assert.throws(() => ignoreStop(new CardumenError('option-invalid', 'No such time.')), { code: 'option-invalid' })
+})
+
+test('the error of a remote handler is judged by its cause', () => {
+  const { background } = observed()
+  for (const code of ['engine-failed', 'too-large'] as const) {
+    const cause = new CardumenError(code, 'It failed.')
+    background.report('call', new CardumenError('handler-failed', 'It threw.', { cause }), ['engine-failed'])
+  }
+  assert.equal(background.count, 1)
 })

@@ -69,7 +69,9 @@ export function reportAs(
 /** @throws the error itself, if it is not a CardumenError. */
 export function isUnexpected(error: unknown, expected: readonly ErrorCode[]): error is CardumenError {
   if (!isCardumenError(error)) throw error
-  return !stopCodes.includes(error.code) && !expected.includes(error.code)
+  // A member that was called may have met the outage, or may be stopping.
+  const { code } = error.code === 'handler-failed' && isCardumenError(error.cause) ? error.cause : error
+  return !stopCodes.includes(code) && !expected.includes(code)
 }
 
 /** For the `catch` of a wait that fails only when it is stopped. */

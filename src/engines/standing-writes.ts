@@ -4,7 +4,7 @@
  * The thread probes the main thread while any write stands. It counts its own ticks instead of time, so a process that was
  * stopped as a whole blames nothing. Each write has a state in shared memory, which decides a race between the two threads.
  */
-import { reportFromThread } from './engine-thread.ts'
+import type { ErrorCode } from '../base/error-codes.ts'
 import { engineOutage } from '../base/temporary-errors.ts'
 import { blockedMsMin, type StandingWrite, type Transaction, withLastValue } from '../platform/engine.ts'
 
@@ -12,6 +12,8 @@ const ticksUntilBlocked = 4
 const [standing, suspended, made, cancelled] = [0, 1, 2, 3]
 /** The state is followed by the length of the value that was set, or -1, and by that value. */
 const valueAt = 2 * Int32Array.BYTES_PER_ELEMENT
+
+type OnError = (task: string, error: unknown, expected: readonly ErrorCode[]) => void
 
 export type StandingRequest =
   | { readonly kind: 'stand'; readonly transaction: Transaction; readonly state: Int32Array }
@@ -63,6 +65,7 @@ export class SharedStandingWrite implements StandingWrite {
 
 /** The side of the engine's thread. */
 export class StandingWrites {
+  readonly #onError: OnError
   readonly #report: (report: StandingReport) => void
   readonly #write: (transaction: Transaction) => Promise<unknown>
   readonly #writes = new Map<Int32Array, Transaction>()
@@ -71,7 +74,12 @@ export class StandingWrites {
   #ticksSinceProbe: number | undefined
 
   /** @param write - is called again at the next tick if it rejects while the event loop is still blocked. */
-  constructor(report: (report: StandingReport) => void, write: (transaction: Transaction) => Promise<unknown>) {
+  constructor(
+    report: (report: StandingReport) => void,
+    write: (transaction: Transaction) => Promise<unknown>,
+    onError: OnError,
+  ) {
+    this.#onError = onError
     this.#report = report
     this.#write = write
   }
@@ -94,7 +102,7 @@ export class StandingWrites {
       const length = Atomics.load(state, 1)
       const value = length < 0 ? undefined : new Uint8Array(state.buffer, valueAt, length).slice()
       this.#write(value === undefined ? transaction : withLastValue(transaction, value)).catch((error: unknown) => {
-        reportFromThread('write for a blocked event loop', error, engineOutage)
+        this.#onError('write for a blocked event loop', error, engineOutage)
         this.onRequest({ kind: 'stand', state, transaction })
       })
     }

@@ -66,6 +66,7 @@ class LeaseThread {
   readonly #standing = new StandingWrites(
     (report) => this.#report(report),
     (transaction) => this.#write(transaction),
+    reportFromThread,
   )
   #answered: Promise<void> = Promise.resolve()
 

@@ -62,6 +62,7 @@ class LeaseThread {
   readonly #standing = new StandingWrites(
     (report) => this.#report(report),
     (transaction) => this.#write(transaction),
+    reportFromThread,
   )
   readonly #leases = new Map<LeaseId, OwnLease>()
   /** By id: the beat of another member's lease, since when it is known, and when the lease ends unless it changes. */

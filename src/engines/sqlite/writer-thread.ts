@@ -10,7 +10,15 @@ import { setPriority } from 'node:os'
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { ownIdentity } from '../../os/process-life.ts'
 import type { Transaction } from '../../platform/engine.ts'
-import { errorOf, type Failure, packAnswer, type Report, type Request, type RequestedTask } from '../engine-thread.ts'
+import {
+  errorOf,
+  type Failure,
+  packAnswer,
+  type Report,
+  reportFromThread,
+  type Request,
+  type RequestedTask,
+} from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { unpackTransactions } from '../packed-transactions.ts'
 import { StandingWrites } from '../standing-writes.ts'
@@ -49,6 +57,7 @@ class WriterThread {
   readonly #standing = new StandingWrites(
     (report) => this.#report(report),
     async (transaction) => this.#write(transaction),
+    reportFromThread,
   )
   #fileCheckedMs = monotonicMs()
   #ticker: NodeJS.Timeout | undefined
