@@ -25,6 +25,7 @@ export const synonyms: Readonly<Record<string, string>> = {
   approval: 'human in the loop',
   cancel: 'abort, terminate',
   'time limit': 'timeout',
+  configuration: 'config, dotenv, env var',
   retention: 'ttl, purge, prune',
   key: 'deduplication, dedupe, unique',
   value: 'payload, serialisation',

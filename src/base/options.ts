@@ -64,7 +64,7 @@ function guessFor(given: string, names: readonly string[]): string | undefined {
 }
 
 /** Levenshtein's distance. */
-function editDistance(left: string, right: string): number {
+export function editDistance(left: string, right: string): number {
   let above = Array.from({ length: right.length + 1 }, (_, column) => column)
   for (let line = 0; line < left.length; line++) {
     const row = [line + 1]

@@ -76,6 +76,8 @@ class Daemon {
   #system: System | undefined
   /** From the moment it leaves a drained host until it joins again. */
   #isDrained = false
+  /** If its system is gone afterwards, the daemon waits for the restore: a new system would be in the way. */
+  #hasJoined = false
 
   constructor(options: DaemonOptions, folder: string) {
     this.#options = options
@@ -136,7 +138,9 @@ class Daemon {
       tags: { daemon: 1, threads, ...(lent && { lent: 1 }), ...(cache && { disk: 'cache' }) },
       signal: this.stopped,
       rejoin: false,
+      create: this.#hasJoined ? false : undefined,
     })
+    this.#hasJoined = true
     this.#system = system
     const { ended } = system
     try {

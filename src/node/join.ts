@@ -49,6 +49,7 @@ import { UnixTcpNetwork } from './platform/unix-tcp-network.ts'
 import {
   engineAddressOf,
   engineVariable,
+  hasState,
   hostNameVariable,
   hostVariableNames,
   isEnrolled,
@@ -60,9 +61,10 @@ import {
   type SystemLocation,
   variablesFor,
 } from './state-folder.ts'
-import { type Logger, logOf, type MemberLog } from './logger.ts'
+import { type Logger, logOf } from './logger.ts'
 import type { MountOptions } from './mount/mount.ts'
 import { drawMemberName } from './member-name.ts'
+import { createsByDefault, warnOfImplicitSqlite, warnOfMisspeltVariables, warnOfSystemName } from './settings.ts'
 import { rejoiningOf } from './rejoining.ts'
 import { type JoinSite, joinSite } from './reloads/join-site.ts'
 import { joinShared, noteServed } from './reloads/joins.ts'
@@ -77,6 +79,7 @@ const optionNames = [
   'engine',
   'password',
   'contents',
+  'create',
   'signal',
   'network',
   'tags',
@@ -102,6 +105,11 @@ export interface JoinOptions extends SystemLocation {
    * the hosts' `disks`. Default: `CARDUMEN_CONTENTS`, else what the system chose last, else the database or the disks.
    */
   readonly contents?: string | undefined
+  /**
+   * With false, joining fails with `system-absent` where there is no system, as at a wrong address or before a restore.
+   * Default: true, unless `CARDUMEN_CREATE` is `no`.
+   */
+  readonly create?: boolean | undefined
   /** Cancels joining. */
   readonly signal?: Signal
   /**
@@ -137,16 +145,20 @@ export interface JoinOptions extends SystemLocation {
  * the member that is there already, unless the options ask for a different one. A call that a dev server evaluates again
  * gets the member that it got before.
  * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
- * `release-mismatch`, `capability-invalid` (in the capabilities that the process was started with); with PostgreSQL or etcd also `engine-failed`,
+ * `system-absent`, `release-mismatch`, `capability-invalid` (in the capabilities that the process was started with); with PostgreSQL or etcd also `engine-failed`,
  * `engine-refused` and `option-invalid`; in a user process, `right-missing`.
  */
 export async function join(options: JoinOptions = {}): Promise<System> {
+  // The text is not repeated, since it may have a password.
+  if (typeof options === 'string')
+    throw new CardumenError('option-invalid', 'join takes an object with options: write join({ engine: url }).')
   warnOfUnknownOptions('join', options, optionNames)
   checkFlag('rejoin', options.rejoin)
+  checkFlag('create', options.create)
   const scoped = systemScope.getStore()
   const { signal } = options
   const isPlain = optionNames.every(
-    (name) => ['signal', 'rejoin', 'logger'].includes(name) || options[name] === undefined,
+    (name) => ['signal', 'create', 'rejoin', 'logger'].includes(name) || options[name] === undefined,
   )
   if (scoped === undefined || !isPlain) guardedCalls.join()
   if (scoped !== undefined && (isPlain || agree(options, locationAt(scoped.stateFolder), scoped.stateFolder)))
@@ -168,11 +180,6 @@ function memberKeyOf(options: JoinOptions): string {
   const rights = capabilities && Object.entries(capabilities).map(([key, each]) => [key, Capability.toText(each)])
   const folder = stateFolderOf(options)
   return JSON.stringify([folder, name, engine, contents, network, tags, leaseTtlMs, release, rejoin, rights])
-}
-
-/** For commands that only look: like `join`, but a database without a system fails with `system-absent`. */
-export function joinWithoutCreating(options: JoinOptions): Promise<System> {
-  return outsideRequests(() => joinNow({ ...options, creates: false }))
 }
 
 /**
@@ -204,10 +211,11 @@ function agree(given: JoinOptions, own: JoinOptions, folder: string): boolean {
     'system',
     'signal',
     'contents',
+    'create',
     'rejoin',
     'logger',
     'password',
-    ...(isPostgresAddress(given.engine) ? ['engine'] : []),
+    ...(isPostgresAddress(given.engine) || (given.engine === 'sqlite' && !own.engine) ? ['engine'] : []),
   ]
   const others = optionNames.filter((name) => !inFolder.includes(name))
   if (others.some((name) => given[name] !== undefined && given[name] !== own[name])) return false
@@ -251,7 +259,14 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
   const enrolment = await hostOf(folder)
   // A command prints its own errors, and a job thread's member has one beside it that tells the same.
   const isQuiet = thread?.owner !== undefined || options.tags?.['command'] !== undefined
-  const engineOptions = { ...options, password, warn: isQuiet ? undefined : log.warn }
+  // The process that has started this member has chosen its system, and has had the warnings.
+  const isStarted = thread?.owner !== undefined || text !== undefined || options.tags?.['daemon'] !== undefined
+  if (!isStarted) warnOfMisspeltVariables()
+  const takesWork = !isQuiet || options.tags?.['command'] === 'up'
+  if (!isStarted && takesWork && address === undefined && enrolment === undefined)
+    warnOfImplicitSqlite(options, folder, log)
+  const create = thread?.owner === undefined && options.create
+  const engineOptions = { ...options, create, password, warn: isQuiet ? undefined : log.warn }
   const opening = openEngine(folder, enrolment, engineOptions)
   const loading = import('../services/wiring.ts')
   loading.catch(() => undefined)
@@ -296,7 +311,7 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
                 ...engineOptions,
                 engine: address ?? '',
                 signal: stopped,
-                creates: false,
+                create: false,
                 warn: (text) => (hasJoined() ? engineOptions.warn?.(text) : undefined),
               }),
             enter: async (next) => await Member.join((await platformOf(next, location)).platform, { ...options, name }),
@@ -381,13 +396,6 @@ async function platformOf(
   return { platform, host }
 }
 
-function warnOfSystemName({ system = process.env['CARDUMEN_SYSTEM'] }: JoinOptions, { warn }: MemberLog): void {
-  if (!system || system === 'main' || isPostgresFolder(system)) return
-  warn(
-    `The name of the system, ${JSON.stringify(system)}, is ignored: in PostgreSQL, ?schema=NAME in the URL selects a system.`,
-  )
-}
-
 async function localNetwork(stateFolder: string, kind: 'unix' | 'tcp'): Promise<Network> {
   const reopen = (): Promise<string> => openSocketFolder(stateFolder)
   // Confined code has no access to the folder of the sockets.
@@ -425,9 +433,7 @@ export async function hostOf(folder: string): Promise<HostFile | undefined> {
   return isEnrolled(folder) ? (await import('./hosts/host-file.ts')).enrolledHost(folder) : undefined
 }
 
-interface EngineOptions extends Pick<JoinOptions, 'engine' | 'signal'> {
-  /** Whether a system that is missing from PostgreSQL is created. Default true. */
-  readonly creates?: boolean
+interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'> {
   /** Gets a line when PostgreSQL begins to keep the engine from working, and when that has passed. */
   readonly warn?: ((text: string) => void) | undefined
   readonly password?: Password | SharedPassword | undefined
@@ -439,7 +445,7 @@ export async function openEngine(
   host: HostFile | undefined,
   options: EngineOptions = {},
 ): Promise<Engine> {
-  const { signal, creates, password, ...location } = options
+  const { signal, create: creates = createsByDefault(), password, ...location } = options
   const address = engineAddressOf(location) ?? host?.engine.address
   if (isPostgresAddress(address)) {
     const { openPostgresEngine } = await import('../engines/postgres/postgres-engine.ts')
@@ -449,9 +455,13 @@ export async function openEngine(
     throw new CardumenError('option-invalid', `${folder} belongs to a system in PostgreSQL, but there is no URL.`, {
       hint: `Give it in ${engineVariable}, or in the option engine.`,
     })
+  if (address === undefined && !creates && !hasState(folder))
+    throw new CardumenError('system-absent', `There is no system in ${folder}, and this process may not create one.`, {
+      hint: `Check ${engineVariable} and CARDUMEN_HOME. To create it, join once without create: false and CARDUMEN_CREATE=no.`,
+    })
   if (address === undefined) return await openSqliteEngine({ folder, signal })
   const { openHostEngine, openUnenrolledEngine } = await import('./hosts/host-engine.ts')
-  if (host === undefined) return await openUnenrolledEngine(folder, address, signal)
+  if (host === undefined) return await openUnenrolledEngine(folder, address, signal, creates)
   return await openHostEngine(folder, { ...host, engine: { ...host.engine, address } }, signal)
 }
 

@@ -34,7 +34,7 @@ const postgresFolderName = /^postgres-[0-9a-f]{12}$/
 export interface SystemLocation {
   /**
    * The URL of a system in PostgreSQL, such as `postgres://app:secret@db/shop`; default `CARDUMEN_ENGINE`. Without either, or if
-   * it is empty, the state folder decides: SQLite, or the etcd in which it is enrolled.
+   * it is empty, the state folder decides: SQLite, or the etcd in which it is enrolled. `sqlite` chooses SQLite on purpose.
    *
    * It may also be the address of a system in etcd, such as `etcd://a:2379,b:2379/shop`. On an enrolled host that replaces the
    * stored endpoints. Elsewhere etcd must need no password, and all members must be on this machine.
@@ -71,14 +71,18 @@ export function locationOf({ home, system, engine, password }: SystemLocation): 
  */
 export function engineAddressOf({ engine }: SystemLocation): string | undefined {
   const address: unknown = engine ?? process.env[engineVariable] ?? ''
-  if (address === '') return undefined
+  if (address === '' || address === 'sqlite') return undefined
   if (typeof address === 'string' && (isPostgresAddress(address) || /^etcd\b/.test(address))) return address
   // The text is not repeated, since a password in a malformed URL cannot be recognised.
   throw new CardumenError(
     'option-invalid',
-    `${engine === undefined ? engineVariable : 'The option engine'} is not valid: it must begin with postgres://, postgresql:// or etcd://.`,
+    `${engine === undefined ? engineVariable : 'The option engine'} is not valid: it must begin with postgres://, postgresql:// or etcd://, or be "sqlite".`,
     { hint: 'Write it as postgres://USER:PASSWORD@HOST:5432/DATABASE, without quotes or spaces around it.' },
   )
+}
+
+export function choosesSqlite({ engine = process.env[engineVariable] }: SystemLocation): boolean {
+  return engine === 'sqlite'
 }
 
 /** Like `engineAddressOf`, but undefined unless the engine is PostgreSQL. */
@@ -96,14 +100,20 @@ export function locationAt(stateFolder: string): { readonly home: string; readon
 export function variablesFor(stateFolder: string, address?: string): Record<string, string> {
   const { home, system } = locationAt(stateFolder)
   const hasEngine = address !== undefined || engineVariable in process.env
-  return { CARDUMEN_HOME: home, CARDUMEN_SYSTEM: system, ...(hasEngine && { [engineVariable]: address ?? '' }) }
+  const engine = address ?? (choosesSqlite({}) && !isHostFolder(stateFolder) ? 'sqlite' : '')
+  return { CARDUMEN_HOME: home, CARDUMEN_SYSTEM: system, ...(hasEngine && { [engineVariable]: engine }) }
 }
 
 export function stateFolderOf(options: SystemLocation): string {
   const url = postgresAddressOf(options)
   if (url !== undefined) return postgresFolderOf(options, url)
   const { own, shared } = candidatesOf(options)
-  return shared !== undefined && isEnrolled(shared) && !hasState(own) ? shared : own
+  const folder = shared !== undefined && isEnrolled(shared) && !hasState(own) ? shared : own
+  if (choosesSqlite(options) && isEnrolled(folder))
+    throw new CardumenError('option-invalid', `The engine is set to "sqlite", but ${folder} is enrolled in etcd.`, {
+      hint: `Remove ${engineVariable} or the option engine, or choose another state folder with CARDUMEN_HOME.`,
+    })
+  return folder
 }
 
 /** Where `init` and `join` enrol: in the project; with `global`, or outside any project, in the user's home. */

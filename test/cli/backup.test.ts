@@ -21,7 +21,7 @@ describe('backup and restore', () => {
     assert.equal(refused.code, 1)
     assert.match(
       refused.stderr,
-      /^error \[state-in-use\]: Members are running in .*\nnext: Stop them first: "cardumen down"/,
+      /^System: .*\nerror \[state-in-use\]: Members are running in .*\nnext: Stop them first: "cardumen down"/,
     )
     assert.match((await sandbox.run(['ls'])).stdout, /after/)
 
@@ -37,14 +37,14 @@ describe('backup and restore', () => {
     writeFileSync(replaced, bytes.with(bytes.lastIndexOf('/after') + 1, 0x62))
     assert.match(
       (await sandbox.run(['restore', replaced])).stderr,
-      /^error \[state-damaged\]: .* does not match its SHA-256/,
+      /^System: .*\nerror \[state-damaged\]: .* does not match its SHA-256/,
     )
   })
 
   const wrong: readonly (readonly [args: readonly string[], code: number, text: RegExp])[] = [
-    [['backup', 'new.db'], 3, /^error \[system-absent\]: There is no system state in .*home\/main\.\n/],
-    [['restore', 'absent.db'], 2, /^error \[option-invalid\]: absent\.db does not exist\.\n/],
-    [['restore', '.'], 2, /^error \[option-invalid\]: \. is not a file\.\n/],
+    [['backup', 'new.db'], 3, /^System: .*\nerror \[system-absent\]: There is no system state in .*home\/main\.\n/],
+    [['restore', 'absent.db'], 2, /^System: .*\nerror \[option-invalid\]: absent\.db does not exist\.\n/],
+    [['restore', '.'], 2, /^System: .*\nerror \[option-invalid\]: \. is not a file\.\n/],
     [['restore'], 2, /missing required argument 'file'/],
   ]
   it('say what is wrong, and begin no state', async () => {

@@ -11,7 +11,7 @@ describe('the commands of collection', () => {
     await using sandbox = new Sandbox()
     const done = async (...args: string[]): Promise<string> => {
       const { code, stdout, stderr } = await sandbox.run(args)
-      assert.deepEqual([code, stderr], [0, ''], args.join(' '))
+      assert.deepEqual([code, stderr.replace(/^System: .*\n/, '')], [0, ''], args.join(' '))
       return stdout
     }
     const system = await sandbox.member('writer')

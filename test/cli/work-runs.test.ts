@@ -173,7 +173,7 @@ it('purges ended runs with all of their rows, and failed ones only on request', 
   assert.match(await workRuns(box, 'c --purge', 1), /run-unknown/)
   assert.match(await workRuns(box, 'ab --purge', 1), /ab: not purged/)
   assert.equal(await workRuns(box, '--purge --older-than 1h --json'), '{"purged":0}\n')
-  assert.match(await workRuns(box, '--purge'), /^Purged 1 run\.\nKept 1 failed run/)
+  assert.match(await workRuns(box, '--purge'), /^Purged 1 run\.\nSystem: .*\nKept 1 failed run/)
   assert.deepEqual(await keys(), ['ab', 'b'])
   await waiting.cancel({ force: true })
   await workRuns(box, 'b --purge')

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import pg from 'pg'
 import { revision } from '../../src/base/identifiers.ts'
+import { connect } from '../../src/node/client/connect.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { bytes, failsWith, WatchReader } from '../conformance/engine-assertions.ts'
@@ -77,6 +78,34 @@ describe('PostgreSQL as others have set it up', needsPostgres, () => {
     assert.ok((await later.put('token', bytes('y'))) > lost)
     assert.deepEqual((await later.get('kept'))?.value, value)
     await failsWith(earlier.get('token'), 'state-damaged')
+  })
+
+  it('a dump that is loaded over a new system stops its engines, and does not open', async () => {
+    const address = `${server.url}?schema=mixed`
+    const file = join(server.folder, 'mixed.sql')
+    await (await open(address)).close()
+    await server.run('pg_dump', '-n', 'mixed', '-f', file, server.url)
+    await server.sql('drop schema mixed cascade')
+    await using client = connect({ engine: address, create: false })
+    await failsWith(client.runs.get('order').describe(), 'system-absent')
+    await using restarted = await open(address)
+    await server.run('psql', '-f', file, server.url)
+    await assert.rejects(restarted.put('accepted', value), /A dump was loaded over another system/)
+    await assert.rejects(open(address), { code: 'state-damaged', hint: /empty database/ })
+  })
+
+  it('a dump opens only when all of it is loaded', async () => {
+    const address = `${server.url}?schema=loading`
+    const file = join(server.folder, 'loading')
+    await (await open(address)).close()
+    await server.run('pg_dump', '-n', 'loading', '-Fc', '-f', file, server.url)
+    await server.sql('drop schema loading cascade')
+    for (const section of ['pre-data', 'data']) {
+      await server.run('pg_restore', '--section', section, '-d', server.url, file)
+      await failsWith(open(address), 'state-damaged')
+    }
+    await server.run('pg_restore', '--section', 'post-data', '-d', server.url, file)
+    await works(address)
   })
 
   it("all members of the schema's owner can use the system, whichever has created it", async () => {

@@ -108,7 +108,7 @@ describe('three hosts', slowWithEtcd, () => {
       await store('/signals', { 'recipe.sh': 'trap "exit 7" TERM; echo ready >&2; sleep 600 & wait' })
       const shell = a.start(['shell', '/signals', '-c', 'exec cardumen-sh recipe.sh'])
       const ending = ended(shell)
-      shell.stderr?.once('data', () => shell.kill('SIGTERM'))
+      shell.stderr?.on('data', (text) => String(text).includes('ready') && shell.kill('SIGTERM'))
       assert.equal((await ending).code, 7)
     })
 

@@ -23,6 +23,18 @@ export interface Outcome {
 
 export const corrections: readonly Correction[] = [
   {
+    file: 'test/cli/work-queues.test.ts',
+    test: 'lists, shows, pauses and resumes queues, and retries and cancels their jobs',
+    failure: /System: SQLite in/,
+    changelog: 'name their system on stderr',
+  },
+  {
+    file: 'test/cli/work-runs.test.ts',
+    test: 'purges ended runs with all of their rows, and failed ones only on request',
+    failure: /System: SQLite in/,
+    changelog: 'name their system on stderr',
+  },
+  {
     file: 'test/testing/mocks.test.ts',
     test: 'is refused at the end if no such path has it, unless it is optional or no real code has run',
     failure: /Missing expected rejection/,

@@ -67,9 +67,9 @@ async function failed(error: unknown): Promise<RecipeEnd> {
 /** Without a membership it gives up its socket, so that the next attempt starts another placer. */
 async function join(): Promise<System> {
   const { commandTag } = await import('../../admin/members.ts')
-  const { joinWithoutCreating } = await import('../../node/join.ts')
+  const { join: joinSystem } = await import('../../node/join.ts')
   const { locationAt } = await import('../../node/state-folder.ts')
-  const joined = joinWithoutCreating({ ...locationAt(stateFolder), tags: { [commandTag]: 'sh' } })
+  const joined = joinSystem({ ...locationAt(stateFolder), create: false, tags: { [commandTag]: 'sh' } })
   const stopListening = (): void => void server.close()
   joined.then((system) => system.ended).then(stopListening, stopListening)
   return await joined

@@ -7,6 +7,7 @@ import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { EmptiedJob } from '../../services/durable/queues/client.ts'
 import type { EndedJob, FailedJob, Queue, QueueDescription } from '../../services/durable/types.ts'
+import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, chosenAction, defineCommand, option, repeated } from '../shell/command.ts'
 import { countColumn, errorFacts, printByPath, printFacts, timeText, valueText } from '../shell/facts.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -73,6 +74,7 @@ export const queuesCommand = defineCommand({
     const isBulk = action === 'retry' || action === 'cancel' || action === 'empty' || action === 'clean'
     if (options.dryRun && !isBulk) throw usageError('--dry-run needs --retry, --cancel, --empty or --clean.')
     if (path !== undefined) checkedPath(path)
+    if (action === 'clean') await announceSystem(options)
     await using system = await joinExisting(options)
     if (path === undefined) return await list(await system.internals.queues.all(), isJson)
     const { capability } = await system.internals.resources.existing(path, ['queue'])

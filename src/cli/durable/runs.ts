@@ -16,6 +16,7 @@ import {
   type RunSummary,
   type StepDescription,
 } from '../../services/durable/types.ts'
+import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, option, type OptionsOf, timeOption, wholeNumber } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { errorFacts, printFacts, timeText, valueText } from '../shell/facts.ts'
@@ -132,8 +133,10 @@ export const runsCommand = defineCommand({
     '0 done, 1 the run does not exist or its state does not allow the change, 2 wrong usage, 3 there is no system.',
   async run(options, key: string | undefined) {
     checkUsage(options, key)
-    if (options.purge)
+    if (options.purge) {
+      await announceSystem(options)
       return await (await import('./purge-runs.ts')).purge(options, filterOf(options), key && keyOfText(key))
+    }
     if (key !== undefined && (options.events ?? options.logs)) {
       await using system = await joinExisting(options)
       return await (options.events ? printEvents : printLog)(system.runs.get(key), options)

@@ -10,6 +10,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
 import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/state-folder.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
+import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { signalExitCode } from '../shell/exit-code.ts'
 import { Interruption, onInterruption } from '../shell/interruption.ts'
@@ -23,6 +24,7 @@ export const mountCommand = defineCommand({
   inputs: [argument('<folder>', 'an empty or new folder on this machine')],
   examples: [['cardumen mount ~/shared', 'until Ctrl-C']],
   async run(options, folder: string) {
+    await announceSystem(options)
     const { Mount } = await import('../../node/mount/mount.ts')
     using interruption = new Interruption()
     const interrupted = once(interruption.signal, 'abort')
@@ -47,6 +49,7 @@ export const shellCommand = defineCommand({
     ['cardumen shell /projects/zlib -c make', 'one command'],
   ],
   async run(options, path?: string) {
+    await announceSystem(options)
     const { Mount } = await import('../../node/mount/mount.ts')
     await using mount = await Mount.private({ ...locationOf(options), onFailure: note })
     void mount.ended.then((wasAsked) => wasAsked || note('The mount has ended. Leave this shell, and start another.'))

@@ -1,6 +1,7 @@
 /** `cardumen collect`, `undelete`, `usage`, `verify` and `copies`. `collection.ts` and `copies.ts` do the work. */
 import { InvalidArgumentError } from 'commander'
 import { patternHelp } from '../../admin/path-text.ts'
+import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, jsonOption, option, timeOption, wholeNumber } from '../shell/command.ts'
 
 export const collectCommand = defineCommand({
@@ -27,6 +28,7 @@ export const collectCommand = defineCommand({
     ['cardumen collect --set-grace 30d', 'keep deleted files for a month'],
   ],
   async run(options) {
+    await announceSystem(options)
     await (await import('./collection.ts')).runCollection(options)
   },
 })

@@ -80,6 +80,7 @@ async function drain(folder: string, host: LocalHost, timeoutMs: number): Promis
   log(agentName, `stopping; draining for up to ${duration(timeoutMs)}`)
   const joining = {
     ...locationAt(folder),
+    create: false,
     tags: { command: 'host serve' },
     signal: AbortSignal.timeout(Math.min(timerMsMax, Math.ceil(Math.max(timeoutMs, engineTimeoutMs)))),
   }

@@ -25,9 +25,10 @@ const servingCommands: ReadonlySet<unknown> = new Set(['dav', 'export', 'gateway
 /** @throws CardumenError `system-absent`, `state-unwritable`, and the errors of `join`. */
 export async function joinExisting(options: StandardOptions, signal?: AbortSignal): Promise<System> {
   existingFolderOf(options)
-  const { joinWithoutCreating } = await import('../../node/join.ts')
-  const system = await joinWithoutCreating({
+  const { join } = await import('../../node/join.ts')
+  const system = await join({
     ...locationOf(options),
+    create: false,
     ...(signal && { signal }),
     tags: { [commandTag]: options.command },
   })
@@ -50,7 +51,7 @@ export function joinUnlessFull(options: StandardOptions): Promise<System | undef
 export async function openExisting(options: StandardOptions): Promise<Engine> {
   const folder = existingFolderOf(options)
   const { hostOf, openEngine } = await import('../../node/join.ts')
-  return await openEngine(folder, await hostOf(folder), { ...locationOf(options), creates: false })
+  return await openEngine(folder, await hostOf(folder), { ...locationOf(options), create: false })
 }
 
 function existingFolderOf(options: StandardOptions): string {

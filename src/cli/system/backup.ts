@@ -9,6 +9,7 @@ import type { BackedUp, Restored } from '../../engines/sqlite/backup.ts'
 import type { HostLocationOptions } from '../../node/hosts/host-location.ts'
 import type { PackingOptions } from '../../node/hosts/moving/backup-contents.ts'
 import { engineAddressOf, hasState, isEnrolled, stateFolderOf } from '../../node/state-folder.ts'
+import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, jsonOption, option, type StandardOptions } from '../shell/command.ts'
 import { adviseNewHost, engineCaOption, passwordOption, hostLocationOptions } from '../hosts/host-options.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -52,6 +53,7 @@ export const backupCommand = defineCommand({
   ],
   async run(given, file: string) {
     const options = { ...given, engine: addressIn('--engine', given.engine) ?? engineAddressOf({}) }
+    await announceSystem(options)
     const { backUpWithContents } = await import('../../node/hosts/moving/backup-contents.ts')
     const joining = { ...options, tags: { [commandTag]: options.command } }
     const copied = await withProgress((copying) =>
@@ -97,6 +99,7 @@ export const restoreCommand = defineCommand({
     const folder = stateFolderOf({ ...options, engine })
     const isEtcd = engine === undefined ? isEnrolled(folder) : !isPostgresAddress(engine)
     if (!isEtcd) refuseEnrolment(options)
+    await announceSystem({ ...options, engine })
     const restored = await withProgress(async (copying): Promise<Restored & { readonly engine?: string }> => {
       const all = { ...options, ...copying, folder, onNote: note, revives: options.engine !== undefined }
       if (isEtcd || engine !== undefined)
@@ -147,6 +150,8 @@ export const migrateCommand = defineCommand({
     if (!isEtcd) refuseEnrolment(options)
     const folderOf = (engine = ''): string =>
       stateFolderOf({ ...options, engine: isPostgresAddress(engine) ? engine : '' })
+    const target = to === 'sqlite' ? folderOf() : to
+    await announceSystem({ ...options, engine: from ?? '' }, target)
     const folder = from === undefined ? existingFolder(folderOf()) : folderOf()
     const { migrate } = await import('../../node/hosts/moving/migration.ts')
     const migrated = await withProgress((copying) =>

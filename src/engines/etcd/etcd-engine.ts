@@ -45,6 +45,8 @@ export interface EtcdOptions extends EtcdAccess {
   readonly signal?: Signal | undefined
   /** The system that must be there. Without it, any system is opened, and one is created if there is none. */
   readonly systemId?: string | undefined
+  /** If false, no system is created even without `systemId`. */
+  readonly creates?: boolean | undefined
   /** How long etcd is tried while opening, and for each request afterwards. Default 10,000. */
   readonly openTimeoutMs?: number | undefined
   readonly requestTimeoutMs?: number | undefined
@@ -65,7 +67,12 @@ export async function openEtcdEngine(options: EtcdOptions): Promise<EtcdEngine> 
   }
   signal?.addEventListener('abort', abandon)
   try {
-    const record = await openRecord(client, options.systemId, { signal, timeoutMs: options.openTimeoutMs })
+    const record = await openRecord(
+      client,
+      options.systemId,
+      { signal, timeoutMs: options.openTimeoutMs },
+      options.creates,
+    )
     makeFolder(folder)
     const data: LeaseThreadData = { access, token: client.token, record, folder, timeoutMs: options.requestTimeoutMs }
     thread = new EngineThread(siblingModule(import.meta.url, 'lease-thread'), data)

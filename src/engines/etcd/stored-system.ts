@@ -20,16 +20,17 @@ export interface OpenedRecord extends SystemRecord {
   readonly createdRevision: number
 }
 
-/** Reads the system's record; creates it if there is none and none is expected. */
+/** Reads the system's record. With `creates`, it creates one if there is none and none is expected. */
 export async function openRecord(
   client: EtcdClient,
   expectedId: string | undefined,
   options: CallOptions,
+  creates = true,
 ): Promise<OpenedRecord> {
   const { prefix, dataPrefix } = client.address
   const key = layoutOf(client.address).system
   let [found] = rangeAnswer(await client.call('KV/Range', range(key), options)).found
-  if (found === undefined && expectedId !== undefined) {
+  if (found === undefined && (expectedId !== undefined || !creates)) {
     const hint =
       'Check the address. If etcd has lost its data, restore a backup, or begin again after "cardumen host leave --force".'
     throw new CardumenError('system-absent', `There is no system under ${prefix} in etcd.`, { hint })

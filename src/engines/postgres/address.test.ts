@@ -97,6 +97,8 @@ describe('the address of a system in PostgreSQL', () => {
     [`db/shop?sslidentity=${encodeURIComponent(import.meta.filename)}`, /sslidentity cannot be opened/],
     ['db:0/shop', /port/],
     ['db/shop?schema=a";drop', /schema/],
+    ['db/shop?ssl=verify-full', /write sslmode=/],
+    ['db/shop?channel_binding=required', /channel_binding must be/],
     ['db/shop?sslmode=yes', /sslmode must be/],
     ['db/shop?sslmode=verify-ca', /needs a file/],
     ['db/shop?sslrootcert=absent.pem', /sslrootcert cannot be read/],

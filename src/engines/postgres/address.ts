@@ -8,9 +8,10 @@ import { existsSync, readFileSync } from 'node:fs'
 import { homedir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createSecureContext, getCACertificates } from 'node:tls'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { warnOnce } from '../../base/options.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import type { SharedPassword } from '../shared-password.ts'
+import { parametersOf, refuse } from './url-parameters.ts'
 
 const sslModes = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca', 'verify-full'] as const
 type SslMode = (typeof sslModes)[number]
@@ -59,8 +60,6 @@ type Parameters = (name: string) => string | undefined
 const schemaDefault = 'cardumen'
 /** A renewal that finds its server silent must reach the next one within the default lease. */
 const serverTimeoutMsDefault = 2_000
-const form = /^postgres(?:ql)?:\/\/(?:([^:/?@]*(?:@[^:/?@]*)??)(?::(.*))?@)?([^/?@]*)(?:\/([^?@]*))?(?:\?([^@]*))?$/is
-const serverForm = /^(?:\[([^\]]*)\]|([^:]*))(?::(\d*))?$/
 const variables: Readonly<Record<string, string>> = {
   dbname: 'PGDATABASE',
   channel_binding: 'PGCHANNELBINDING',
@@ -76,10 +75,10 @@ export function parsePostgresAddress(
   environment: NodeJS.ProcessEnv = process.env,
   password?: string | SharedPassword,
 ): PostgresAddress {
-  const given = parametersOf(text)
+  const { given, warnings } = parametersOf(text)
   const get: Parameters = (name) =>
     given.get(name) || environment[variables[name] ?? `PG${name.toUpperCase()}`] || undefined
-  const tls = tlsOf(get, /^(?:true|1|require)$/.test(given.get('ssl') ?? ''), environment)
+  const tls = tlsOf(get, isTlsSwitchedOn(given), environment)
   const servers = serversOf(get, tls.sslMode)
   const user = get('user') ?? userInfo().username
   const timeoutMs = Math.min(Number(get('connect_timeout')) * 1_000, 2 ** 31 - 1)
@@ -91,12 +90,14 @@ export function parsePostgresAddress(
     passwordFile: get('passfile'),
     options: get('options'),
     serverTimeoutMs: timeoutMs > 0 ? timeoutMs : serverTimeoutMsDefault,
-    isTlsDirect: get('sslnegotiation') === 'direct',
-    enableChannelBinding: get('channel_binding') === 'require',
+    isTlsDirect: choiceOf(get, 'sslnegotiation', ['postgres', 'direct']) === 'direct',
+    enableChannelBinding: choiceOf(get, 'channel_binding', ['disable', 'prefer', 'require']) === 'require',
   }
   const schema = schemaOf(given.get('schema') ?? '')
   const query = schema === schemaDefault ? '' : `?schema=${schema}`
   const label = `postgres://${encodeURIComponent(user)}@${servers.map(nameOf).join()}/${encodeURIComponent(config.database)}${query}`
+  for (const warning of warnings)
+    warnOnce('CARDUMEN_URL_PARAMETER', `The address of PostgreSQL ${warning}`, () => `It selects ${label}.`)
   return { servers, found: new Int32Array(new SharedArrayBuffer(4)), config, schema, label }
 }
 
@@ -105,20 +106,17 @@ export function nameOf({ host, port }: Server): string {
   return `${host.includes(':') ? `[${host}]` : encodeURIComponent(host)}:${port}`
 }
 
-/** As in libpq, `a:1,b:2` stands for `host=a,b&port=1,2`. */
-function parametersOf(text: string): Map<string, string> {
-  const malformed = (): never => refuse('it does not have the form of a URL')
-  // An "@" in a parameter such as user=ana@server is not the one that ends the password.
-  const url = text
-    .trim()
-    .replace(/(?<=[?&](?:user|password|options|ssl\w+)=)[^&]*/g, (value) => value.replaceAll('@', '%40'))
-  const [, user, password, list = '', dbname, query = ''] = form.exec(url) ?? malformed()
-  const servers = list.split(',').map((each) => serverForm.exec(each) ?? malformed())
-  const host = servers.map(([, inBrackets, name]) => inBrackets ?? name).join()
-  const port = servers.map((parts) => parts[3]).join()
-  const given = Object.entries({ user, password, host, port, dbname })
-  for (const [, name = '', value] of query.matchAll(/([^&=]+)=([^&]*)/g)) given.push([name, value])
-  return new Map(given.map(([name, value = '']) => [name, unescaped(value)]))
+function choiceOf(get: Parameters, name: string, choices: readonly string[]): string | undefined {
+  const value = get(name)
+  return value === undefined || choices.includes(value) ? value : refuse(`${name} must be one of ${choices.join(', ')}`)
+}
+
+/** Other drivers have `ssl`. It counts only without `sslmode`. */
+function isTlsSwitchedOn(given: ReadonlyMap<string, string>): boolean {
+  const value = given.get('ssl')?.toLowerCase() || 'false'
+  if (['true', '1', 'require', 'no-verify'].includes(value)) return true
+  if (given.get('sslmode') || ['false', '0', 'off', 'no', 'disable', 'allow', 'prefer'].includes(value)) return false
+  return refuse('ssl must be true or false; write sslmode=verify-full to check the server')
 }
 
 function serversOf(get: Parameters, sslMode: SslMode): Server[] {
@@ -207,22 +205,10 @@ function schemaOf(name: string): string {
 export const ownSchemaHint =
   'Cardumen needs a schema of its own, while Prisma\'s ?schema= names that of your tables. Give Cardumen the URL without that parameter, to use the schema "cardumen", or with ?schema=NAME for another.'
 
-/** A "%" that begins no escape stands for itself, as does "+". */
-function unescaped(text: string): string {
-  return text.replace(/(?:%[\da-f]{2})+/gi, (escapes) => Buffer.from(escapes.replaceAll('%', ''), 'hex').toString())
-}
-
 function fileOf(name: string, path: string | undefined): Buffer | undefined {
   try {
     return path === undefined ? undefined : readFileSync(path)
   } catch (error) {
     return refuse(`the file of ${name} cannot be read (${messageOf(error)})`)
   }
-}
-
-function refuse(
-  reason: string,
-  hint = 'An address looks like postgres://USER@HOST:5432/DATABASE?sslmode=require, with the password after USER and a colon.',
-): never {
-  throw new CardumenError('option-invalid', `The address of PostgreSQL is not valid: ${reason}.`, { hint })
 }

@@ -19,7 +19,26 @@ export const serverVersionMin = 14
 /** A database that was scaled to zero takes seconds to wake. */
 const openTimeoutMs = 30_000
 
-const tablesSql = engineTables + objectTable + stagingTable
+const mixedText = 'A dump was loaded over another system, so runs of the dump may be missing.'
+const mixedHint =
+  'Stop all members, and load the dump into an empty database. With CARDUMEN_CREATE=no, a member that restarts meanwhile creates no system.'
+/**
+ * `psql` and `pg_restore` skip each table in which a key of the dump exists already, and continue. The dump's row in
+ * `system` has a key of its own, so it does arrive. Closing the system then stops the members that are running.
+ */
+const dumpGuardSql = `
+create function @."close_if_mixed"() returns trigger language plpgsql as $$
+begin
+  update @.system set closed = '${mixedText} ${mixedHint}' where (select count(*) from @.system) > 1;
+  return null;
+end $$;
+create trigger close_if_mixed after insert on @.system execute function @."close_if_mixed"();
+`
+/** A restore adds the primary key of a table after its rows. A parallel one may fill `system` long before the others. */
+const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.gaps', '@.log', '@.leases', '@.content_parts', '@.staged']) t
+  where not exists (select from pg_index where indrelid = to_regclass(t) and indisprimary))`
+
+const tablesSql = engineTables + objectTable + stagingTable + dumpGuardSql
 export const routinesSql: string = engineRoutines + transferRoutines + stagingRoutines
 /** All earlier routines call their `head` first. With ours, they tell their clients of no commit before it is durable. */
 const earlierHeadsSql = ['head', 'head_2'].map(
@@ -76,20 +95,30 @@ export async function openSchema(database: Database, options: SchemaOptions = {}
 
 type SystemRow = { readonly id: string; readonly closed: string | null; readonly transfer: string | null }
 
-/** Also finds a system that is closed. @throws CardumenError `state-newer`, and the errors of the database. */
+/** Also finds a system that is closed. @throws CardumenError `state-newer`, `state-damaged`, and the errors of the database. */
 export async function readSystem(database: Database, options: QueryOptions): Promise<SystemRow | undefined> {
   const asking = { timeoutMs: openTimeoutMs, isRead: true, ...options }
   try {
-    const [found] = (
-      await database.query<SystemRow & { format: number }>(
-        'select id, format, closed, transfer from @.system',
-        [],
-        asking,
+    const { label } = database.address
+    const sql = `select id, format, closed, transfer, ${isLoadingSql} as "isLoading" from @.system`
+    const [found, second] = (await database.query<SystemRow & { format: number; isLoading: boolean }>(sql, [], asking))
+      .rows
+    if (found === undefined) return undefined
+    if (found.format > postgresFormat) {
+      const message = `The system at ${label} has format ${found.format}; this version reads format ${postgresFormat}.`
+      throw new CardumenError('state-newer', message, { hint: 'Use a newer version of Cardumen.' })
+    }
+    if (second !== undefined)
+      throw new CardumenError('state-damaged', `There are two systems at ${label}. ${mixedText}`, { hint: mixedHint })
+    if (found.isLoading)
+      throw new CardumenError(
+        'state-damaged',
+        `The system at ${label} lacks a table or a primary key, as it does while a dump is being loaded.`,
+        {
+          hint: 'Wait for the restore to finish. If it has failed, load the dump into an empty database.',
+        },
       )
-    ).rows
-    if (found === undefined || found.format <= postgresFormat) return found
-    const message = `The system at ${database.address.label} has format ${found.format}; this version reads format ${postgresFormat}.`
-    throw new CardumenError('state-newer', message, { hint: 'Use a newer version of Cardumen.' })
+    return found
   } catch (error) {
     // The table, the schema or a column is missing.
     if (['42P01', '3F000', '42703'].includes(sqlStateOf(error) ?? '')) return undefined

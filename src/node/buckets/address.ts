@@ -1,5 +1,6 @@
 /** Where a bucket is, from its address and the `AWS_*` variables. No error repeats the address, which may have a secret by mistake. */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { intendedName } from '../../base/misspelling.ts'
 
 const parameters = ['endpoint', 'region', 'pathStyle']
 
@@ -23,8 +24,13 @@ export function parseBucketAddress(address: string, variables: NodeJS.ProcessEnv
   if (!segments.every((segment) => /^(?!\.\.?$)[\w.-]+$/.test(segment)))
     throw invalid('the names in a prefix have letters, digits, ".", "_" and "-"')
   const given = new URLSearchParams(query)
-  if (!given.keys().every((name) => parameters.includes(name)))
-    throw invalid(`its parameters are ${parameters.join(', ')}`)
+  for (const name of given.keys()) {
+    if (parameters.includes(name)) continue
+    const meant = intendedName(name, parameters)
+    throw invalid(
+      meant ? `it has the parameter "${name}"; write "${meant}"` : `its parameters are ${parameters.join(', ')}`,
+    )
+  }
 
   const region = given.get('region') ?? (variables['AWS_REGION'] || variables['AWS_DEFAULT_REGION'] || 'us-east-1')
   if (!/^[\w-]+$/.test(region)) throw invalid('the region has letters, digits and "-", as in eu-west-1')
@@ -41,6 +47,15 @@ export function parseBucketAddress(address: string, variables: NodeJS.ProcessEnv
   const base = `${endpoint.protocol}//${[host, ...folders.filter((folder) => folder !== '')].join('/')}/`
   if (!URL.canParse(base)) throw invalid('an endpoint that is an IP address needs pathStyle=true')
   return { name: `s3://${[bucket, ...segments].join('/')}`, region, base }
+}
+
+/** For an address that is being chosen. One that a system has stored with these mistakes must still open. @throws CardumenError `option-invalid`. */
+export function checkBucketQuery(address: string): void {
+  const given = new URLSearchParams(/\?.*/s.exec(address)?.[0])
+  for (const name of parameters) {
+    if (/[?;#]\w+=/.test(given.get(name) ?? '')) throw invalid('write "&" between its parameters')
+    if (new Set(given.getAll(name)).size > 1) throw invalid(`it has two values for "${name}"`)
+  }
 }
 
 export function awsEndpoint(service: 's3' | 'sts', region: string): string {

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { temporaryFolder } from '../../../test/support/temporary-folder.ts'
-import { parseBucketAddress } from './address.ts'
+import { checkBucketQuery, parseBucketAddress } from './address.ts'
 import { Bucket } from './bucket.ts'
 import { isContainerEndpoint } from './credentials.ts'
 
@@ -251,4 +251,11 @@ describe('the endpoint of a container', () => {
     await assert.rejects(bucket.remove('a'), { code: 'store-failed', message: /must use HTTPS/ })
     assert.equal(server.requests.length, 0)
   })
+})
+
+it('an address that loses a parameter cannot be chosen, but opens if it was stored', () => {
+  for (const address of ['s3://shop?endpoint=http://minio?region=auto', 's3://shop?region=a&region=b']) {
+    assert.throws(() => checkBucketQuery(address), { code: 'option-invalid' })
+    assert.equal(parseBucketAddress(address, {}).name, 's3://shop')
+  }
 })

@@ -3,7 +3,7 @@ import { CardumenError, invalidOption, withLastError } from '../../base/cardumen
 import { Lazy } from '../../base/lazy.ts'
 import { functionsByName } from '../../base/logged.ts'
 import { checkRelease } from '../../base/name.ts'
-import { checkOptionNames } from '../../base/options.ts'
+import { checkFlag, checkOptionNames } from '../../base/options.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import { type Password, sharePassword } from '../../engines/shared-password.ts'
 import type { Engine } from '../../platform/engine.ts'
@@ -21,6 +21,8 @@ export interface ConnectOptions {
   readonly engine?: string | undefined
   /** In place of the URL's. A function is called for each new connection, so it can return short-lived tokens. */
   readonly password?: Password | undefined
+  /** With false, calls fail with `system-absent` while there is no system. Default: true, unless `CARDUMEN_CREATE` is `no`. */
+  readonly create?: boolean | undefined
   /** As for `join`; it counts for modules. Default: `CARDUMEN_RELEASE`. */
   readonly release?: string | undefined
 }
@@ -47,7 +49,8 @@ export interface ThinSystem extends AsyncDisposable {
  * @throws CardumenError `option-invalid`, `name-invalid`. A missing URL fails only the calls, so that a build needs none.
  */
 export function connect(options: ConnectOptions = {}): ThinSystem {
-  checkOptionNames('connect', options, ['engine', 'password', 'release'])
+  checkOptionNames('connect', options, ['engine', 'password', 'create', 'release'])
+  checkFlag('create', options.create)
   const { release = process.env['CARDUMEN_RELEASE'] || undefined } = options
   if (release !== undefined) checkRelease('release', release)
   if (options.engine !== undefined) checkedAddress(options.engine)
@@ -57,7 +60,10 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
   const opening = new Lazy(async () => {
     const address = checkedAddress(options.engine ?? process.env['CARDUMEN_ENGINE'])
     const { openClient } = await import('./open-client.ts')
-    return (current = await openClient({ address, password, onOpening: (given) => void (database = given) }, release))
+    return (current = await openClient(
+      { address, password, creates: options.create, onOpening: (given) => void (database = given) },
+      release,
+    ))
   })
   let isClosed = false
   const opened: Opened = async (limits) => {

@@ -9,13 +9,15 @@ import { ThinClient } from '../../services/thin-client.ts'
 import { ProjectFiles } from '../jobs/project-files.ts'
 import { contentHashes, openBucket } from '../platform/content-folder.ts'
 import { hostCrypto } from '../platform/crypto.ts'
+import { createsByDefault, warnOfMisspeltVariables } from '../settings.ts'
 import { projectFolder } from '../state-folder.ts'
 import { registeredTracer } from '../telemetry/registered-tracer.ts'
 
 export async function openClient(options: PostgresOptions, release: string | undefined): Promise<ThinClient> {
+  warnOfMisspeltVariables()
   const tracerOf = await registeredTracer()
   return new ThinClient({
-    engine: await openPostgresEngine(options),
+    engine: await openPostgresEngine({ ...options, creates: options.creates ?? createsByDefault() }),
     clock: hostClock,
     crypto: hostCrypto,
     random: seededRandom(new DataView(hostCrypto.randomBytes(4).buffer).getUint32(0)),

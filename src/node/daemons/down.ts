@@ -85,7 +85,12 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
 async function downHost(folder: string, options: DownOptions): Promise<readonly StoppedDaemon[]> {
   const records = runningDaemons(folder).filter((record) => record.pid !== process.pid)
   const members = records.filter((record) => record.name !== agentName)
-  const joining = { ...locationOf(options), tags: { command: 'down' }, signal: AbortSignal.timeout(joinTimeoutMs) }
+  const joining = {
+    ...locationOf(options),
+    create: false,
+    tags: { command: 'down' },
+    signal: AbortSignal.timeout(joinTimeoutMs),
+  }
   await using system = members.length === 0 ? undefined : await join(joining).catch(() => undefined)
   const endOne = (record: DaemonRecord): Promise<StoppedDaemon> => {
     const entry = system && daemonsOf(system).find(({ pid }) => pid === record.pid)

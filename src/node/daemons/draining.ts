@@ -79,7 +79,7 @@ async function mayHaveCopies(system: System): Promise<boolean> {
 /** Resolves when this host is not drained. @throws CardumenError what the engine throws, also once the signal aborts. */
 export async function untilUndrained(folder: string, signal: AbortSignal): Promise<void> {
   const host = await localHostOf(folder)
-  await using engine = await openEngine(folder, await hostOf(folder), { signal })
+  await using engine = await openEngine(folder, await hostOf(folder), { signal, create: false })
   using _stopping = addAbortListener(signal, () => void engine.close())
   await untilDeleted(engine, drainedKeyOf(host.name), signal)
 }

@@ -33,7 +33,7 @@ export function memberEnvironmentOf(options: MemberSettings & SystemLocation): M
   const envFiles = listOfNames('envFile', options.envFile).map((path) => resolve(path))
   const imports = listOfNames('import', options.import).map((name) => resolveImport(name))
   const { CARDUMEN_HOME: home, CARDUMEN_SYSTEM: system, CARDUMEN_ENGINE: engine, ...variables } = variablesOf(envFiles)
-  if (engine && options.engine === undefined && engineAddressOf(options) === undefined)
+  if (engine && engine !== 'sqlite' && options.engine === undefined && engineAddressOf(options) === undefined)
     throw new CardumenError(
       'option-invalid',
       'CARDUMEN_ENGINE is in the environment file, but this command does not have it.',

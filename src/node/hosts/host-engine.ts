@@ -17,8 +17,13 @@ export async function listHosts(folder: string): Promise<HostReport[]> {
 }
 
 /** @throws CardumenError `engine-refused` if the system has hosts, whose members could not reach this one. */
-export async function openUnenrolledEngine(folder: string, address: string, signal?: Signal): Promise<Engine> {
-  const engine = await openEtcdEngine({ address, folder, signal })
+export async function openUnenrolledEngine(
+  folder: string,
+  address: string,
+  signal?: Signal,
+  creates?: boolean,
+): Promise<Engine> {
+  const engine = await openEtcdEngine({ address, folder, signal, creates })
   try {
     if ((await hostRows.list(engine)).length === 0) return engine
     throw new CardumenError('engine-refused', `The system at ${address} has hosts, and ${folder} is not one of them.`, {

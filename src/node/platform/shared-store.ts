@@ -10,6 +10,7 @@ import { hostClock } from '../../os/clock.ts'
 import { warnOnProcess } from '../../os/warning.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { openSharedStore, type SharedStore } from '../../services/contents/client.ts'
+import { checkBucketQuery } from '../buckets/address.ts'
 import { contentHashes, openBucket } from './content-folder.ts'
 import { hostCrypto } from './crypto.ts'
 
@@ -20,6 +21,7 @@ export function sharedStoreOf(engine: Engine, closed?: Signal): Promise<SharedSt
 
 /** Records where the system stores new contents, and warns if that replaces another choice. */
 export async function chooseStore(engine: Engine, address: string, signal: Signal | undefined): Promise<void> {
+  checkBucketQuery(address)
   const shared = await sharedStoreOf(engine, signal)
   const before = await shared.choose(String(address))
   if (before === undefined) return

@@ -1,0 +1,21 @@
+/** Recognises a misspelt name among names that others may define. It is strict enough for a refusal to rest on it. */
+import { editDistance } from './options.ts'
+
+/** Ignores case and punctuation. Allows two swapped letters or one wrong letter, and two in a name of six or more. */
+export function intendedName(given: string, names: readonly string[]): string | undefined {
+  const typed = lettersOf(given)
+  const distanceTo = (name: string): number => editDistance(typed, lettersOf(name))
+  const isNear = (name: string): boolean => {
+    const allowsTwo = name.length >= 6 || sorted(typed) === sorted(lettersOf(name))
+    return distanceTo(name) <= (allowsTwo ? 2 : 1)
+  }
+  return names.filter(isNear).toSorted((left, right) => distanceTo(left) - distanceTo(right))[0]
+}
+
+export function lettersOf(name: string): string {
+  return name.toLowerCase().replaceAll(/[^a-z\d]/g, '')
+}
+
+function sorted(letters: string): string {
+  return letters.split('').toSorted().join('')
+}

@@ -1,0 +1,48 @@
+/** Whether a process may create its system, and warnings of settings that may select another system than was meant. */
+import { invalidOption } from '../base/cardumen-error.ts'
+import { intendedName } from '../base/misspelling.ts'
+import { warnOnce } from '../base/options.ts'
+import type { MemberLog } from './logger.ts'
+import { choosesSqlite, engineVariable, isPostgresFolder, type SystemLocation } from './state-folder.ts'
+
+const prefix = 'CARDUMEN_'
+const createVariable = 'CARDUMEN_CREATE'
+/** The variables that choose where data goes, without their prefix. */
+const selectingVariables = ['ENGINE', 'HOME', 'SYSTEM', 'CONTENTS', 'CREATE']
+let hasWarnedOfSqlite = false
+
+/** For a process without the option `create`. @throws CardumenError `option-invalid`. */
+export function createsByDefault(): boolean {
+  const text = process.env[createVariable] || 'yes'
+  if (/^(?:yes|true|1)$/i.test(text)) return true
+  if (/^(?:no|false|0)$/i.test(text)) return false
+  throw invalidOption(createVariable, text, 'yes or no')
+}
+
+export function warnOfMisspeltVariables(): void {
+  for (const name of Object.keys(process.env)) {
+    if (!name.toUpperCase().startsWith(prefix)) continue
+    const meant = intendedName(name.slice(prefix.length), selectingVariables)
+    if (meant !== undefined && process.env[prefix + meant] === undefined)
+      warnOnce('CARDUMEN_UNKNOWN_VARIABLE', `The variable ${name} is ignored.`, () => `Did you mean ${prefix}${meant}?`)
+  }
+}
+
+/** Neither an empty address nor a state folder counts as a choice: a deployment that has lost its URL has those too. */
+export function warnOfImplicitSqlite(options: SystemLocation, folder: string, { warn }: MemberLog): void {
+  if (hasWarnedOfSqlite || process.env['NODE_ENV'] !== 'production' || choosesSqlite(options)) return
+  hasWarnedOfSqlite = true
+  warn(
+    `NODE_ENV is production and no engine is set, so the state is in SQLite in ${folder}, and is lost with that folder. Set ${engineVariable} or the option engine to a URL of PostgreSQL, or to "sqlite" to choose this on purpose.`,
+  )
+}
+
+export function warnOfSystemName(
+  { system = process.env['CARDUMEN_SYSTEM'] }: SystemLocation,
+  { warn }: MemberLog,
+): void {
+  if (!system || system === 'main' || isPostgresFolder(system)) return
+  warn(
+    `The name of the system, ${JSON.stringify(system)}, is ignored: in PostgreSQL, ?schema=NAME in the URL selects a system.`,
+  )
+}

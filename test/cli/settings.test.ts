@@ -1,0 +1,63 @@
+/** Programs and commands use the system that was meant, or say that they may not. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { it } from 'node:test'
+import { join } from '../../src/node/join.ts'
+import { Sandbox } from './fixtures/sandbox.ts'
+
+it('a process that may not create a system joins only one that exists', async () => {
+  await using box = new Sandbox()
+  await assert.rejects(join({ home: box.home, create: false }), { code: 'system-absent' })
+  assert.match((await box.run(['up'], { env: { CARDUMEN_CREATE: 'no' } })).stderr, /may not create/)
+  assert.match((await box.run(['up'], { env: { CARDUMEN_CREATE: 'never' } })).stderr, /yes or no/)
+  assert.ok(!existsSync(box.home))
+  box.use(await join({ home: box.home, engine: 'sqlite' }))
+  box.use(await join({ home: box.home, create: false }))
+})
+
+it('in production, SQLite gets one warning unless it was chosen', async (context) => {
+  await using box = new Sandbox()
+  process.env['NODE_ENV'] = 'production'
+  context.after(() => Reflect.deleteProperty(process.env, 'NODE_ENV'))
+  const warn = context.mock.fn()
+  const counts: number[] = []
+  for (const engine of ['sqlite', '', undefined]) {
+    box.use(await join({ home: box.home, engine, logger: { warn, error: warn } }))
+    counts.push(warn.mock.callCount())
+  }
+  assert.deepEqual(counts, [0, 1, 1])
+})
+
+it('commands name their system, and the other one that .env names', async () => {
+  await using box = new Sandbox()
+  writeFileSync(
+    resolve(box.folder, '.env'),
+    `URL="postgres://app:hunter2@127.0.0.1/shop"\r\nexport CARDUMEN_ENGINE=$URL\r\n`,
+  )
+  for (const line of [
+    'backup a.db --json',
+    'restore a.db',
+    'migrate --to sqlite',
+    'collect',
+    'work runs --purge',
+    'work queues /q --clean done',
+  ]) {
+    const { stdout, stderr } = await box.run(line.split(' '))
+    assert.match(
+      stderr,
+      /^System: SQLite in .*\nwarning: .*names another system, postgres:\/\/app@127.0.0.1:5432\/shop\./,
+      line,
+    )
+    assert.equal(stdout, '')
+  }
+})
+
+it('a .env that names the same system, or none, gets no warning', async () => {
+  await using box = new Sandbox()
+  mkdirSync(resolve(box.folder, '.env'))
+  for (const text of ['PORT=1', 'CARDUMEN_ENGINE=', 'CARDUMEN_ENGINE=sqlite', 'CARDUMEN_HOME=./home']) {
+    writeFileSync(resolve(box.folder, '.env.local'), text)
+    assert.doesNotMatch((await box.run(['backup', 'a.db'])).stderr, /warning/, text)
+  }
+})
