@@ -60,7 +60,7 @@ export const parts: Readonly<Record<string, Part>> = {
     about: 'the kernel and its protocols, membership, metrics and telemetry',
     tests: [
       ...['base', 'protocols', 'kernel'].map((name) => `src/${name}/`),
-      ...['members/', 'kernel/calls/', 'kernel/ports/', 'network/'].map((name) => `test/${name}`),
+      ...['members/', 'kernel/calls/', 'kernel/ports/', 'network/', 'options/'].map((name) => `test/${name}`),
     ],
   },
   scenarios: { about: 'each scenario, until every fault and expected result has occurred', tests: ['src/scenarios/'] },

@@ -1,8 +1,8 @@
 /**
  * Run-time checks of options and arguments, for programs without type checking. Each throws `option-invalid`. Where a
- * release has accepted a misspelt option, there is only a warning.
+ * release has accepted a doubtful value or a misspelt option, there is only a warning.
  */
-import { CardumenError, invalidOption } from './cardumen-error.ts'
+import { CardumenError, invalidOption, literalOf } from './cardumen-error.ts'
 import { safeLine } from './safe-text.ts'
 
 /** Absent in a browser. A warning has no effect on the program, so it leaves a simulation deterministic. */
@@ -11,6 +11,35 @@ declare const process: { emitWarning?(text: string, options: object): void } | u
 /** Names may be computed, so the memory of warnings needs a bound. */
 const warningsMax = 256
 const warned = new Set<string>()
+
+/** As instants, these are in 2020 and 2065. Durations of 50 and 100 years, which stand for "never", lie outside. */
+const presentMsMin = 1.6e12
+const presentMsMax = 3e12
+/** In 1973. Seconds since 1970, and durations of up to three years, are below it. */
+const plausibleInstantMsMin = 1e11
+
+export type Refusal = (option: string, value: unknown, expected: string) => CardumenError
+
+export interface NumberRule {
+  /** Durations and instants are in milliseconds. Only a count must be whole. */
+  readonly kind: 'count' | 'duration' | 'instant' | 'number'
+  /** Default 0. */
+  readonly least?: number
+  readonly most?: number
+  readonly excludesLeast?: boolean
+  readonly allowsInfinity?: boolean
+  /** A release has taken "5" for 5 here, so that gets a warning instead of an error. */
+  readonly coerces?: boolean
+}
+
+const anyDuration: NumberRule = { kind: 'duration', allowsInfinity: true }
+const anyInstant: NumberRule = { kind: 'instant', least: -Infinity }
+const nouns: Readonly<Record<NumberRule['kind'], string>> = {
+  count: 'a whole number',
+  duration: 'a number of milliseconds',
+  instant: 'a number of milliseconds since 1970',
+  number: 'a finite number',
+}
 
 /** Makes the compiler name an option that the list lacks. */
 type Complete<Options, Names extends readonly string[]> = [Exclude<keyof Options & string, Names[number]>] extends [
@@ -77,9 +106,61 @@ export function editDistance(left: string, right: string): number {
   return above[right.length] ?? 0
 }
 
-export function checkDuration(name: string, ms: unknown): void {
-  if (!(typeof ms === 'number' && ms >= 0))
-    throw invalidOption(name, ms, 'a number of milliseconds, 0 or more, or Infinity')
+/** The check of every time and count. Returns the number that the value stands for. */
+export function checkNumber(name: string, value: unknown, rule: NumberRule, invalid: Refusal = invalidOption): number {
+  const number = rule.coerces === true ? Number(value) : value
+  if (!fits(number, rule)) throw invalid(name, value, expectationOf(rule))
+  if (number === value) warnOfMagnitude(name, number, rule)
+  else warnOfNumber(name, value, rule)
+  return number
+}
+
+/** Like `checkNumber`, for an optional value that was released without a check. By default it is a duration. */
+export function warnOfNumber(name: string, value: unknown, rule: NumberRule = anyDuration): void {
+  if (value === undefined) return
+  if (fits(value, rule)) return warnOfMagnitude(name, value, rule)
+  // A computed number differs in each call, and must not use up the memory of warnings.
+  const shown = Number.isFinite(value) ? 'out of range' : literalOf(value)
+  warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} is ${shown};`, () => `it should be ${expectationOf(rule)}.`)
+}
+
+/** @param reason - completes "… has no effect". */
+export function warnOfIneffective(name: string, reason: string): void {
+  warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} has no effect`, () => `${reason}.`)
+}
+
+function fits(value: unknown, rule: NumberRule): value is number {
+  if (typeof value !== 'number') return false
+  if (!Number.isFinite(value)) return value === Infinity && rule.allowsInfinity === true
+  const { kind, least = 0, most = Infinity } = rule
+  if (kind === 'count' && !Number.isInteger(value)) return false
+  return value <= most && (rule.excludesLeast === true ? value > least : value >= least)
+}
+
+function expectationOf({ kind, least = 0, most = Infinity, excludesLeast, allowsInfinity }: NumberRule): string {
+  let range = ''
+  if (excludesLeast === true) range = most < Infinity ? ` above ${least}, up to ${most}` : ` above ${least}`
+  else if (most < Infinity) range = ` from ${least} to ${most}`
+  else if (least > -Infinity) range = `, ${least} or more`
+  return `${nouns[kind]}${range}${allowsInfinity === true ? ', or Infinity' : ''}`
+}
+
+function warnOfMagnitude(name: string, value: number, { kind }: NumberRule): void {
+  if (kind === 'duration' && value >= presentMsMin && value <= presentMsMax) {
+    const advice = `${value} ms are over 50 years. Give a duration, without adding the current time.`
+    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} looks like a date:`, () => advice)
+  } else if (kind === 'instant' && value > 0 && value < plausibleInstantMsMin) {
+    const advice = `${value} is a date before 1974. Give milliseconds since 1970.`
+    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} looks like a duration, or like seconds:`, () => advice)
+  }
+}
+
+export function checkDuration(name: string, ms: unknown, invalid?: Refusal): number {
+  return checkNumber(name, ms, anyDuration, invalid)
+}
+
+export function checkInstant(name: string, ms: unknown): void {
+  checkNumber(name, ms, anyInstant)
 }
 
 /** Call this before the work begins: a wrong signal would otherwise throw later, from a timer. */
@@ -95,10 +176,9 @@ export function checkCount(
   least = 0,
   most = Number.MAX_SAFE_INTEGER,
 ): asserts value is number {
-  if (Number.isInteger(value) && Number(value) >= least && Number(value) <= most) return
-  const range =
-    most < Number.MAX_SAFE_INTEGER || Number(value) > most ? ` from ${least} to ${most}` : `, ${least} or more`
-  throw invalidOption(what, value, `a whole number${range}`)
+  // The default limit would only clutter the message, unless it is the cause.
+  const isLimited = most < Number.MAX_SAFE_INTEGER || Number(value) > most
+  checkNumber(what, value, { kind: 'count', least, most: isLimited ? most : Infinity })
 }
 
 export function checkOptionalName(name: unknown): void {

@@ -8,9 +8,9 @@
  * An EventSource reconnects whenever a stream ends, with the last id. For `end` it gets 204, which stops it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { invalidOption, isCardumenError, recoverWith } from '../base/cardumen-error.ts'
+import { isCardumenError, recoverWith } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
-import { checkOptionNames } from '../base/options.ts'
+import { checkNumber, checkOptionNames } from '../base/options.ts'
 import { visible } from '../base/safe-text.ts'
 import { linkedSignal } from '../base/signal.ts'
 import { plain } from '../node/plain-value.ts'
@@ -106,8 +106,7 @@ async function answerTo(
 ): Promise<Answer> {
   checkOptionNames('a stream of events', options, ['heartbeatMs', 'withResult', 'signal'])
   const { heartbeatMs = 15_000, withResult = true } = options
-  if (!(typeof heartbeatMs === 'number' && heartbeatMs >= 1 && heartbeatMs <= heartbeatMsMax))
-    throw invalidOption('heartbeatMs', heartbeatMs, `a number of milliseconds from 1 to ${heartbeatMsMax}`)
+  checkNumber('heartbeatMs', heartbeatMs, { kind: 'duration', least: 1, most: heartbeatMsMax })
   if (after === endId) return { status: 204, headers: noStore }
   try {
     // The status must not wait for the first event.

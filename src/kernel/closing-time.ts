@@ -1,7 +1,6 @@
 /** The time limit of a close. Closing again can shorten it, but not extend it. */
-import { warnOfUnknownOptions } from '../base/options.ts'
+import { checkDuration, warnOfUnknownOptions } from '../base/options.ts'
 import type { Cancel, Clock } from '../platform/clock.ts'
-import { invalidOption } from '../base/cardumen-error.ts'
 import { timerMsMax } from './sleep.ts'
 
 /** Limits how long a close waits for running work. */
@@ -83,6 +82,5 @@ export class ClosingTime {
 function checkedTimeoutMs(options: CloseOptions | null): number | undefined {
   warnOfUnknownOptions('close', options ?? undefined, ['timeoutMs'])
   const timeoutMs = options?.timeoutMs
-  if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return timeoutMs
-  throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more')
+  return timeoutMs === undefined ? undefined : checkDuration('timeoutMs', timeoutMs)
 }

@@ -10,7 +10,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import type { Address } from '../base/identifiers.ts'
 import { loggedAs } from '../base/logged.ts'
 import { checkName } from '../base/name.ts'
-import { checkOptionNames, warnOfUnknownOptions } from '../base/options.ts'
+import { checkNumber, checkOptionNames, warnOfUnknownOptions } from '../base/options.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Capability } from './capabilities/capability.ts'
 import { type Rights, rightsOf } from './capabilities/rights.ts'
@@ -159,13 +159,13 @@ function checkObjectOptions(name: string, operations: Operations, options: Objec
   const areFunctions = Array.isArray(migrations) && migrations.every((each) => typeof each === 'function')
   check('migrations', typeof migrations, areFunctions, 'a list of functions')
   check('replicated', replicated, typeof replicated === 'boolean', 'true or false')
-  check(
-    'timeLimitMs',
-    timeLimitMs,
-    Number.isFinite(timeLimitMs) && timeLimitMs >= 1 && timeLimitMs <= timerMsMax,
-    `from 1 to ${timerMsMax}`,
-  )
-  check('keyRetentionMs', keyRetentionMs, keyRetentionMs >= keyRetentionMsMin, `at least ${keyRetentionMsMin}`)
+  checkNumber(`timeLimitMs of service ${name}`, timeLimitMs, { kind: 'duration', least: 1, most: timerMsMax })
+  checkNumber(`keyRetentionMs of service ${name}`, keyRetentionMs, {
+    kind: 'duration',
+    least: keyRetentionMsMin,
+    allowsInfinity: true,
+    coerces: true,
+  })
   for (const [operation, { stream, raw }] of Object.entries(operations))
     if (stream === true || raw === true)
       throw new CardumenError(

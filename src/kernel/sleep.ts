@@ -4,8 +4,9 @@
  * The wait ends early when its signal aborts, and then frees its timer. It does not end when the member leaves: a
  * program that needs that also awaits `system.ended`.
  */
+import { checkNumber } from '../base/options.ts'
 import type { Clock } from '../platform/clock.ts'
-import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { CardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
 
 /** The longest delay of a JavaScript timer, about 24 days; a longer one would fire at once. */
@@ -18,15 +19,14 @@ export async function sleep(
   signal: Signal | undefined,
   options: { readonly background?: boolean } = {},
 ): Promise<void> {
-  if (!(ms >= 0 && ms <= timerMsMax))
-    throw invalidOption('The time to sleep', ms, `a number of milliseconds from 0 to ${timerMsMax}`)
+  const delayMs = checkNumber('The time to sleep', ms, { kind: 'duration', most: timerMsMax, coerces: true })
   if (signal?.aborted === true) throw givenUp(signal)
   await new Promise<void>((resolve, reject) => {
     const onEnd = (): void => {
       signal?.removeEventListener('abort', onAbort)
       resolve()
     }
-    const cancel = clock.after(ms, onEnd, options)
+    const cancel = clock.after(delayMs, onEnd, options)
     const onAbort = (): void => {
       cancel()
       signal?.removeEventListener('abort', onAbort)

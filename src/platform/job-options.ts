@@ -1,5 +1,5 @@
 /** Checks the options of a job, whether a program or a step starts it. Steps share its attempts and backoff. */
-import type { CardumenError } from '../base/cardumen-error.ts'
+import { checkNumber, type Refusal, warnOfIneffective } from '../base/options.ts'
 
 /** A hundred years. */
 const durationMsMax = 3_155_760_000_000
@@ -60,8 +60,6 @@ export interface JobSettings<Queue = string> {
   readonly tags?: readonly string[] | undefined
 }
 
-export type Refusal = (option: string, value: unknown, expected: string) => CardumenError
-
 export function jobSettingsOf<Queue>(
   options: JobOptions & { readonly queue?: Queue | undefined },
   invalid: Refusal,
@@ -80,24 +78,32 @@ export function jobSettingsOf<Queue>(
     retries: retries.attempts > 1 ? retries : undefined,
   }
   if (attemptTimeoutMs !== Infinity) {
-    if (!Number.isFinite(attemptTimeoutMs) || attemptTimeoutMs <= 0)
-      throw invalid('attemptTimeoutMs', attemptTimeoutMs, 'a number of milliseconds above 0, or Infinity')
+    checkNumber(
+      'attemptTimeoutMs',
+      attemptTimeoutMs,
+      { kind: 'duration', excludesLeast: true, allowsInfinity: true },
+      invalid,
+    )
     settings = { ...settings, attemptTimeoutMs }
   }
   const tags = options.tags === undefined ? [] : checkedTags(options.tags, invalid)
   return tags.length === 0 ? settings : { ...settings, tags }
 }
 
-export function retriesOf({ attempts = 1, backoff = {} }: JobOptions, invalid: Refusal): Retries {
-  if (!(Number.isInteger(attempts) || attempts === Infinity) || attempts < 1)
-    throw invalid('attempts', attempts, 'a whole number from 1, or Infinity')
+export function retriesOf(options: JobOptions, invalid: Refusal): Retries {
+  const { attempts = 1, backoff = {} } = options
+  checkNumber('attempts', attempts, { kind: 'count', least: 1, allowsInfinity: true }, invalid)
   if (typeof backoff !== 'object' || backoff === null)
     throw invalid('backoff', backoff, 'an object with initialMs, factor or maxMs')
   checkOptions(backoff, ['initialMs', 'factor', 'maxMs'], invalid)
   const { initialMs = 100, factor = 2, maxMs = Math.max(initialMs, 60_000) } = backoff
   checkDelay('backoff.initialMs', initialMs, invalid)
   checkDelay('backoff.maxMs', maxMs, invalid)
-  if (!Number.isFinite(factor) || factor < 1) throw invalid('backoff.factor', factor, 'at least 1')
+  checkNumber('backoff.factor', factor, { kind: 'number', least: 1 }, invalid)
+  if (options.backoff !== undefined && options.attempts === undefined)
+    warnOfIneffective('backoff', 'without attempts, whose default is 1')
+  if (backoff.factor !== undefined && factor > 1 && (initialMs === 0 || initialMs >= maxMs))
+    warnOfIneffective('backoff.factor', `unless initialMs (${initialMs}) is above 0 and below maxMs (${maxMs})`)
   return { attempts, initialMs, factor, maxMs }
 }
 
@@ -113,8 +119,7 @@ export function checkOptions(options: object, known: readonly string[], invalid:
 }
 
 export function checkDelay(option: string, valueMs: number, invalid: Refusal): void {
-  if (!Number.isFinite(valueMs) || valueMs < 0 || valueMs > durationMsMax)
-    throw invalid(option, valueMs, 'a number of milliseconds, from 0 to a hundred years')
+  checkNumber(option, valueMs, { kind: 'duration', most: durationMsMax }, invalid)
 }
 
 function checkedTags(tags: readonly string[], invalid: Refusal): readonly string[] {

@@ -1,5 +1,6 @@
 /** How long a run is kept after its end: the option `retentionMs`, and its stored form. */
-import { checkOptions, type Refusal } from './job-options.ts'
+import { checkDuration, type Refusal } from '../base/options.ts'
+import { checkOptions } from './job-options.ts'
 
 const retentionDaysDefault = 7
 export const retentionMsDefault = retentionDaysDefault * 86_400_000
@@ -28,10 +29,8 @@ export interface Retention {
 }
 
 export function checkedRetention(given: number | RetentionByOutcome | undefined, invalid: Refusal): Retention {
-  const checked = (option: string, valueMs: unknown = retentionMsDefault): number => {
-    if (typeof valueMs === 'number' && valueMs >= 0) return valueMs
-    throw invalid(option, valueMs, 'a number of milliseconds, 0 or more, or Infinity')
-  }
+  const checked = (option: string, valueMs: unknown = retentionMsDefault): number =>
+    checkDuration(option, valueMs, invalid)
   if (typeof given !== 'object' || Object.prototype.toString.call(given) !== '[object Object]')
     return { retentionMs: checked('retentionMs', given) }
   checkOptions(given, outcomes, (_, name, expected) => invalid('An outcome in retentionMs', name, expected))

@@ -6,7 +6,7 @@
  * on a host and in a simulation. `src/node/join.ts` creates it on a host.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { checkFlag, warnOfUnknownOptions } from '../base/options.ts'
+import { checkFlag, checkWait, warnOfNumber, warnOfUnknownOptions } from '../base/options.ts'
 import type { Clock } from '../platform/clock.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import { clientWithSpans, handlersWithSpans } from '../kernel/calls/call-spans.ts'
@@ -823,6 +823,7 @@ export class System implements AsyncDisposable {
   }
 
   stop(options: CloseOptions = {}): void {
+    checkWait({ timeoutMs: options?.timeoutMs })
     this.#onStopAsked(options)
   }
 
@@ -841,6 +842,7 @@ export class System implements AsyncDisposable {
 
   async *#readAudit(options: Parameters<AuditReader['read']>[0]): AsyncGenerator<AuditRecord> {
     warnOfUnknownOptions('audit.read', options, ['entriesMax'])
+    warnOfNumber('entriesMax', options?.entriesMax, { kind: 'count', allowsInfinity: true })
     // The engine closes a moment after its member has ended.
     if (this.#member.endError !== undefined) throw refusalAfter(this.#member.endError, 'audit')
     try {

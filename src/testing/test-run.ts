@@ -1,7 +1,7 @@
 /** One durable function under a test, with its children, in a time of their own. */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
-import { checkDuration, checkOptionNames } from '../base/options.ts'
+import { checkDuration, checkNumber, checkOptionNames } from '../base/options.ts'
 import { type JobOptions, jobSettingsOf } from '../platform/job-options.ts'
 import { keyOfText } from '../platform/run-keys.ts'
 import { stepsOfJournal, unreadOf } from '../services/durable/runs/read/inspect.ts'
@@ -182,8 +182,7 @@ export class FamilyRun implements TestRun {
   }
 
   async skip(durationMs = 0): Promise<void> {
-    if (!(durationMs >= 0 && durationMs < Infinity))
-      throw invalidOption('The time to skip', durationMs, 'a number of milliseconds')
+    checkNumber('The time to skip', durationMs, { kind: 'duration' })
     const untilMs = this.#family.time.nowMs + durationMs
     await this.#pass(untilMs, () => false)
     this.#family.time.nowMs = Math.max(untilMs, this.#family.time.nowMs)

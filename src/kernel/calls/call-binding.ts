@@ -3,10 +3,10 @@
  * and options before anything is sent.
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec/codec.ts'
 import { messageBytesMax, prioritiesCount } from '../../base/frames/cells.ts'
-import { checkCount, checkOneOf } from '../../base/options.ts'
+import { checkCount, checkDuration, checkOneOf, warnOfNumber } from '../../base/options.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import type { Route } from '../ports/route.ts'
 import { type Refusal, refused } from '../../base/schema-check.ts'
@@ -85,8 +85,8 @@ export function decodeOutput(
 
 /** @throws CardumenError `option-invalid`. */
 export function checkOptions({ timeoutMs, semantics, priority }: CallOptions): void {
-  if (timeoutMs !== undefined && !(timeoutMs >= 0))
-    throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more, or Infinity')
+  if (timeoutMs === null) warnOfNumber('timeoutMs', timeoutMs)
+  else if (timeoutMs !== undefined) checkDuration('timeoutMs', timeoutMs)
   if (semantics !== undefined) checkOneOf('semantics', semantics, semanticsKnown)
   if (priority !== undefined) checkCount('priority', priority, 0, prioritiesCount - 1)
 }

@@ -10,6 +10,7 @@
  * like any other value. A capability prints redacted, because its bytes are all that is needed to use the object. Only
  * its server can tell whether it is genuine.
  */
+import { warnOfNumber } from '../../base/options.ts'
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, toHex, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -346,7 +347,10 @@ function isOperationName(name: unknown): boolean {
 
 function checkedExpiry(key: string, given: unknown): number {
   const atMs = given instanceof Object && 'getTime' in given ? (given as { getTime(): unknown }).getTime() : given
-  if (typeof atMs === 'number' && atMs >= 0 && atMs <= expiryMsMax) return Math.floor(atMs)
+  if (typeof atMs === 'number' && atMs >= 0 && atMs <= expiryMsMax) {
+    warnOfNumber(key, atMs, { kind: 'instant' })
+    return Math.floor(atMs)
+  }
   const what = typeof atMs === 'number' ? String(atMs) : `a ${typeof atMs}`
   throw invalidOption(key, what, 'a Date or milliseconds of Unix time')
 }

@@ -3,10 +3,10 @@
  *
  * It is also the failure detector, which is never wrong because it reports only a member whose end it has waited for.
  */
-import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode } from '../../base/codec/codec.ts'
 import { type Address, address, incarnation, memberId, memberOf } from '../../base/identifiers.ts'
-import { checkOneOf } from '../../base/options.ts'
+import { checkNumber, checkOneOf } from '../../base/options.ts'
 import { asError } from '../../base/thrown.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { afterAnyDelay } from '../../platform/clock.ts'
@@ -47,7 +47,7 @@ export async function conduct(system: System, variant: Variant, options: Conduct
   const { members, kill, seed = 1, quietMs = quietMsDefault } = options
   const names = memberNames(members)
   if (kill !== undefined) checkOneOf('kill', kill, names)
-  if (!(quietMs >= 0)) throw invalidOption('quietMs', quietMs, 'a number of milliseconds, 0 or more')
+  checkNumber('quietMs', quietMs, { kind: 'duration', allowsInfinity: true, coerces: true })
   checkSeed(seed)
   await using run = new ConductedRun(system, variant, { ...options, seed, quietMs, names })
   return await run.play()

@@ -5,7 +5,7 @@
  * Daemons are found both as members and by their own records, because one that was stopped for longer than its lease is
  * no longer a member.
  */
-import { warnOfUnknownOptions } from '../../base/options.ts'
+import { warnOfNumber, warnOfUnknownOptions } from '../../base/options.ts'
 import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -56,6 +56,7 @@ const joinTimeoutMs = 5_000
  */
 export async function down(options: DownOptions = {}): Promise<readonly StoppedDaemon[]> {
   warnOfUnknownOptions('down', options, ['home', 'system', 'engine', 'password', 'timeoutMs', 'onProgress'])
+  warnOfNumber('timeoutMs', options.timeoutMs)
   const folder = stateFolderOf(options)
   if (isHostFolder(folder)) return downHost(folder, options)
   const records = runningDaemons(folder)

@@ -7,7 +7,8 @@
  */
 import { availableParallelism } from 'node:os'
 import { join as joinPath } from 'node:path'
-import { checkCount, checkOneOf, warnOfUnknownOptions } from '../../base/options.ts'
+import { checkCount, checkOneOf, warnOfNumber, warnOfUnknownOptions } from '../../base/options.ts'
+import { timerMsMax } from '../../kernel/sleep.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { drainedKeyOf } from '../../services/members/drained-hosts.ts'
@@ -81,6 +82,7 @@ export function membersDefault(): number {
  * already running does not answer, and the errors of `join`.
  */
 export async function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]> {
+  warnOfNumber('timeoutMs', options.timeoutMs)
   warnOfUnknownOptions('up', options, [
     'home',
     'system',
@@ -179,6 +181,7 @@ async function startMissing(options: UpOptions, environment: MemberEnvironment):
 
 /** @param host - undefined on one machine. */
 export function plannedDaemons(options: UpOptions, host: LocalHost | undefined): { names: string[]; threads: number } {
+  warnOfNumber('threads', options.threads, { kind: 'count', least: 1 })
   const members = options.members ?? membersDefault()
   checkOneOf('disk', options.disk ?? 'copies', ['copies', 'cache'])
   const prefix = host === undefined ? '' : `${host.name}.`
@@ -273,7 +276,10 @@ async function untilAllServe(
   }
   const { timeoutMs } = options
   const giveUp = (): void => reject(notReady(system.stateFolder, missing(), timeoutMs ?? upTimeoutMs))
-  const timer = timeoutMs === undefined ? watchForStall(steps, upTimeoutMs, giveUp) : setTimeout(giveUp, timeoutMs)
+  const timer =
+    timeoutMs === undefined
+      ? watchForStall(steps, upTimeoutMs, giveUp)
+      : setTimeout(giveUp, Math.min(timeoutMs, timerMsMax))
   look()
   try {
     await Promise.race([promise, failed])

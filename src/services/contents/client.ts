@@ -10,7 +10,7 @@ import { toHex } from '../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
 import { incarnationOf } from '../../base/identifiers.ts'
 import { Lazy } from '../../base/lazy.ts'
-import { checkCount } from '../../base/options.ts'
+import { checkCount, checkNumber } from '../../base/options.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -239,8 +239,7 @@ export class Contents {
     const { offset = 0, sizeBytes = Number.POSITIVE_INFINITY, signal } = options
     checkReference(reference)
     checkCount('offset', offset)
-    if (!(sizeBytes >= 0) || Math.floor(sizeBytes) !== sizeBytes)
-      throw invalidOption('sizeBytes', sizeBytes, 'a whole number from 0')
+    checkNumber('sizeBytes', sizeBytes, { kind: 'count', allowsInfinity: true })
     const end = Math.min(reference.sizeBytes, offset + sizeBytes)
     if (offset >= end) return
     const first = Math.floor(offset / blockBytes)

@@ -6,6 +6,7 @@
  * considered. A change with an unknown outcome counts as finished when the last known change is. Earlier reads do not
  * matter. If no key has such a read, the verdict is undecided.
  */
+import { warnOfNumber } from '../../base/options.ts'
 import { textOf } from './json-value.ts'
 import { objectsOf } from './linearizable.ts'
 import type { Model } from './models/model.ts'
@@ -19,6 +20,7 @@ const plainWrites = new Set(['write', 'put', 'cas'])
 
 /** @param quietTime - in the unit of the history's times. */
 export function checkEventual(history: readonly Operation[], model: Model, quietTime = 0): Verdict {
+  warnOfNumber('quietTime', quietTime, { kind: 'number', allowsInfinity: true })
   let judged = 0
   for (const operations of objectsOf(history).values()) {
     const finals = finalReads(operations, model, quietTime)

@@ -7,6 +7,7 @@
  * `shrink-part.ts` reduces a violation to a small part of the history. If the search reaches its limit, the verdict is
  * undecided; it is never a guess.
  */
+import { warnOfNumber } from '../../base/options.ts'
 import { textOf } from './json-value.ts'
 import type { Model } from './models/model.ts'
 import { actorText, operationText, timelineText } from './operation-text.ts'
@@ -38,6 +39,7 @@ export interface CheckOptions {
 
 /** Checks that each operation seems to happen at one moment between its invocation and its return. */
 export function checkLinearizable(history: readonly Operation[], model: Model, options: CheckOptions = {}): Verdict {
+  warnOfNumber('configurationsMax', options.configurationsMax, { kind: 'count', allowsInfinity: true })
   const bound = options.configurationsMax ?? configurationsMax
   let open = [...objectsOf(history)]
   for (const [, operations] of open) {

@@ -5,7 +5,8 @@
  * kind overlap, the later one applies; partitions add up. Each world decides what a loss or a cut means: a machine's
  * message is lost, while a stream's segment is retransmitted.
  */
-import { CardumenError, invalidOption, literalOf } from '../../base/cardumen-error.ts'
+import { checkNumber } from '../../base/options.ts'
+import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { Interconnect, type Traffic } from '../topologies/interconnect.ts'
 import { checkTopology, type TopologyOptions } from '../topologies/topology.ts'
 import { isDistribution } from './check-script.ts'
@@ -49,7 +50,7 @@ export function checkedNetwork(given: Partial<NetworkOptions> = {}): NetworkOpti
 function checkHops(network: NetworkOptions, hasStreams: boolean): void {
   const { hopMs = hopMsDefault } = network
   checkTopology(network, hasStreams)
-  if (!(Number.isFinite(hopMs) && hopMs >= 0)) throw invalidOption('network.hopMs', hopMs, 'a finite number, 0 or more')
+  checkNumber('network.hopMs', hopMs, { kind: 'number' })
 }
 
 /** The conditions for messages from one member to another. */

@@ -7,6 +7,7 @@
  * with the records on its disk, which are none if the machine persists nothing. The caller provides the program that
  * uses the machine (`onOutcome`, `onStarted`) and the checks. Whole members run in `MemberWorld` instead.
  */
+import { warnOfNumber } from '../../base/options.ts'
 import { assert, BrokenInvariant, unreachable } from '../../base/assert.ts'
 import { type Address, address, incarnation, type MemberId, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
@@ -88,10 +89,16 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
 
   constructor(options: MachineWorldOptions<State, Message, Timer, Call, Outcome, Persisted>) {
     const { seed, names, links = 'lossy' } = options
+    warnOfNumber('seed', seed, { kind: 'count', least: -Infinity })
     this.#reliable = links === 'lossy' ? undefined : new ReliableLinks(this, links === 'fifo')
     this.#options = options
     this.random = randomStream(seed, 'programs')
     this.#agenda = new Agenda(options.order === 'caused' ? firstInOrder : randomStream(seed, 'ties'))
+    warnOfNumber('network.bytesPerMs', options.network?.bytesPerMs, {
+      kind: 'number',
+      excludesLeast: true,
+      allowsInfinity: true,
+    })
     this.#network = new NetworkConditions(options.network ?? usualNetwork, names)
     this.#counts = {
       events: 0,
@@ -210,11 +217,13 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
   }
 
   after(delayMs: number, run: () => void): void {
+    warnOfNumber('delayMs', delayMs)
     this.#agenda.enter(this.nowMs + delayMs, run)
   }
 
   /** Runs a function at a virtual time that is not in the past. */
   at(atMs: number, run: () => void): void {
+    warnOfNumber('atMs', atMs)
     assert(atMs >= this.nowMs, `${atMs} ms is in the past`)
     this.#agenda.enter(atMs, run)
   }
@@ -250,6 +259,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
 
   /** Runs all events up to this virtual time, or until `isDone` returns true. */
   run(untilMs: number, isDone?: () => boolean): void {
+    warnOfNumber('untilMs', untilMs)
     const host = this.#host
     let events = 0
     let sinceMs = host.nowMs

@@ -1,4 +1,5 @@
 /** The workload of `world.clients`: clients that act side by side, and one history of what they did. */
+import { checkNumber } from '../../base/options.ts'
 import { invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
 import { textOf } from '../../base/thrown.ts'
 import type { HistoryRecorder } from '../checkers/history-recorder.ts'
@@ -12,7 +13,12 @@ export async function driveClients(world: World, clients: readonly WorldClient[]
   const drive = async (client: WorldClient, index: number): Promise<void> => {
     const { member, pauseMsMax = pauseMsMaxDefault } = client
     // Without pauses, virtual time would stand still while the member is down.
-    if (!(pauseMsMax > 0)) throw invalidOption('pauseMsMax', pauseMsMax, 'more than 0')
+    checkNumber('pauseMsMax', pauseMsMax, {
+      kind: 'duration',
+      excludesLeast: true,
+      allowsInfinity: true,
+      coerces: true,
+    })
     const name = `${member}.${clients.slice(0, index + 1).filter((each) => each.member === member).length}`
     await repeatOn(world, member, pauseMsMax, async () => {
       const operation = client.next()

@@ -4,6 +4,7 @@
  * Every wait of the director is an event on the timeline. When the timeline is empty, there is therefore nothing left
  * that the director could be waiting for. Open waits are recorded, so that the report of a stuck run can list them.
  */
+import { checkNumber } from '../../base/options.ts'
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
 import type { System } from '../../services/system.ts'
@@ -118,11 +119,7 @@ export class DirectedWorld implements SimulationWorld {
     condition: () => boolean,
     { withinMs, what = 'a condition' }: { readonly withinMs: number; readonly what?: string },
   ): Promise<void> {
-    if (!(withinMs >= 0))
-      throw new CardumenError(
-        'option-invalid',
-        `Cannot wait ${literalOf(withinMs)} ms for ${what}: use a number, 0 or more.`,
-      )
+    checkNumber('withinMs', withinMs, { kind: 'duration', allowsInfinity: true, coerces: true })
     const endMs = this.nowMs + withinMs
     const wait = {}
     this.#log.waits.set(wait, what)

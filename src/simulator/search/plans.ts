@@ -2,6 +2,7 @@
  * Turns a seed and options into a plan: the number of members, the duration and the faults. A run depends on nothing
  * but its plan.
  */
+import { checkNumber } from '../../base/options.ts'
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { checkScript } from '../faults/check-script.ts'
 import type { Fault } from '../faults/fault.ts'
@@ -31,11 +32,13 @@ export function planOf(scenario: Scenario, seed: number, options: PlanOptions = 
       `"${scenario.name}" runs with ${min} to ${max} members, not ${literalOf(members)}.`,
     )
   const durationMs = options.durationMs ?? scenario.durationMs
-  if (!(durationMs > 0 && durationMs <= durationMsMax))
-    throw new CardumenError(
-      'option-invalid',
-      `The duration of a run must be above 0 and at most ${durationMsMax} ms, not ${durationMs} ms.`,
-    )
+  checkNumber(
+    'The duration of a run',
+    durationMs,
+    { kind: 'duration', excludesLeast: true, most: durationMsMax },
+    (name, value, expected) =>
+      new CardumenError('option-invalid', `${name} must be ${expected}, not ${literalOf(value)} ms.`),
+  )
   const names = memberNames(members, scenario.names)
   const { hosts, sites } = options
   if (scenario.layout === undefined && (hosts ?? sites) !== undefined)

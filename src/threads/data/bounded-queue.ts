@@ -8,7 +8,7 @@
  */
 import { deserializeValue, serializeValue } from '../sending/serialized.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
-import { checkBytes, checkCount, warnOfUnknownOptions } from '../../base/options.ts'
+import { checkBytes, checkCount, warnOfNumber, warnOfUnknownOptions } from '../../base/options.ts'
 import { isShareable, pack, type Packed, type Shareable } from '../sending/shareable.ts'
 import { assertMayBlock } from '../waiting/block.ts'
 import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
@@ -91,6 +91,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
 
   /** Bytes that a queue needs when it is placed in existing memory. `bytesMax` is undefined for numbers. */
   static bytesNeeded(capacity: number, bytesMax?: number): number {
+    warnOfNumber('bytesMax', bytesMax, { kind: 'count' })
     return sizeOf(capacityOf({ capacity }), bytesMax)
   }
 

@@ -12,7 +12,7 @@
  * separate accesses.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
-import { checkCount } from '../../base/options.ts'
+import { checkCount, warnOfNumber } from '../../base/options.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { findMemory, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
 import { bytesOf, isInteger, type NumberKind, type ValueOf, type ViewOf, viewOf } from './number-kinds.ts'
@@ -44,6 +44,7 @@ export class SharedArray<K extends NumberKind = Exclude<NumberKind, 'bigint64' |
   }
 
   static bytesNeeded(kind: NumberKind, length: number): number {
+    warnOfNumber('length', length, { kind: 'count' })
     return bytesOf(kind) * length
   }
 

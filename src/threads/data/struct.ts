@@ -10,7 +10,7 @@
  * `row.atomic` makes such a change in one step, for integer fields. docs/guides/threads/shared-memory.md says which fields can tear.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
-import { checkCount } from '../../base/options.ts'
+import { checkCount, warnOfNumber } from '../../base/options.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { claimMemory, HEADER_BYTES, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
 import { isInteger } from './number-kinds.ts'
@@ -47,6 +47,7 @@ export class StructType<S extends Schema> {
 
   /** Bytes that `length` rows need, including the header. */
   bytesNeeded(length: number): number {
+    warnOfNumber('length', length, { kind: 'count' })
     return HEADER_BYTES + this.#classes.layout.rowBytes * length
   }
 

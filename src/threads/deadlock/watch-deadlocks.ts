@@ -5,7 +5,7 @@
  * the watching; this function starts it and receives its notices.
  */
 import { MessageChannel } from 'node:worker_threads'
-import { checkFlag, checkOneOf, warnOfUnknownOptions } from '../../base/options.ts'
+import { checkFlag, checkNumber, checkOneOf, warnOfUnknownOptions } from '../../base/options.ts'
 import type { VictimRule } from '../../protocols/deadlock/choose-victim.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -49,8 +49,7 @@ export function watchDeadlocks(options: WatchDeadlocksOptions = {}): Disposable 
   checkFlag('raiseSuspected', raiseSuspected)
   if (options.onDeadlock !== undefined && typeof options.onDeadlock !== 'function')
     throw invalidOption('onDeadlock', options.onDeadlock, 'a function')
-  if (typeof everyMs !== 'number' || !(everyMs >= 1 && everyMs <= everyMsMax))
-    throw invalidOption('everyMs', everyMs, `a number from 1 to ${everyMsMax}`)
+  checkNumber('everyMs', everyMs, { kind: 'duration', least: 1, most: everyMsMax })
   if (policy === 'ignore') return { [Symbol.dispose]: () => undefined }
   const number = ++watchesBegun
   const ports = options.onDeadlock === undefined ? undefined : portsFor(options.onDeadlock)

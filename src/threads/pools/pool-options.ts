@@ -82,10 +82,11 @@ export function settingsOf(options: PoolOptions): PoolSettings {
       'option-invalid',
       'The option threads sets a fixed size; it cannot be combined with threadsMin or threadsMax.',
     )
+  checkCount('threadsMin', options.threadsMin ?? 0, 0, threadsOfPoolMax)
   const threadsMax = threads ?? options.threadsMax ?? processors(options)
   const threadsMin = threads ?? options.threadsMin ?? threadsMax
   const { concurrency = 1, idleMs = idleMsDefault, queueMax = queueMaxDefault } = options
-  checkCount('threadsMax', threadsMax, 1, threadsOfPoolMax)
+  checkCount(threads === undefined ? 'threadsMax' : 'threads', threadsMax, 1, threadsOfPoolMax)
   checkCount('threadsMin', threadsMin, 0, threadsMax)
   checkCount('concurrency', concurrency, 1, concurrencyMax)
   checkCount('idleMs', idleMs, 1, 2 ** 31 - 1)

@@ -13,6 +13,7 @@
  * the first waiting thread. So waking costs nothing if no thread waits, and the deadlock detector sees which threads wait
  * for messages.
  */
+import { warnOfNumber } from '../../base/options.ts'
 import { deserializeValue, serializeValue } from '../sending/serialized.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { BoundedQueue, unpackBoundedQueue } from '../data/bounded-queue.ts'
@@ -90,6 +91,7 @@ export class Channel<Message = unknown> extends Primitive {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`, `cannot-travel`, `too-large`
    */
   send(message: Message, options: WaitOptions = {}): void {
+    warnOfNumber('timeoutMs', options?.timeoutMs)
     const { remote } = this.#site
     const bytes = written(message)
     if (remote === undefined && this.#tryPut(bytes)) return

@@ -10,7 +10,7 @@ import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process'
 import type { Socket } from 'node:net'
 import process from 'node:process'
 import type { Readable, Writable } from 'node:stream'
-import { warnOfUnknownOptions } from '../../base/options.ts'
+import { warnOfNumber, warnOfUnknownOptions } from '../../base/options.ts'
 import { outputsRead } from '../../os/child-outputs.ts'
 import { onChildExit, signalNumber } from '../../os/child-exit.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
@@ -289,6 +289,7 @@ export async function run(
   options: RunOptions = {},
 ): Promise<RunResult<string | Uint8Array>> {
   warnOfUnknownOptions('run', options, runOptionNames)
+  warnOfNumber('outputBytesMax', options.outputBytesMax, { kind: 'count', allowsInfinity: true })
   const {
     output = 'text',
     input,

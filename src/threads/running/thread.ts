@@ -7,10 +7,10 @@
  * join, any number of times.
  */
 import { MessageChannel, MessagePort, type Transferable } from 'node:worker_threads'
-import { checkCount, warnOfUnknownOptions } from '../../base/options.ts'
+import { checkCount, checkNumber, warnOfUnknownOptions } from '../../base/options.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import { leaveRemovedFolder } from '../../os/working-folder.ts'
-import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { WantedOutput } from '../../platform/workers.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { adoptArena, arena } from '../memory/arena.ts'
@@ -347,6 +347,11 @@ function checkOptions(functionName: unknown, options: ThreadOptions): void {
         hint: `To pass named arguments, use one object: args: [{ … }].`,
       })
   if (stackMegabytes !== undefined) checkCount('stackMegabytes', stackMegabytes, 1, stackMegabytesMax)
-  if (memoryMegabytesMax === undefined || memoryMegabytesMax > 0) return
-  throw invalidOption('memoryMegabytesMax', memoryMegabytesMax, 'a number greater than 0')
+  if (memoryMegabytesMax !== undefined)
+    checkNumber('memoryMegabytesMax', memoryMegabytesMax, {
+      kind: 'number',
+      excludesLeast: true,
+      allowsInfinity: true,
+      coerces: true,
+    })
 }

@@ -4,6 +4,7 @@
  *
  * Each function measures one run. The caller repeats it, warms up and selects among the results.
  */
+import { warnOfNumber } from '../../base/options.ts'
 import type { RuleName } from '../../protocols/scheduling/messages.ts'
 import { UserThreads } from './user-threads.ts'
 
@@ -24,6 +25,8 @@ export interface CreationCost {
 
 /** Measures threads that only yield to each other, for a total of `switches` switches. */
 export async function measureSwitching(rule: RuleName, threadsCount: number, switches: number): Promise<SwitchingCost> {
+  warnOfNumber('threadsCount', threadsCount, { kind: 'count', least: 1 })
+  warnOfNumber('switches', switches, { kind: 'count', least: 1 })
   const threads = new UserThreads({ rule })
   const each = Math.ceil(switches / threadsCount)
   for (let index = 0; index < threadsCount; index++)
@@ -38,6 +41,7 @@ export async function measureSwitching(rule: RuleName, threadsCount: number, swi
 
 /** Measures the time from `start` to the end of a thread that does nothing. */
 export async function measureCreation(threadsCount: number): Promise<CreationCost> {
+  warnOfNumber('threadsCount', threadsCount, { kind: 'count', least: 1 })
   const threads = new UserThreads()
   const startedMs = performance.now()
   for (let index = 0; index < threadsCount; index++) threads.start('thread', function* () {})
@@ -55,6 +59,8 @@ export interface BlockingCost {
 
 /** One thread blocks for `blockMs` in `Atomics.wait`, while its siblings keep yielding to each other. */
 export async function measureBlockingCall(siblings: number, blockMs: number): Promise<BlockingCost> {
+  warnOfNumber('siblings', siblings, { kind: 'count' })
+  warnOfNumber('blockMs', blockMs)
   const threads = new UserThreads()
   const word = new Int32Array(new SharedArrayBuffer(4))
   let isOver = false

@@ -6,8 +6,8 @@
  * follow from this: the threads share one core, none can be stopped by force, and a call that blocks (`Atomics.wait`, a
  * long loop) stops all of them and the event loop. Use `waitFor` to wait for outside events without blocking.
  */
-import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
-import { warnOfUnknownOptions } from '../../base/options.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { checkNumber, warnOfUnknownOptions } from '../../base/options.ts'
 import type { RuleName } from '../../protocols/scheduling/messages.ts'
 import type { Schedule } from '../../protocols/scheduling/schedule.ts'
 import { noTask, RuleDriver, type RuleOptions } from '../scheduling/rule-driver.ts'
@@ -135,11 +135,7 @@ export class UserThreads {
 
   /** Call in a thread as `yield* threads.sleep(10)`. @throws CardumenError `option-invalid`. */
   *sleep(durationMs: number): Waiting<void> {
-    if (!(durationMs >= 0 && durationMs <= longestSleepMs))
-      throw new CardumenError(
-        'option-invalid',
-        `A sleep must last from 0 to ${longestSleepMs} ms, not ${literalOf(durationMs)}.`,
-      )
+    checkNumber('The time to sleep', durationMs, { kind: 'duration', most: longestSleepMs, coerces: true })
     yield* this.waitFor(new Promise<void>((resolve) => setTimeout(resolve, durationMs)))
   }
 

@@ -1,8 +1,8 @@
 /**
  * How long to wait and what ends a wait early; checked here for all primitives.
  */
-import { CardumenError, type Executed, invalidOption } from '../../base/cardumen-error.ts'
-import { warnOfUnknownOptions } from '../../base/options.ts'
+import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
+import { checkDuration, warnOfUnknownOptions } from '../../base/options.ts'
 
 /** Limits a blocking wait. */
 export interface WaitOptions {
@@ -28,8 +28,7 @@ export interface ServedWaitOptions extends AsyncWaitOptions {
 export function deadlineOf(options: WaitOptions | undefined): number {
   const timeoutMs = options?.timeoutMs
   if (timeoutMs === undefined) return Infinity
-  if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0))
-    throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds, 0 or more')
+  checkDuration('timeoutMs', timeoutMs)
   return performance.now() + timeoutMs
 }
 

@@ -4,7 +4,7 @@ import { equalBytes, toHex } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { withColours, withoutColours } from '../../../base/colours.ts'
-import { checkFlag, checkOptionNames } from '../../../base/options.ts'
+import { checkCount, checkFlag, checkOptionNames } from '../../../base/options.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
@@ -215,8 +215,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     const { tail, follow = false, colours = false, signal } = options
     checkFlag('follow', follow)
     checkFlag('colours', colours)
-    for (const [name, count = 0] of Object.entries({ after: options.after, tail }))
-      if (!Number.isSafeInteger(count) || count < 0) throw invalidOption(name, count, 'a whole number, 0 or more')
+    for (const [name, count = 0] of Object.entries({ after: options.after, tail })) checkCount(name, count)
     const { log, last } = await this.#request(path, 'output', { signal }, async ({ id }) => {
       const row = (await View.read(engine)).services.get(id) ?? missing(path)
       return { log: row, last: await lastOffsetIn(engine, row) }

@@ -3,7 +3,7 @@
  */
 import { CardumenError, invalidOption, withLastError } from '../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../base/identifiers.ts'
-import { checkCount } from '../../../base/options.ts'
+import { checkCount, checkNumber } from '../../../base/options.ts'
 import { isTemporary } from '../../../base/temporary-errors.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
@@ -154,8 +154,7 @@ function checkJoinOptions(options: GroupJoinOptions<unknown, unknown>): void {
   checkWaitOptions('join', options, ['resilience', 'timeLimitMs', ...handlerNames])
   const { resilience = 0, timeLimitMs = timeLimitMsDefault } = options
   checkCount('resilience', resilience, 0, groupMembersMax - 1)
-  if (!(Number.isFinite(timeLimitMs) && timeLimitMs >= timeLimitMsMin))
-    throw invalidOption('timeLimitMs', timeLimitMs, `a finite number of milliseconds, at least ${timeLimitMsMin}`)
+  checkNumber('timeLimitMs', timeLimitMs, { kind: 'duration', least: timeLimitMsMin })
   for (const name of handlerNames)
     if (options[name] !== undefined && typeof options[name] !== 'function')
       throw invalidOption(name, options[name], 'a function')

@@ -9,7 +9,7 @@ import { type CloseOptions, ClosingTime } from '../../../kernel/closing-time.ts'
 import { endErrors, refusalAfter } from '../../../kernel/ending.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
-import { checkWait } from '../../../base/options.ts'
+import { checkNumber, checkWait } from '../../../base/options.ts'
 import { memberOf } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal, type SignalSource, whenAborted } from '../../../base/signal.ts'
 import { isOutranked, type Ticket, type WaitQueues } from '../locks/client.ts'
@@ -44,7 +44,7 @@ export class Leaders {
   async lead<Result>(target: ResourceTarget, options: LeadOptions, work: Work<Result>): Promise<Result | undefined> {
     if (typeof work !== 'function') throw invalidOption('The third argument of lead', work, 'a function')
     const { priority = 0 } = options
-    if (!Number.isFinite(priority)) throw invalidOption('priority', priority, 'a finite number')
+    checkNumber('priority', priority, { kind: 'number', least: -Infinity })
     const stopper = this.#begin('lead', options.signal)
     const { signal } = stopper
     try {

@@ -2,7 +2,7 @@
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { checkName } from '../../../base/name.ts'
-import { checkOptionNames, checkWait } from '../../../base/options.ts'
+import { checkCount, checkInstant, checkNumber, checkOptionNames, checkWait } from '../../../base/options.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { type CloseOptions, ClosingTime } from '../../../kernel/closing-time.ts'
@@ -30,7 +30,7 @@ import { Outbox } from './outbox.ts'
 import { batchBytes, checkTopic, outgoingOf, type StagedPublish, stagedPublishOf } from './publishing.ts'
 import { readTopic } from './reader.ts'
 import type { TopicLocation } from './rows.ts'
-import { checkTime, SubscriptionClient } from './subscription.ts'
+import { SubscriptionClient } from './subscription.ts'
 
 export { removeTopic } from './rows.ts'
 export { type ListedTopic, listTopics } from './subscription.ts'
@@ -115,11 +115,10 @@ export class Topics {
     checkOptionNames('subscribe', options, ['as', 'signal', 'fromMs', 'timeLimitMs', 'attempts', 'onExpired'])
     checkWait(options)
     const { fromMs = 0, timeLimitMs = Infinity, attempts = Infinity } = options
-    checkTime(fromMs)
+    checkInstant('fromMs', fromMs)
     checkTimeLimit(timeLimitMs)
     checkOnExpired(options)
-    if (attempts !== Infinity && !(Number.isInteger(attempts) && attempts >= 1))
-      throw invalidOption('attempts', attempts, 'a whole number from 1, or Infinity')
+    checkNumber('attempts', attempts, { kind: 'count', least: 1, allowsInfinity: true })
     const consumer = new Consumer(this.#partsFor(topic.target, options.as), { ...options })
     const extend = async (extendedMs?: number): Promise<boolean> => {
       if (extendedMs !== undefined) checkTimeLimit(extendedMs)
@@ -138,8 +137,7 @@ export class Topics {
     checkWait(options)
     checkOnExpired(options)
     const { after = 0 } = options
-    if (!(Number.isSafeInteger(after) && after >= 0))
-      throw invalidOption('after', after, 'the number of a message, or 0 for all')
+    checkCount('after', after)
     const open = (signal: Signal): Promise<Log> => this.#open(topic.target, 'subscribe', { signal })
     const parts = { member: this.#member, closed: this.#closed.signal, open, onPosition }
     return this.#untilClosed('readTopic', topic, readTopic(parts, topic, { ...options }))
@@ -250,8 +248,7 @@ export class Topics {
 }
 
 function checkTimeLimit(timeLimitMs: unknown): void {
-  if (!(typeof timeLimitMs === 'number' && timeLimitMs >= timeLimitMsMin))
-    throw invalidOption('timeLimitMs', timeLimitMs, `a number of milliseconds, at least ${timeLimitMsMin}`)
+  checkNumber('timeLimitMs', timeLimitMs, { kind: 'duration', least: timeLimitMsMin, allowsInfinity: true })
 }
 
 function checkOnExpired({ onExpired }: { readonly onExpired?: unknown }): void {

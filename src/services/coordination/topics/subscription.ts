@@ -1,4 +1,5 @@
 /** Inspects and steers subscriptions. It works on their rows, so no consumer has to be running. */
+import { checkInstant } from '../../../base/options.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -51,7 +52,7 @@ export class SubscriptionClient implements Subscription {
   }
 
   async replay(fromMs: number, options?: RequestOptions): Promise<void> {
-    checkTime(fromMs)
+    checkInstant('fromMs', fromMs)
     const round = drawToken(this.#member)
     await this.#change('replay', options, async (cursor, log) =>
       cursor.round === round ? cursor : { ...cursorAt(await log.numberAt(fromMs), round), isPaused: cursor.isPaused },
@@ -209,8 +210,4 @@ export function existingCursor({ path }: Log, name: string, row: Row | undefined
 function checkNumber(subject: string, number: number | 'all'): void {
   if (number !== 'all' && !(Number.isSafeInteger(number) && number > 0))
     throw invalidOption(`The argument of ${subject}`, number, 'the number of a failed message, or "all"')
-}
-
-export function checkTime(fromMs: number): void {
-  if (!Number.isFinite(fromMs)) throw invalidOption('fromMs', fromMs, 'a number of milliseconds since 1970')
 }

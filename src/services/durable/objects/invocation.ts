@@ -1,4 +1,5 @@
 /** One run of one handler. It works on a copy and only describes its effects, so it can be dropped at any moment. */
+import { checkNumber } from '../../../base/options.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checked, type Refusal, refused } from '../../../base/schema-check.ts'
@@ -131,7 +132,7 @@ export class Invocation implements ChangeContext<unknown> {
       const { reads, input } = definitionOf(this.#parts.service, operation)
       if (reads === true || input !== undefined)
         throw invalidOption('The operation of an alarm', operation, 'one that changes the object and has no input')
-      if (!Number.isFinite(delayMs)) throw invalidOption('The delay of an alarm', delayMs, 'a number of milliseconds')
+      checkNumber('The delay of an alarm', delayMs, { kind: 'duration', least: -Infinity })
       const atMs = Math.ceil(this.#parts.member.clock.wallMs() + Math.max(0, delayMs))
       this.#alarms = { ...this.#alarms, [operation]: { atMs } }
     }

@@ -1,7 +1,7 @@
 /** Makes a member an owner of the objects of one service: opens each when it is called, and passes the calls on. */
-import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, incarnationOf } from '../../../base/identifiers.ts'
-import { checkCount, checkOptionNames } from '../../../base/options.ts'
+import { checkCount, checkNumber, checkOptionNames } from '../../../base/options.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { isTemporary } from '../../../base/temporary-errors.ts'
 import { serverSpan } from '../../../kernel/calls/call-spans.ts'
@@ -170,7 +170,7 @@ function checkServeOptions({ service, handlers }: OwnerParts, options: ObjectSer
   for (const operation of Object.keys(service.operations)) handlerOf(service, handlers, operation)
   checkOptionNames(`The server of ${service.name}, a service with state,`, options, ['idleMs', 'activeMax'])
   const { idleMs = 0, activeMax = 1 } = options
-  if (!(idleMs >= 0)) throw invalidOption('idleMs', idleMs, 'a number of milliseconds, 0 or more, or Infinity')
+  checkNumber('idleMs', idleMs, { kind: 'duration', allowsInfinity: true, coerces: true })
   checkCount('activeMax', activeMax, 1, Infinity)
 }
 

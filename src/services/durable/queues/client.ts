@@ -9,7 +9,9 @@ import {
   checkFlag,
   checkOneOf,
   checkOptionNames,
+  warnOfNumber,
   warnOfUnknownOptions,
+  warnOnce,
 } from '../../../base/options.ts'
 import { fromUtf8 } from '../../../base/text.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
@@ -458,6 +460,11 @@ function checkedLimits(options: QueueOptions): QueueOptions {
   checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
   const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = options
   checkFlag('keepSlot', keepSlot)
+  for (const [name, value] of Object.entries(options)) {
+    if (value !== undefined) continue
+    const advice = 'A declaration replaces all limits of the queue. To keep them, pass no options.'
+    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} is undefined, which removes it from the queue.`, () => advice)
+  }
   return {
     ...(concurrency !== Infinity && { concurrency: checkedCount('concurrency', concurrency) }),
     ...(perGroup !== Infinity && { perGroup: checkedCount('perGroup', perGroup) }),
@@ -470,7 +477,10 @@ function checkedLimits(options: QueueOptions): QueueOptions {
 function checkedRate(name: string, rate: Rate): Rate {
   if (Object(rate) !== rate) throw invalidOption(name, rate, '{ calls, perMs }')
   checkOptionNames(name, rate, ['calls', 'perMs'])
-  return { calls: checkedCount(`${name}.calls`, rate.calls), perMs: checkedCount(`${name}.perMs`, rate.perMs) }
+  const calls = checkedCount(`${name}.calls`, rate.calls)
+  const perMs = checkedCount(`${name}.perMs`, rate.perMs)
+  warnOfNumber(`${name}.perMs`, perMs)
+  return { calls, perMs }
 }
 
 function checkedCount(name: string, count: number): number {

@@ -1,6 +1,6 @@
 /** Stores the pause of a queue. Of several pauses the longest counts, and the queue's owner ends it. */
-import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
-import { checkDuration } from '../../../base/options.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import { checkDuration, checkNumber } from '../../../base/options.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { WriteGuard } from '../../../store/request.ts'
@@ -18,8 +18,7 @@ export function endOfPause({ forMs, untilMs }: QueuePauseOptions, nowMs: number)
   if (forMs !== undefined && untilMs !== undefined)
     throw new CardumenError('option-invalid', 'Give a pause either "forMs" or "untilMs", not both.')
   if (forMs !== undefined) checkDuration('forMs', forMs)
-  if (untilMs !== undefined && !(typeof untilMs === 'number' && untilMs >= 0))
-    throw invalidOption('untilMs', untilMs, 'a time in milliseconds since 1970')
+  if (untilMs !== undefined) checkNumber('untilMs', untilMs, { kind: 'instant', allowsInfinity: true })
   const endMs = untilMs ?? nowMs + (forMs ?? Infinity)
   return endMs > timeMsMax ? Infinity : endMs
 }

@@ -3,6 +3,7 @@
  *
  * A daemon and the module that it runs may use different copies of the package, so they are recognised by a global symbol.
  */
+import { warnOfNumber } from '../../../base/options.ts'
 import { attempt, fieldOf } from '../../../base/thrown.ts'
 
 const kindKey = Symbol.for('cardumen.retry.error')
@@ -26,6 +27,8 @@ export class RetryAfterError extends Error {
   constructor(message: string, retryAfter: number | Date, options?: { cause?: unknown }) {
     super(message, options)
     this.retryAfter = retryAfter
+    if (typeof retryAfter !== 'object' || retryAfter === null)
+      warnOfNumber('retryAfter', retryAfter, { kind: 'duration', least: -Infinity })
   }
 
   /** Also true for an instance from another copy of the package. */

@@ -5,7 +5,8 @@
  * named after its index, so its key does not depend on that order or on the concurrency.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { checkOptions, type Refusal } from '../../../platform/job-options.ts'
+import { checkNumber, type Refusal } from '../../../base/options.ts'
+import { checkOptions } from '../../../platform/job-options.ts'
 import { entriesMax } from '../../../platform/journal.ts'
 import { bodySourceKey, type StepContext, type StepMapOptions, type StepOptions, type WithSource } from './step.ts'
 
@@ -39,8 +40,7 @@ export function mapSteps<Item>(
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
   checkOptions(options, ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once', 'cancellable'], invalid)
   const { concurrency = concurrencyDefault, ...stepOptions } = options
-  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > concurrencyMax)
-    throw invalid('concurrency', concurrency, `a whole number from 1 to ${concurrencyMax}`)
+  checkNumber('concurrency', concurrency, { kind: 'count', least: 1, most: concurrencyMax }, invalid)
   const itemsMax = Math.floor((entriesMax - 1 - mapper.askedCount) / (stepOptions.once === true ? 2 : 1))
   const items: Item[] = []
   for (const item of source) if (items.push(item) > itemsMax) throw tooMany(name, itemsMax)

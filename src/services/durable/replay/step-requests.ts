@@ -7,6 +7,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
+import type { Refusal } from '../../../base/options.ts'
 import {
   checkDelay,
   checkOptions,
@@ -14,7 +15,6 @@ import {
   type JobSettings,
   jobSettingsOf,
   pauseMsAfter,
-  type Refusal,
   retriesOf,
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'

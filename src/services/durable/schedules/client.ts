@@ -1,6 +1,6 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
-import { checkCount, checkOneOf, checkOptionNames } from '../../../base/options.ts'
+import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -97,8 +97,7 @@ export class ScheduleClient implements Schedules {
     const handle = this.get(target)
     checkOptionNames('schedule', options, optionNames)
     const { timeZone = 'UTC', missed = 'once', overlap, endAtMs, runsMax, args = [] } = options
-    if (endAtMs !== undefined && !(typeof endAtMs === 'number' && endAtMs >= 0 && endAtMs <= lastInstantMs))
-      throw invalidOption('endAtMs', endAtMs, 'milliseconds since 1970, such as Date.parse("2030-01-01")')
+    if (endAtMs !== undefined) checkNumber('endAtMs', endAtMs, { kind: 'instant', most: lastInstantMs })
     if (runsMax !== undefined) checkCount('runsMax', runsMax, 1)
     checkOneOf('missed', missed, missedChoices)
     if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
@@ -317,8 +316,8 @@ export class ScheduleClient implements Schedules {
 function checkedInterval(interval: ScheduleInterval, timeZone: string): CheckedTiming {
   checkOptionNames('The interval of a schedule', interval, ['every'])
   const { every } = interval
-  if (!Number.isInteger(every) || every < intervalMsMin || every > lastInstantMs)
-    throw invalidOption('every', every, `a whole number of milliseconds, at least ${intervalMsMin}`)
+  checkCount('every', every, intervalMsMin, lastInstantMs)
+  warnOfNumber('every', every)
   if (timeZone !== 'UTC') throw invalidOption('timeZone', timeZone, 'left out, or given with a cron pattern')
   return { timing: every, written: intervalInWords(every), calendar: intervalCalendar(every) }
 }

@@ -5,7 +5,7 @@ import { type CardumenError, invalidOption } from '../../../base/cardumen-error.
 import { decode } from '../../../base/codec/codec.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
-import { checkCount, checkOptionNames } from '../../../base/options.ts'
+import { checkCount, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
@@ -79,6 +79,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   }
   const closed = signalSource()
   const close = async ({ timeoutMs = closeTimeoutMsDefault }: CloseOptions = {}): Promise<void> => {
+    warnOfNumber('timeoutMs', timeoutMs)
     closed.abort()
     runner.remove(local)
     await executor.close(timeoutMs)

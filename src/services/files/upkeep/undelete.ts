@@ -5,8 +5,8 @@
  * had. The caller needs the column `owner` there, whose holders could have changed the masks anyway. A directory that
  * was emptied and destroyed is made again, from the last removed row of each of its names.
  */
-import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
-import { checkOptionNames } from '../../../base/options.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { checkNumber, checkOptionNames } from '../../../base/options.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
@@ -80,8 +80,7 @@ export class Undeleter {
   async restore(path: string, options: UndeleteOptions = {}): Promise<DeletedFile> {
     checkOptionNames('undelete', options, ['version', 'as', 'overwrite'])
     const { version, as } = options
-    if (version !== undefined && !Number.isSafeInteger(version))
-      throw invalidOption('version', version, 'a whole number')
+    if (version !== undefined) checkNumber('version', version, { kind: 'count', least: -Infinity })
     const typed = fileNamesIn(path)
     const name = typed.pop()
     if (name === undefined) throw new CardumenError('name-invalid', 'Give the path of a file or a folder.')

@@ -6,7 +6,7 @@
  * answer was lost, the error says `executed: 'unknown'`.
  */
 import { backoffMs } from '../../../base/backoff.ts'
-import { warnOfUnknownOptions } from '../../../base/options.ts'
+import { warnOfNumber, warnOfUnknownOptions } from '../../../base/options.ts'
 import { isServerGone, isTemporary } from '../../../base/temporary-errors.ts'
 import type { Capability, Restriction } from '../../../kernel/capabilities/capability.ts'
 import { rightsOf } from '../../../kernel/capabilities/rights.ts'
@@ -80,6 +80,7 @@ export class Directory {
   lookup(path: string, options: LookupOptions = {}): Promise<Found> {
     warnOfUnknownOptions('lookup', options, lookupOptionNames)
     const { maxAgeMs = 0 } = options
+    warnOfNumber('maxAgeMs', maxAgeMs)
     const known = maxAgeMs > 0 ? this.#cache.find(path, this.#connection.now() - maxAgeMs) : undefined
     return known ?? this.#lookUp(path, options)
   }
@@ -243,6 +244,7 @@ export class Directory {
     onPosition?: (from: number) => void,
   ): AsyncGenerator<DirectoryEvent, void> {
     warnOfUnknownOptions('watch', options, ['from', 'signal'])
+    warnOfNumber('from', options.from, { kind: 'count' })
     const { signal } = options
     const at = await this.#capabilityOf(path, signal === undefined ? {} : { signal })
     yield* watchDirectory(this.#connection, at, options, onPosition)

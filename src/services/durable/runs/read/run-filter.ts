@@ -1,4 +1,5 @@
 /** Decides which runs a filter matches. Listings, searches, purges and the console all ask here. */
+import { checkInstant } from '../../../../base/options.ts'
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { HiddenFields } from '../../../../base/hidden-fields.ts'
@@ -29,9 +30,7 @@ export async function criteriaOf(engine: Engine, filter: RunFilter): Promise<Cri
   for (const name of ['queue', 'release', 'error', 'awaits', 'text'] as const)
     if (filter[name] !== undefined && (typeof filter[name] !== 'string' || filter[name] === ''))
       throw invalidOption(name, filter[name], 'a text that is not empty')
-  for (const name of ['sinceMs', 'untilMs'] as const)
-    if (filter[name] !== undefined && !Number.isFinite(filter[name]))
-      throw invalidOption(name, filter[name], 'a time in milliseconds since 1970')
+  for (const name of ['sinceMs', 'untilMs'] as const) if (filter[name] !== undefined) checkInstant(name, filter[name])
   const { queue, redact, ...others } = filter
   const criteria = { ...others, hidden: new HiddenFields(redact) }
   if (queue === undefined) return criteria
