@@ -15,6 +15,7 @@ export type Order =
   | { readonly kind: 'busy'; readonly forMs: number }
   | { readonly kind: 'write-pairs' }
   | { readonly kind: 'append'; readonly guard: string }
+  | { readonly kind: 'read-folder' }
   | { readonly kind: 'close' }
 
 export interface Reply {

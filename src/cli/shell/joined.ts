@@ -7,14 +7,7 @@
 import { commandTag, membersOf } from '../../admin/members.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import {
-  engineAddressOf,
-  hasState,
-  isHostFolder,
-  isPostgresFolder,
-  locationOf,
-  stateFolderOf,
-} from '../../node/state-folder.ts'
+import { engineAddressOf, hasState, isPostgresFolder, locationOf, stateFolderOf } from '../../node/state-folder.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from './command.ts'
@@ -42,7 +35,7 @@ export async function joinExisting(options: StandardOptions, signal?: AbortSigna
 /** Like `joinExisting`, but resolves to undefined if the engine of this host is full, since joining writes rows. */
 export function joinUnlessFull(options: StandardOptions): Promise<System | undefined> {
   return joinExisting(options).catch((error: unknown) => {
-    if (!isCardumenError(error, 'disk-full') || !isHostFolder(stateFolderOf(options))) throw error
+    if (!isCardumenError(error, 'disk-full')) throw error
     return undefined
   })
 }

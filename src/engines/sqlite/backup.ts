@@ -20,9 +20,10 @@ import { openWaitMsDefault } from './bounds.ts'
 import { type Connection, openState } from './connection.ts'
 import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
 import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
+import { OuterLocks } from './outer-locks.ts'
 import { formatVersion, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
-import { makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
+import { identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
 import { type Counters, countersOf, hasTable, snapshotOf, writeSnapshot } from './state-snapshot.ts'
 
 export interface BackedUp {
@@ -72,7 +73,28 @@ export const anotherBackup = 'Use another file that "cardumen backup" wrote.'
 export async function backUpState(folder: string, file: string, options: BackupOptions = {}): Promise<BackedUp> {
   const files = stateFiles(folder)
   using source = await opened(files)
-  return await writeBackup(files.database, file, options, (partial) => copy(source.database, partial, options))
+  return await writeBackup(files.database, file, options, async (partial) => {
+    await copy(source.database, partial, options)
+    dropDeleted(partial)
+  })
+}
+
+/** Deleted values are still in the log of changes, and in unused parts of pages. */
+function dropDeleted(path: string): void {
+  using database = openDurably(path)
+  database.exec(`PRAGMA journal_mode = DELETE; DELETE FROM changes;
+    UPDATE counters SET compacted_revision = revision, compacted_sequence = sequence, log_bytes = 0;
+    PRAGMA auto_vacuum = INCREMENTAL`)
+  // A plain VACUUM would need room in the temporary folder.
+  const rewritten = partialOf(path)
+  try {
+    makeFile(rewritten, path)
+    database.prepare('VACUUM INTO ?').run(rewritten)
+    database.close()
+    renameSync(rewritten, path)
+  } finally {
+    removeDatabase(rewritten)
+  }
 }
 
 /** Like `backUpState`, for the state of another engine. */
@@ -289,16 +311,19 @@ export function openBackup(file: string): DatabaseSync {
  */
 async function lockExisting(files: StateFiles): Promise<DatabaseSync | undefined> {
   for (const deadline = performance.now() + lockWaitMs; ; ) {
-    const database = openDurably(files.database)
+    let database: DatabaseSync | undefined
     try {
+      using locks = new OuterLocks(identityOf(files.database))
+      if (!locks.leave()) throw stateInUse(files)
+      database = openDurably(files.database)
       // Without a log, the existing state is one file, and closing it later does not touch files of the new one. This ends with
       // ROLLBACK because a COMMIT would write to an empty file, which would then look like a state.
       database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = DELETE; BEGIN EXCLUSIVE; ROLLBACK')
       return database
     } catch (error) {
-      database.close()
+      database?.close()
       if (isDamaged(error)) return undefined
-      if (!isBusy(error)) throw errorOf(openFailureOf(error, files.database))
+      if (!isBusy(error) && !isCardumenError(error, 'state-in-use')) throw errorOf(openFailureOf(error, files.database))
     }
     if (performance.now() > deadline) throw stateInUse(files)
     await new Promise((done) => setTimeout(done, lockPauseMs))

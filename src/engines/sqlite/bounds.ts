@@ -18,6 +18,17 @@ export const changeBytesKeptMax = 64 * mebibyte
 export const trimmedChangesMax = 2_048
 export const trimmedBytesMax = 8 * mebibyte
 
+/** The time between two rounds of `compaction.ts`. A change leaves the log in the second round after it. */
+export const compactionMs = 300_000
+/** A round pauses after this long, until the next check of the file. */
+export const compactionSliceMs = 100
+export const shrunkPagesMax = 128
+/** Free pages are returned before the next round if they exceed both this size and this share of the used ones. */
+export const freeBytesKeptMin = 16 * mebibyte
+export const freeShareKeptMax = 1 / 4
+/** A file of an earlier release must be rewritten once before it can shrink. That blocks all writers, so it must be small. */
+export const rewrittenBytesMax = 16 * mebibyte
+
 /** How much a watch reads at once. A transaction is never split, so a large one may exceed this. */
 export const pulledChangesMax = 256
 export const pulledBytesMax = mebibyte
@@ -70,6 +81,8 @@ export const copyIdleMsMax = 500
 /** After a switch to a copy, the processes that were blocked have this long to renew their leases. */
 export const switchHoldMs = 400
 export const openWaitMsDefault = 10_000
+/** How long an opening waits for a pause between the commits of others. After that, their process counts as stopped. */
+export const openingTurnMsMax = 1_000
 /** A waiting mark that was not refreshed for this long belongs to a process that died or is stopped. */
 export const waitingMarkMsMax = 30
 

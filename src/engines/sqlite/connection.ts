@@ -5,12 +5,15 @@
  */
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import type { DatabaseSync, StatementSync } from 'node:sqlite'
+import { attempt } from '../../base/thrown.ts'
 import { errorOf, type Failure } from '../engine-thread.ts'
-import { isFailedSyncMarked, recoverFromFailedSync } from './failed-sync.ts'
+import { openingTurnMsMax } from './bounds.ts'
+import { closeWithoutCopying, isFailedSyncMarked, recoverFromFailedSync } from './failed-sync.ts'
 import { currentPath, generationOf, removeSuperseded, vetoCopiesBefore } from './generations.ts'
+import { OuterLocks } from './outer-locks.ts'
 import { isRecognised, lastRevisionOf, openForReading, openForWriting, readSystemId } from './schema.ts'
 import { isBusy } from './sqlite-failure.ts'
-import { type StateFiles, syncFolder } from './state-folder.ts'
+import { identityOf, type StateFiles, syncFolder } from './state-folder.ts'
 
 type Access = 'read' | 'write'
 
@@ -18,6 +21,8 @@ interface OpenFile {
   readonly database: DatabaseSync
   readonly path: string
   readonly identity: string | undefined
+  readonly logIdentity: string
+  readonly locks: OuterLocks
 }
 
 export class Connection implements Disposable {
@@ -29,6 +34,8 @@ export class Connection implements Disposable {
   /** The length of the alarm file when no switch was last pending. */
   #settledBytes = 0
   readonly #byte = new Uint8Array(1)
+  /** When the state file was last written, as of the last time that its log was in place. */
+  #modifiedMs: number | undefined
   #isClosed = false
 
   /** @throws SQLite's busy error: try again. CardumenError `state-newer`, `state-damaged`, `state-unwritable`. */
@@ -39,13 +46,17 @@ export class Connection implements Disposable {
     try {
       this.#alarm = openSync(files.alarm, 'a+', 0o600)
     } catch (error) {
-      this.database.close()
+      closeFile(this.#file, access)
       throw error
     }
   }
 
   get database(): DatabaseSync {
     return this.#file.database
+  }
+
+  get locks(): OuterLocks {
+    return this.#file.locks
   }
 
   /** The real path of the open file. */
@@ -111,25 +122,30 @@ export class Connection implements Disposable {
   follow(): number {
     if (!this.#hasSuccessor()) throw errorOf(this.loss)
     const next = openCurrent(this.files, this.#access)
-    let unused = next.database
+    let unused = next
     try {
       const revision = lastRevisionOf(next.database, generationOf(this.path))
-      unused = this.database
+      unused = this.#file
       this.#file = next
       this.#statements.clear()
       return revision
     } finally {
-      unused.close()
+      closeFile(unused, this.#access)
     }
   }
 
   /**
-   * Whether the state was deleted, moved away or restored. This process would otherwise continue as a separate system that
+   * Whether the state or its log was deleted, moved away or restored. This process would otherwise continue as a separate system that
    * no other process can find. If the disk does not answer, the file counts as still in place.
    */
   isLost(): boolean {
     try {
-      return this.#isReplaced() ? !this.#hasSuccessor() : !this.#isAlarmInPlace()
+      const modifiedMs = modifiedMsOf(this.path)
+      // Checked first, since a switch to a copy removes the log too.
+      const hasLog = hasOwnLog(this.#file)
+      if (this.#isReplaced()) return !this.#hasSuccessor()
+      if (hasLog) this.#modifiedMs = modifiedMs
+      return !hasLog || !this.#isAlarmInPlace()
     } catch {
       return false
     }
@@ -138,7 +154,7 @@ export class Connection implements Disposable {
   get loss(): Failure {
     return {
       code: 'state-damaged',
-      message: `${this.files.database} was removed or replaced while it was open`,
+      message: `${this.files.database} was removed or replaced while it was open, or its log was`,
       executed: 'unknown',
       hint: 'Stop the members of a system before you remove its state folder; join again to start a new system.',
     }
@@ -148,11 +164,19 @@ export class Connection implements Disposable {
     if (this.#isClosed) return
     this.#isClosed = true
     closeSync(this.#alarm)
-    if (this.database.isOpen) this.database.close()
+    if (this.#access === 'write') attempt(() => this.#saveRemovedLog())
+    closeFile(this.#file, this.#access)
   }
 
   [Symbol.dispose](): void {
     this.close()
+  }
+
+  /** A removed log is still open here. It fits the state file as long as no process has continued without it. */
+  #saveRemovedLog(): void {
+    if (identityOf(`${this.path}-wal`) !== undefined || this.#isReplaced()) return
+    if (modifiedMsOf(this.path) !== this.#modifiedMs) return
+    this.database.exec(`PRAGMA busy_timeout = ${openingTurnMsMax}; PRAGMA wal_checkpoint(FULL)`)
   }
 
   #isReplaced(): boolean {
@@ -178,36 +202,57 @@ function openCurrent(files: StateFiles, access: Access): OpenFile {
     const path = currentPath(files) ?? files.database
     const identity = identityOf(path)
     const isInPlace = (): boolean => identityOf(path) === identity && (currentPath(files) ?? files.database) === path
+    // A process reads only while it also has a connection for writing.
+    const locks = new OuterLocks(access === 'write' ? identity : undefined)
     let database: DatabaseSync | undefined
+    let file: OpenFile | undefined
     try {
       database = access === 'write' ? openForWriting(path) : openForReading(path)
       // The first read opens the log, by its name.
       isRecognised(database, path)
       if (isInPlace()) {
         if (access === 'write' && generationOf(path) > 0) completeSwitch(files, path)
-        return { database, path, identity }
+        file = { database, path, identity, logIdentity: logIdentityOf(path), locks }
+        return file
       }
     } catch (error) {
-      if (isInPlace()) {
+      if (isInPlace()) throw error
+    } finally {
+      if (file === undefined) {
         database?.close()
-        throw error
+        locks.close()
       }
     }
-    database?.close()
   }
+}
+
+/** SQLite copies and removes the log if it finds no other user. It may be wrong, and the log may no longer be this one's. */
+function closeFile(file: OpenFile, access: Access): void {
+  const { database, path, identity } = file
+  using locks = file.locks
+  attempt(() => {
+    if (access === 'read' || !database.isOpen || identityOf(path) !== identity) return
+    if (!locks.leave() || !hasOwnLog(file)) closeWithoutCopying(database, path)
+  })
+  if (database.isOpen) database.close()
+}
+
+function hasOwnLog({ path, logIdentity }: OpenFile): boolean {
+  return logIdentityOf(path) === logIdentity
+}
+
+function logIdentityOf(path: string): string {
+  return `${identityOf(`${path}-wal`)} ${identityOf(`${path}-shm`)}`
+}
+
+function modifiedMsOf(path: string): number | undefined {
+  return statSync(path, { throwIfNoEntry: false })?.mtimeMs
 }
 
 /** Each writer does this, since the process that switched may have got no further. */
 function completeSwitch(files: StateFiles, path: string): void {
   syncFolder(files.folder)
   removeSuperseded(files, path)
-}
-
-/** Undefined if the file does not exist. It is not opened, since closing any handle of it would drop SQLite's locks. */
-function identityOf(file: string | number): string | undefined {
-  const options = { bigint: true, throwIfNoEntry: false } as const
-  const found = typeof file === 'number' ? fstatSync(file, options) : statSync(file, options)
-  return found && `${found.dev}:${found.ino}`
 }
 
 export interface OpenState {
@@ -225,7 +270,7 @@ export async function openState(files: StateFiles, waitMs: number): Promise<Open
     let connection: Connection | undefined
     try {
       if (isFailedSyncMarked(files)) recoverFromFailedSync(files)
-      connection = new Connection(files, 'write')
+      connection = await connectBetweenCommits(files)
       return { connection, systemId: readSystemId(connection.database) }
     } catch (error) {
       connection?.close()
@@ -233,4 +278,13 @@ export async function openState(files: StateFiles, waitMs: number): Promise<Open
     }
     await new Promise((resolve) => setTimeout(resolve, 1 + Math.random() * 4))
   }
+}
+
+/** If the other users have lost their locks, SQLite rebuilds the index of the log. None of them may be writing then. */
+async function connectBetweenCommits(files: StateFiles): Promise<Connection> {
+  using locks = new OuterLocks(identityOf(files.database))
+  const deadline = performance.now() + openingTurnMsMax
+  for (const name of ['checkpoint', 'write'] as const)
+    while (!locks.tryTake(name) && performance.now() < deadline) await new Promise((resolve) => setTimeout(resolve, 1))
+  return new Connection(files, 'write')
 }

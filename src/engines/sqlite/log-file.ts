@@ -37,7 +37,7 @@ export class LogFile {
   copy(): void {
     const { log, checkpointed } = this.#pages()
     const mode = log - checkpointed < walPagesCopied ? 'FULL' : 'PASSIVE'
-    this.#connection.statement(`PRAGMA wal_checkpoint(${mode})`).get()
+    if (this.#checkpoint(mode) === undefined && mode === 'FULL') this.#checkpoint('PASSIVE')
   }
 
   /** Whether to empty the log now. False for a while after a failed attempt, since a reader may block it for long. */
@@ -52,7 +52,7 @@ export class LogFile {
 
   /** Copies the whole log to the state file and empties it. False if other processes are using it: try again. */
   tryEmpty(): boolean {
-    const isEmptied = this.#connection.statement('PRAGMA wal_checkpoint(TRUNCATE)').get()?.['busy'] === 0
+    const isEmptied = this.#checkpoint('TRUNCATE') === true
     this.#nextEmptyingMs = isEmptied ? 0 : monotonicMs() + emptyingPauseMs
     return isEmptied
   }
@@ -67,6 +67,16 @@ export class LogFile {
     const pageBytes = Number(second.prepare('PRAGMA page_size').get()?.['page_size'])
     const endBytes = frames > 0 ? fileHeaderBytes + frames * (frameHeaderBytes + pageBytes) : 0
     if (frames >= 0 && this.#sizeBytes() > endBytes) truncateSync(this.#path, endBytes)
+  }
+
+  /** Whether it was completed; undefined if it could not begin. */
+  #checkpoint(mode: 'PASSIVE' | 'FULL' | 'TRUNCATE'): boolean | undefined {
+    const connection = this.#connection
+    return connection.locks.holding(mode === 'PASSIVE' ? ['checkpoint'] : ['checkpoint', 'write'], () => {
+      if (connection.isLost()) return false
+      const isComplete = connection.statement(`PRAGMA wal_checkpoint(${mode})`).get()?.['busy'] === 0
+      return !connection.isLost() && isComplete
+    })
   }
 
   /** How many pages the log has, and how many of them are copied. */

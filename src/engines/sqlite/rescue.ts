@@ -9,6 +9,7 @@ import { messageOf } from '../../base/thrown.ts'
 import { type Liveness, type ProcessIdentity, ProcessProbe } from '../../os/process-life.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { blockedCheckMs, blockedMsMax, blockedMsMin, copyIdleMsMax } from './bounds.ts'
+import { spaceOf } from './compaction.ts'
 import { Connection } from './connection.ts'
 import { isFailedSyncMarked } from './failed-sync.ts'
 import { drawPath, followerMark, generationFiles, generationOf, removeDatabase, trySwitch } from './generations.ts'
@@ -82,9 +83,7 @@ export class Rescue {
     if (process.platform === 'win32') return 'Windows cannot replace a file that is open'
     const older = leaseRows(source).find((row) => !row.id.startsWith(followerMark) && this.#look(row) !== 'dead')
     if (older !== undefined) return `process ${older.pid} runs an older version of cardumen`
-    const size = 'SELECT (page_count - freelist_count) * page_size AS bytes'
-    const row = source.statement(`${size} FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).get()
-    const sizeBytes = Number(row?.['bytes'])
+    const sizeBytes = spaceOf(source).usedBytes
     return this.#room.fits(sizeBytes) ? undefined : `the disk has no room for another ${sizeBytes} bytes`
   }
 

@@ -42,6 +42,17 @@ export class Room {
     return free - sizeBytes >= Math.min(freeBytesReserved, total * freeShareReserved)
   }
 
+  /** Whether puts can use the free pages of a file that cannot shrink. SQLite's log still needs some of the reserve. */
+  canReuse(freePageBytes: number): boolean {
+    const reserved = Math.min(freeBytesReserved, this.#space().total * freeShareReserved)
+    return freePageBytes >= reserved && this.fitsBriefly(reserved / 4)
+  }
+
+  /** Like `fits`, for bytes that are freed again at once. They may take half of all free space. */
+  fitsBriefly(sizeBytes: number): boolean {
+    return sizeBytes <= this.#space().free / 2
+  }
+
   /** Whether the disk is full. Ask after an I/O error, which may have that cause. */
   isUsedUp(): boolean {
     return this.#space().free === 0 || this.#isQuotaUsedUp()

@@ -64,6 +64,8 @@ export function openForWriting(path: string): DatabaseSync {
     database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0; PRAGMA cache_size = -4000')
     // A statement that writes many rows keeps the old pages until it ends. They would otherwise go to a temporary file.
     database.exec('PRAGMA temp_store = MEMORY')
+    // Overwrites deleted rows in the pages that are written anyway.
+    database.exec('PRAGMA secure_delete = FAST')
     return database
   } catch (error) {
     database.close()
@@ -126,6 +128,7 @@ function ensureLogFile(database: DatabaseSync, path: string): void {
 }
 
 function create(database: DatabaseSync, path: string): void {
+  database.exec('PRAGMA auto_vacuum = INCREMENTAL')
   ensureLogFile(database, path)
   database.exec('PRAGMA synchronous = FULL; BEGIN IMMEDIATE')
   try {

@@ -18,7 +18,11 @@ const unopenableCodes = new Set([8, 14, 23]) // SQLITE_READONLY, SQLITE_CANTOPEN
 const inputOutputCode = 10
 const failedSyncCodes = new Set([1034, 1290]) // SQLITE_IOERR_FSYNC, SQLITE_IOERR_DIR_FSYNC
 
-export const diskFull = refusal('disk-full', 'the disk of the state folder is full')
+export const diskFull = refusal(
+  'disk-full',
+  'the disk of the state folder is full',
+  'Free some space, or run "cardumen work runs --purge".',
+)
 
 /** The failure of a request that did not run. */
 export function refusal(code: Failure['code'], message: string, hint?: string): Failure {

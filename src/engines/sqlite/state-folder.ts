@@ -5,9 +5,11 @@
  * has `state.db` open in SQLite, it must not open the file in any other way: closing any handle of a file drops all POSIX
  * locks that the process holds on it.
  */
-import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
+import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { attempt } from '../../base/thrown.ts'
+import { ignoreInGit } from '../../os/git-ignore.ts'
 
 export interface StateFiles {
   readonly folder: string
@@ -46,6 +48,8 @@ export function makeStateFolder(files: StateFiles): void {
   try {
     const firstMade = mkdirSync(files.folder, { recursive: true, mode: 0o700 })
     if (firstMade !== undefined) syncFoldersUpTo(files.folder, dirname(firstMade))
+    // A system must also open on a full disk.
+    attempt(() => ignoreInGit(files.folder))
     for (const path of [files.bell, files.leaseBell, files.writerPriority, files.alarm])
       closeSync(openSync(path, 'a', 0o600))
   } catch (cause) {
@@ -54,6 +58,13 @@ export function makeStateFolder(files: StateFiles): void {
       hint: 'Choose another folder with the option or with CARDUMEN_HOME.',
     })
   }
+}
+
+/** Undefined if the file does not exist. It is not opened, since closing any handle of it would drop SQLite's locks. */
+export function identityOf(file: string | number): string | undefined {
+  const options = { bigint: true, throwIfNoEntry: false } as const
+  const found = typeof file === 'number' ? fstatSync(file, options) : statSync(file, options)
+  return found && `${found.dev}:${found.ino}`
 }
 
 function syncFoldersUpTo(folder: string, last: string): void {

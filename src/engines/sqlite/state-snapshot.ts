@@ -40,7 +40,7 @@ export function snapshotOf(database: DatabaseSync): Snapshot {
 /** @param path - an empty file. */
 export async function writeSnapshot(snapshot: Snapshot, path: string, options: CopyOptions): Promise<void> {
   using database = openDurably(path)
-  database.exec('PRAGMA synchronous = FULL; BEGIN')
+  database.exec('PRAGMA auto_vacuum = INCREMENTAL; PRAGMA synchronous = FULL; BEGIN')
   createTables(database, snapshot.systemId, snapshot.revision)
   // Node binds some empty arrays as NULL.
   const insert = database.prepare("INSERT INTO kv VALUES (?, coalesce(?, x''), ?, ?, NULL)")

@@ -59,7 +59,7 @@ class WriterThread {
     async (transaction) => this.#write(transaction),
     reportFromThread,
   )
-  #fileCheckedMs = monotonicMs()
+  #fileCheckedMs = Number.NEGATIVE_INFINITY
   #ticker: NodeJS.Timeout | undefined
   /** Limited by how many requests the main thread may have unanswered. */
   #requested: RequestedTask[] = []
@@ -103,13 +103,15 @@ class WriterThread {
   /** Runs at regular intervals, and immediately when leases have changed or a process may have died. */
   #tick(): void {
     if (this.#isClosed) return
-    if (this.#isFileLost()) return this.#giveUp(this.#connection.loss)
+    const checksFile = this.#takeFileCheck()
+    if (checksFile && this.#connection.isLost()) return this.#giveUp(this.#connection.loss)
     if (isFailedSyncMarked(this.#files)) return this.#onFailedSync()
     const unreachable = this.#writer.catchUp()
     if (unreachable !== undefined) return this.#giveUp(unreachable)
     if (this.#leaseWatch.hasNews()) this.#report({ kind: 'news' })
     const due = this.#leases.takeDue(monotonicMs())
     if (due.length > 0) this.#writer.renew(due)
+    if (checksFile) this.#maintainFile()
     if (this.#hasFailed()) return
     const { failure } = this.#writer
     // Other processes may consider this one dead by now, and it cannot write to the file that it is alive.
@@ -118,11 +120,17 @@ class WriterThread {
     this.#scheduleTick()
   }
 
-  #isFileLost(): boolean {
+  #takeFileCheck(): boolean {
     const nowMs = monotonicMs()
     if (nowMs - this.#fileCheckedMs < fileCheckMs) return false
     this.#fileCheckedMs = nowMs
-    return this.#connection.isLost()
+    return true
+  }
+
+  #maintainFile(): void {
+    if (this.#writer.hasFailedSync) return
+    this.#connection.locks.refresh()
+    this.#writer.compact()
   }
 
   #scheduleTick(): void {
@@ -217,6 +225,8 @@ class WriterThread {
   #close(): void {
     const revocations = this.#leases.heldIds.map((id): Task => ({ kind: 'revoke-lease', id }))
     if (revocations.length > 0 && this.#writer.commit(revocations, () => []).changed) this.#bell.ring()
+    // After a purge, no other process may be there to do it.
+    if (!this.#connection.isLost()) this.#maintainFile()
     if (this.#hasFailed()) return
     this.#release()
   }

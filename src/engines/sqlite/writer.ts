@@ -10,8 +10,9 @@ import { applyTransaction, putsAnything } from '../../platform/apply-transaction
 import type { LeaseId } from '../../platform/engine.ts'
 import { isSameProcess, type ProcessIdentity } from '../../os/process-life.ts'
 import { monotonicMs } from '../monotonic.ts'
-import type { Answer, Failure, RequestedTask } from '../engine-thread.ts'
-import { lockWaitMsMax, logFileWaitMsMax, stalledMs, switchHoldMs } from './bounds.ts'
+import { type Answer, errorOf, type Failure, reportFromThread, type RequestedTask } from '../engine-thread.ts'
+import { compactionSliceMs, lockWaitMsMax, logFileWaitMsMax, stalledMs, switchHoldMs } from './bounds.ts'
+import { Compaction, spaceOf } from './compaction.ts'
 import type { Connection } from './connection.ts'
 import { syncFailure } from './failed-sync.ts'
 import type { Leases } from './leases.ts'
@@ -50,9 +51,11 @@ export class Writer {
   readonly #room: Room
   readonly #logFile: LogFile
   readonly #rescue: Rescue
+  readonly #compaction: Compaction
   /** The connection's current mode; undefined if unknown. */
   #synchronous: Synchronous | undefined
   #hasFailedSync = false
+  #hasWritten = false
   #failure: Failure | undefined
 
   constructor(connection: Connection, leases: Leases, priority: WriterPriority) {
@@ -63,6 +66,7 @@ export class Writer {
     this.#room = new Room(connection.files.folder, connection.files.ballast)
     this.#logFile = new LogFile(connection)
     this.#rescue = new Rescue(connection, leases.own, this.#room)
+    this.#compaction = new Compaction(connection, this.#room)
   }
 
   /** Why the last commit failed, if the file itself was at fault, and not a full disk or another process. */
@@ -99,6 +103,28 @@ export class Writer {
     return undefined
   }
 
+  /** Does a part of the compaction that is due. Never throws; the next call continues. */
+  compact(): void {
+    const startedMs = monotonicMs()
+    try {
+      let isLeft = this.#compaction.isDue(startedMs)
+      while (isLeft && monotonicMs() - startedMs < compactionSliceMs) {
+        this.#setSynchronous('FULL')
+        if (!this.#priority.take(() => this.#tryBegin(), logFileWaitMsMax)) return
+        isLeft = this.#compaction.step()
+        this.#unlock()
+        // The state file shrinks only when the log is copied to it.
+        if (!isLeft || !this.#room.isEnough()) this.#priority.take(() => this.#logFile.tryEmpty(), logFileWaitMsMax)
+        else this.#shortenLogFile()
+        if (this.#hasFailedSync) return
+      }
+    } catch (error) {
+      const failure = this.#rollBack(isBusy(error) ? lockHeld(undefined) : this.#explain(error, 'no'))
+      if (failure.code === 'disk-full') this.#room.dropBallast()
+      else if (!isBusy(error)) reportFromThread('compact the state file', errorOf(failure), [])
+    }
+  }
+
   #commit(first: readonly Task[], more: () => readonly Task[], synchronous: Synchronous): Committed {
     const startedMs = monotonicMs()
     const tasks = [...first]
@@ -107,7 +133,15 @@ export class Writer {
       outcome = this.#attempt(tasks, () => [], synchronous)
     const endedMs = monotonicMs()
     if (endedMs - startedMs > stalledMs) this.#leases.onStalled(endedMs)
+    if ('code' in outcome) this.#warn(outcome)
+    else if (outcome.answers.some((answer) => answer.kind === 'failed' && answer.failure === diskFull))
+      this.#warn(diskFull)
     return 'code' in outcome ? this.#fail(tasks, outcome) : outcome
+  }
+
+  /** A member's tasks take these failures for an outage, and retry in silence. Until it has joined, its caller gets them. */
+  #warn(failure: Failure): void {
+    if (this.#hasWritten) reportFromThread('write to the state file', errorOf(failure), ['state-damaged'])
   }
 
   /** Adds the tasks from `more` to `tasks`. */
@@ -172,13 +206,16 @@ export class Writer {
 
   /** Undefined if the tasks have to be executed again. */
   #executeAll(tasks: readonly Task[]): Committed | Failure | undefined {
+    // With an index that others no longer share, this commit could overwrite theirs.
+    if (this.#connection.isLost()) return this.#rollBack({ ...this.#connection.loss, executed: 'no' })
     const nowMs = monotonicMs()
-    const hasRoom = this.#room.isEnough()
+    const hasRoom = this.#room.isEnough() || this.#room.canReuse(spaceOf(this.#connection).freeBytes)
     this.#store.begin()
     const answers = tasks.map((task) => this.#applyTransaction(task, nowMs, hasRoom))
     const changed = this.#store.finish()
     try {
       this.#connection.statement('COMMIT').run()
+      this.#unlock()
     } catch (error) {
       return this.#rollBack(this.#explain(error, 'unknown'))
     }
@@ -187,7 +224,9 @@ export class Writer {
     } catch (error) {
       return { ...failureOf(error, 'unknown'), code: 'engine-failed', executed: 'unknown' }
     }
+    if (this.#connection.isLost()) return this.#connection.loss
     this.#failure = undefined
+    this.#hasWritten ||= changed
     tasks.forEach((task, index) => this.#onCommitted(task, answers[index], nowMs))
     this.#shortenLogFile()
     return { answers, changed }
@@ -209,7 +248,7 @@ export class Writer {
   #leaveLogFile(): void {
     if (!this.#priority.take(() => this.#tryBegin(), logFileWaitMsMax)) return
     this.#rescue.attempt(() => this.#follow())
-    if (this.#connection.database.isTransaction) this.#connection.database.exec('ROLLBACK')
+    this.#unlock()
   }
 
   #applyTransaction(task: Task, nowMs: number, hasRoom: boolean): Answer {
@@ -260,15 +299,27 @@ export class Writer {
     const { stackTraceLimit } = Error
     Error.stackTraceLimit = 0
     try {
+      if (!this.#connection.locks.tryTake('write')) return false
       return unlessBusy(() => this.#connection.statement('BEGIN IMMEDIATE').run()) !== undefined
     } finally {
       Error.stackTraceLimit = stackTraceLimit
+      if (!this.#connection.database.isTransaction) this.#unlock()
+    }
+  }
+
+  /** Ends what `#tryBegin` began, and undoes it unless it was committed. */
+  #unlock(): void {
+    const { database, locks } = this.#connection
+    try {
+      if (database.isTransaction) database.exec('ROLLBACK')
+    } finally {
+      locks.release('write')
     }
   }
 
   #rollBack(failure: Failure): Failure {
     try {
-      if (this.#connection.database.isTransaction) this.#connection.database.exec('ROLLBACK')
+      this.#unlock()
       if (failure.code === 'disk-full' && this.#tryBegin()) this.#freeLogFile()
     } catch {
       // Report the failure that led here, not this one.
@@ -280,7 +331,7 @@ export class Writer {
     try {
       this.#logFile.cutTail()
     } finally {
-      this.#connection.database.exec('ROLLBACK')
+      this.#unlock()
     }
     this.#logFile.tryEmpty()
   }

@@ -7,6 +7,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ignoreInGit } from '../../os/git-ignore.ts'
 import { type Liveness, ownIdentity, type ProcessIdentity, ProcessProbe } from '../../os/process-life.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import type { System } from '../../services/system.ts'
@@ -92,6 +93,7 @@ function writeRecordFile(stateFolder: string, file: string, text: string): strin
   const path = join(folder, file)
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
+    ignoreInGit(stateFolder)
     writeFileSync(path, text, { mode: 0o600 })
     return path
   } catch (cause) {

@@ -1,10 +1,11 @@
 /** Files that hold secrets: only their owner can read them, git ignores them, and a crash leaves the old text or the new one. */
-import { existsSync, linkSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { existsSync, linkSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { threadId } from 'node:worker_threads'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { syncFolder } from '../../engines/sqlite/state-folder.ts'
+import { ignoreInGit } from '../../os/git-ignore.ts'
 import { readTextSync } from '../../os/text-decoding.ts'
 import { writeFailure } from '../../os/write-failure.ts'
 
@@ -32,9 +33,7 @@ function writeThroughDraft(path: string, text: string, publish: (draft: string, 
   const draft = `${path}.${process.pid}-${threadId}.new`
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
-    const ignoreFile = join(folder, '.gitignore')
-    // A full disk may have left it empty.
-    if (!existsSync(ignoreFile) || statSync(ignoreFile).size === 0) writeFileSync(ignoreFile, '*\n')
+    ignoreInGit(folder)
     writeFileSync(draft, text, { mode: 0o600, flush: true })
     publish(draft, path)
     syncFolder(folder)

@@ -1,0 +1,131 @@
+/**
+ * Repeats SQLite's locks on empty files outside the state folder.
+ *
+ * A process that closes any handle of a file loses its POSIX locks on it, and is not told. A program that archives its
+ * data folder does just that. Another process would then write at the same time, or take itself for the last user and
+ * remove the log. These locks are out of such a program's way. They are SQLite databases, since Node has no other file locks.
+ *
+ * They only add to SQLite's own locks. So they are left out where they cannot be created, and earlier releases still fit in.
+ */
+import { lstatSync, mkdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { attempt } from '../../base/thrown.ts'
+import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
+import { isBusy, unlessBusy } from './sqlite-failure.ts'
+import { identityOf } from './state-folder.ts'
+
+/** Every writing connection shares `presence`. It is removed last, so that its holders all have the same other files. */
+const lockNames = ['write', 'checkpoint', 'presence'] as const
+type LockName = (typeof lockNames)[number]
+export type ExclusiveLock = Exclude<LockName, 'presence'>
+
+export class OuterLocks implements Disposable {
+  readonly #stateIdentity: string | undefined
+  readonly #locks = new Map<LockName, DatabaseSync>()
+  #stem = ''
+  #identity: string | undefined
+
+  /** @throws SQLite's busy error while the last user closes the state file. */
+  constructor(stateIdentity: string | undefined) {
+    this.#stateIdentity = stateIdentity
+    this.#open()
+  }
+
+  tryTake(name: ExclusiveLock): boolean {
+    return this.#tryBegin(name, 'BEGIN IMMEDIATE')
+  }
+
+  release(name: LockName): void {
+    const lock = this.#locks.get(name)
+    if (lock?.isTransaction === true) lock.exec('ROLLBACK')
+  }
+
+  /** Undefined if another connection has one of the locks. */
+  holding<Result>(names: readonly ExclusiveLock[], use: () => Result): Result | undefined {
+    try {
+      return names.every((name) => this.tryTake(name)) ? use() : undefined
+    } finally {
+      for (const name of names) this.release(name)
+    }
+  }
+
+  /** Stops counting as a user. True if no other is left; none can then come until this is closed. */
+  leave(): boolean {
+    this.release('presence')
+    return this.#tryBegin('presence', 'BEGIN EXCLUSIVE')
+  }
+
+  /** Creates the files again if a cleaner of temporary folders has removed them. */
+  refresh(): void {
+    if (this.#isInPlace()) return
+    this.#closeFiles()
+    unlessBusy(() => this.#open())
+  }
+
+  close(): void {
+    if (this.leave() && this.#isInPlace()) for (const name of lockNames) attempt(() => rmSync(this.#stem + name))
+    this.#closeFiles()
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  #open(): void {
+    const folder = lockFolder()
+    if (folder === undefined || this.#stateIdentity === undefined) return
+    this.#stem = join(folder, `${this.#stateIdentity}.`)
+    try {
+      do {
+        this.#closeFiles()
+        // Undefined if the file is new, which takes a second round.
+        this.#identity = identityOf(`${this.#stem}presence`)
+        this.#openFile('presence').exec('BEGIN; SELECT * FROM sqlite_schema')
+      } while (!this.#isInPlace())
+      this.#openFile('write')
+      this.#openFile('checkpoint')
+    } catch (error) {
+      this.#closeFiles()
+      if (isBusy(error)) throw error
+    }
+  }
+
+  #openFile(name: LockName): DatabaseSync {
+    const lock = openDatabase(this.#stem + name, { timeout: 0 })
+    this.#locks.set(name, lock)
+    lock.exec('PRAGMA journal_mode = MEMORY')
+    return lock
+  }
+
+  #closeFiles(): void {
+    for (const lock of this.#locks.values()) lock.close()
+    this.#locks.clear()
+    this.#identity = undefined
+  }
+
+  #isInPlace(): boolean {
+    return this.#identity !== undefined && attempt(() => identityOf(`${this.#stem}presence`)) === this.#identity
+  }
+
+  #tryBegin(name: LockName, sql: string): boolean {
+    try {
+      this.#locks.get(name)?.exec(sql)
+      return true
+    } catch (error) {
+      return !isBusy(error)
+    }
+  }
+}
+
+/** It ignores TMPDIR, on which processes may disagree. Windows needs none, since its locks belong to a handle. */
+function lockFolder(): string | undefined {
+  const user = process.geteuid?.()
+  if (user === undefined) return undefined
+  return ['/dev/shm', '/tmp']
+    .map((parent) => join(parent, `cardumen-locks-${user}`))
+    .find((folder) => {
+      attempt(() => mkdirSync(folder, { mode: 0o700 }))
+      const found = attempt(() => lstatSync(folder))
+      return found?.isDirectory() === true && found.uid === user && (found.mode & 0o077) === 0
+    })
+}

@@ -1,0 +1,146 @@
+/** What an ordinary program or operator can do to an open SQLite file, after https://sqlite.org/howtocorrupt.html. */
+import assert from 'node:assert/strict'
+import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
+import { describe, it } from 'node:test'
+import { lockState } from '../../src/engines/sqlite/backup.ts'
+import { compactionMs } from '../../src/engines/sqlite/bounds.ts'
+import { Compaction } from '../../src/engines/sqlite/compaction.ts'
+import { Connection } from '../../src/engines/sqlite/connection.ts'
+import { Room } from '../../src/engines/sqlite/room.ts'
+import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
+import { stateFiles } from '../../src/engines/sqlite/state-folder.ts'
+import { bytes, failsWith, textOf } from '../conformance/engine-assertions.ts'
+import { slow } from '../support/effort.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+import { EngineProcess } from './engine-process.ts'
+import { canMount, smallDisk } from './small-disk.ts'
+
+describe('a process that reads its own state folder', () => {
+  it('keeps its log when another comes and goes, also by a link, and keeps a restore out', slow, async () => {
+    using parent = temporaryFolder()
+    const folder = join(parent.path, 'state')
+    await using holder = await EngineProcess.start(folder)
+    symlinkSync(folder, `${folder}-link`)
+    await holder.order({ kind: 'read-folder' })
+    await (await openSqliteEngine({ folder: `${folder}-link` })).close()
+    await failsWith(lockState(folder), 'state-in-use')
+    await holder.order({ kind: 'put', key: 'key', text: 'after' })
+    await holder[Symbol.asyncDispose]()
+    await using engine = await openSqliteEngine({ folder })
+    assert.equal(await textOf(engine, 'key'), 'after')
+  })
+
+  it('inside its commits loses no write, nor does another writer', slow, async () => {
+    using folder = temporaryFolder()
+    await using engine = await openSqliteEngine({ folder: folder.path })
+    await engine.put('guard', bytes(''))
+    await using first = await EngineProcess.start(folder.path)
+    await using second = await EngineProcess.start(folder.path)
+    const writers = [first, second]
+    const appending = Promise.all(writers.map((each) => each.tryOrder({ kind: 'append', guard: 'guard' })))
+    for (let round = 0; round < 200; round++)
+      await Promise.all(writers.map((each) => each.order({ kind: 'read-folder' })))
+    await engine.delete('guard')
+    const acknowledged = (await appending).reduce((sum, { value }) => sum + Number(value), 0)
+    assert.equal((await engine.list('log/')).entries.length, acknowledged)
+  })
+
+  it('acknowledges nothing once another program has removed its log', async () => {
+    using folder = temporaryFolder()
+    await using holder = await EngineProcess.start(folder.path)
+    await holder.order({ kind: 'put', key: 'key', text: 'before' })
+    await holder.order({ kind: 'read-folder' })
+    execute(folder.path, 'SELECT * FROM kv')
+    const { code } = await holder.tryOrder({ kind: 'put', key: 'key', text: 'after' })
+    await holder[Symbol.asyncDispose]()
+    await using engine = await openSqliteEngine({ folder: folder.path })
+    assert.equal(await textOf(engine, 'key'), code === undefined ? 'after' : 'before')
+  })
+})
+
+describe('the next write is refused, and the earlier ones stay,', () => {
+  const changes: Readonly<Record<string, (path: string) => void>> = {
+    'the log is removed': (path) => rmSync(`${path}-wal`),
+    'its index is removed': (path) => rmSync(`${path}-shm`),
+    'both are removed': (path) => ['-wal', '-shm'].forEach((ending) => rmSync(path + ending)),
+    'the log is replaced': (path) => replaceByCopy(`${path}-wal`),
+    'the file is replaced': replaceByCopy,
+  }
+  for (const [what, change] of Object.entries(changes))
+    it(`when ${what}`, async () => {
+      using folder = temporaryFolder()
+      await using engine = await openSqliteEngine({ folder: folder.path })
+      await engine.put('key', bytes('before'))
+      change(join(folder.path, 'state.db'))
+      await failsWith(engine.put('key', bytes('after')), 'state-damaged')
+      await engine.close()
+      await using next = await openSqliteEngine({ folder: folder.path })
+      assert.equal(await textOf(next, 'key'), 'before')
+    })
+})
+
+describe('the state file', () => {
+  it('is ignored by git, and has no log after its last user', async () => {
+    using folder = temporaryFolder()
+    await (await openSqliteEngine({ folder: folder.path })).close()
+    assert.equal(readFileSync(join(folder.path, '.gitignore'), 'utf8'), '*\n')
+    assert.equal(existsSync(join(folder.path, 'state.db-wal')), false)
+  })
+
+  it('loses a deleted value when its change is old enough', async () => {
+    using folder = temporaryFolder()
+    const files = stateFiles(folder.path)
+    await using engine = await openSqliteEngine({ folder: folder.path })
+    await engine.put('key', bytes('marker'.repeat(5_000)))
+    await engine.delete('key')
+    await engine.close()
+    using connection = new Connection(files, 'write')
+    const compaction = new Compaction(connection, new Room(files.folder, files.ballast))
+    assert.equal(compaction.isDue(0), false)
+    while (compaction.isDue(compactionMs)) {
+      connection.database.exec('BEGIN IMMEDIATE')
+      compaction.step()
+    }
+    connection.close()
+    assert.equal(readFileSync(files.database).includes('marker'), false)
+  })
+
+  for (const mode of ['INCREMENTAL', 'NONE'])
+    it(
+      `warns once of a full disk, and shrinks after deletions, with auto_vacuum ${mode}`,
+      canMount() ? slow : { skip: 'needs root' },
+      async () => {
+        using disk = smallDisk(64)
+        await (await openSqliteEngine({ folder: disk.path })).close()
+        execute(disk.path, `PRAGMA auto_vacuum = ${mode}; VACUUM`)
+        await using engine = await openSqliteEngine({ folder: disk.path })
+        const warnings: string[] = []
+        engine.background.warn = (text) => warnings.push(text)
+        let count = 0
+        const put = (): Promise<boolean> =>
+          engine.put(`key/${count++}`, new Uint8Array(100_000)).then(
+            () => true,
+            () => false,
+          )
+        while (await put()) continue
+        await put()
+        while (count > 0) await engine.delete(`key/${--count}`)
+        await until(() => statSync(join(disk.path, 'state.db')).size < 40_000_000)
+        assert.ok(await put())
+        assert.equal(warnings.length, 1)
+      },
+    )
+})
+
+function replaceByCopy(path: string): void {
+  copyFileSync(path, `${path}.copy`)
+  renameSync(`${path}.copy`, path)
+}
+
+function execute(folder: string, sql: string): void {
+  using database = new DatabaseSync(join(folder, 'state.db'))
+  database.exec(sql)
+}
