@@ -253,6 +253,8 @@ export type {
   RunFilter,
   RunSearch,
   RunSearchPage,
+  RunDeletion,
+  KeptRun,
   RunHandle,
   Runs,
   RunState,

@@ -6,8 +6,8 @@ import type { HostFile } from '../../node/hosts/host-file.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
 import { stateFolderOf } from '../../node/state-folder.ts'
 import { hostOf } from '../../node/join.ts'
-import { describeRun, listRuns, purgeMatching } from '../../services/durable/runs/read/inspect.ts'
-import type { RunFilter, RunSummary } from '../../services/durable/types.ts'
+import { Deletion, describeRun, listRuns } from '../../services/durable/runs/read/inspect.ts'
+import type { KeptRun, RunFilter, RunSummary } from '../../services/durable/types.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -23,6 +23,7 @@ interface PurgeOptions extends StandardOptions, PasswordOptions {
 }
 
 const noteEveryMs = 10_000
+const keptShownMax = 5
 
 /** Failed runs can still be retried, so they stay unless the key or the state names them. */
 export async function purge(options: PurgeOptions, filter: RunFilter, key: string | undefined): Promise<number> {
@@ -30,9 +31,9 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   if (key !== undefined) await describeRun(engine, key, { stepsLimit: 0 })
   const untilMs = options.olderThan === undefined ? Infinity : Date.now() - options.olderThan
   const failed = new Set<string>()
-  const isChosen = (run: RunSummary): boolean => {
-    if ((key ?? run.key) !== run.key || (run.endedAtMs ?? 0) > untilMs) return false
-    const isSpared = run.state === 'failed' && key === undefined && filter.state === undefined
+  const isChosen = (run: Pick<RunSummary, 'key' | 'state' | 'endedAtMs'>): boolean => {
+    if ((run.endedAtMs ?? 0) > untilMs) return false
+    const isSpared = run.state === 'failed' && key === undefined && filter.state !== 'failed'
     if (isSpared) failed.add(run.key)
     return !isSpared
   }
@@ -40,26 +41,33 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   const listed = options.dryRun === true || mayAsk(options) ? new Set<string>() : undefined
   if (listed !== undefined) {
     for await (const run of listRuns(engine, scope)) {
-      if (run.endedAtMs === undefined || !isChosen(run)) continue
+      if ((key ?? run.key) !== run.key || run.endedAtMs === undefined || !isChosen(run)) continue
       listed.add(run.key)
       if (options.dryRun === true) print(options.json === true ? JSON.stringify(run) : oneLine(run.key))
       await outputDrained()
     }
     if (options.dryRun === true) {
       note(`This would purge ${counted(listed.size, 'run')}. Nothing was changed.`)
+      if (listed.size > 0) note('A purge also removes their ended children.')
       return exitCode.ok
     }
     await confirmMany(`Purge ${counted(listed.size, 'run')}?`, listed.size)
   }
-  let purged = 0
+  let purged: number
+  let kept: readonly KeptRun[]
   {
     // Ctrl-C must not leave a run with half of its rows.
     using interruption = new Interruption()
-    using _progress = setInterval(() => note(`Purged ${counted(purged, 'run')} so far…`), noteEveryMs)
-    for await (const count of purgeMatching(engine, scope, (run) => isChosen(run) && listed?.has(run.key) !== false)) {
-      purged += count
-      if (interruption.signal.aborted) break
-    }
+    const deletion = new Deletion(engine, {
+      mayDelete: ({ key: each, row: { state } }, isChild) =>
+        isChosen({ key: each, state: state.kind, endedAtMs: 'atMs' in state ? state.atMs : 0 }) &&
+        (isChild || listed?.has(each) !== false),
+      isStopped: () => interruption.signal.aborted,
+    })
+    using _progress = setInterval(() => note(`Purged ${counted(deletion.result.deleted, 'run')} so far…`), noteEveryMs)
+    await (key === undefined ? deletion.deleteMatching(filter) : deletion.deleteKey(key))
+    purged = deletion.result.deleted
+    kept = deletion.result.kept
     if (options.json === true) print(JSON.stringify({ purged }))
     else print(`Purged ${counted(purged, 'run')}.`)
     if (interruption.signal.aborted) return interruption.exitCode
@@ -69,6 +77,11 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     return exitCode.failed
   }
   if (failed.size > 0) note(`Kept ${counted(failed.size, 'failed run')}; --state failed purges those.`)
+  for (const [reason, runs] of Map.groupBy(kept, (run) => run.reason)) {
+    const keys = runs.slice(0, keptShownMax).map((run) => oneLine(run.key))
+    if (runs.length > keptShownMax) keys.push('…')
+    note(`Kept ${counted(runs.length, 'run')} (${reason}): ${keys.join(', ')}`)
+  }
   const folder = stateFolderOf(options)
   const host = await hostOf(folder)
   if (host !== undefined) await freeEtcd(folder, host, options)

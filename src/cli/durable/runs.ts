@@ -117,7 +117,7 @@ export const runsCommand = defineCommand({
   name: 'runs',
   summary: 'list, show, retry, cancel and purge runs of durable functions',
   description:
-    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry, --run-now, --cancel and --unpin apply to the run with the key, or to all that match the filters.\n--purge removes the runs that are done or cancelled, and failed ones if the key or --state names them. Their keys become free.\nIf etcd is 70 % full or more, --purge then compacts and defragments it, with its root password, and lets it take writes again.',
+    'Lists the runs in the order of their keys, or shows one with its steps.\n--retry, --run-now, --cancel and --unpin apply to the run with the key, or to all that match the filters.\n--purge removes the runs that are done or cancelled, and failed ones if the key or --state names them. Their children go with them by the same rule, and their keys become free.\nIf etcd is 70 % full or more, --purge then compacts and defragments it, with its root password, and lets it take writes again.',
   inputs,
   examples: [
     ['cardumen work runs --stuck', 'the runs that need you'],

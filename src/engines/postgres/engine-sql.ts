@@ -21,7 +21,7 @@ import { asOwner, callerSql, commitOrderRoutines, trimLock, turnLock } from './c
 export const indexedBytesMax = 2_048
 /** The log has a row for each revision and *topic*: the first two segments of a key, cut to this length. */
 export const topicBytesMax = 64
-/** The log keeps the changes of this time, and at least this many revisions. */
+/** The log keeps the changes of this time. Watches trim it only if it has more than this many revisions. */
 export const logKeptMs = 300_000
 export const revisionsKeptMin = 1_000
 /** One read of the watches covers about this many rows of the log. */

@@ -28,6 +28,7 @@ import { ThreadedEngine } from '../threaded-engine.ts'
 import { parsePostgresAddress } from './address.ts'
 import { inheritedLeases } from './copy-facts.ts'
 import { Database } from './database.ts'
+import { logKeptMs } from './engine-sql.ts'
 import { ObjectTable } from './object-table.ts'
 import { Outages } from './outages.ts'
 import type { LeaseThreadData } from './lease-thread.ts'
@@ -37,12 +38,13 @@ import { type Password, type SharedPassword, sharePassword } from '../shared-pas
 import { select } from './selection.ts'
 import { StagingTable } from './staging-table.ts'
 import { StoredSystem } from './stored-system.ts'
-import { Watches } from './watches.ts'
+import { trimLog, Watches } from './watches.ts'
 import { drawId, WriteQueue } from './write-queue.ts'
 
 const readConnectionsMax = 3
 /** If the server is silent for this long while the engine closes, waiting writes fail with `closed`. */
 const closeMsMax = 5_000
+const logExpiryMs = 120_000
 
 export interface PostgresOptions extends SchemaOptions {
   readonly address: string
@@ -92,6 +94,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly #writes: WriteQueue
   readonly #watches: Watches
   readonly #outages: Outages
+  #logExpiry: NodeJS.Timeout | undefined
 
   /** Use `openPostgresEngine`. */
   constructor(systemId: string, database: Database, outages: Outages) {
@@ -180,6 +183,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
 
   protected async finish(): Promise<void> {
     this.#outages.warn = undefined
+    clearInterval(this.#logExpiry)
     this.#watches.close()
     const settled = this.#writes.settled().then(() => true)
     // It gives up only on a server that has answered nothing in that time.
@@ -190,11 +194,18 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
 
   protected onFailed(error: CardumenError): void {
     this.#outages.warn = undefined
+    clearInterval(this.#logExpiry)
     this.#watches.close(error)
     void Promise.all([this.database.close(error), this.#writing.close(error), this.startedThread?.close()])
   }
 
+  /** The watches spare the last revisions when they trim, so a quiet system would keep deleted values indefinitely. */
+  #expireLog(): void {
+    void trimLog(this.database, logKeptMs, 0).catch(reportAs(this, 'trim the log of changes', engineOutage))
+  }
+
   #startThread(): EngineThread {
+    this.#logExpiry = setInterval(() => this.#expireLog(), logExpiryMs).unref()
     const { id: systemId, seen } = this.#system
     const data: LeaseThreadData = {
       address: this.database.address,

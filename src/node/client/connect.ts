@@ -98,6 +98,7 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
     },
     runs: {
       get: (key) => handleOf(key, opened) as RunHandle<never>,
+      delete: async (runs, given) => await (await opened(given)).runs.delete(runs, given),
       completeToken: async (token, value, given) => await (await opened(given)).runs.completeToken(token, value, given),
       async *search(search) {
         yield* (await opened(search)).runs.search(search)

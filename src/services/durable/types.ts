@@ -202,10 +202,30 @@ export interface Runs {
   /** Finds the same runs as `list`, newest first. It also yields pages without a match, to say how far it has got. */
   search(search?: RunSearch): AsyncIterable<RunSearchPage>
   /**
+   * Deletes the run with this key, or all that match, with their children, messages, events, logs and large values.
+   * Runs that have not ended are kept. The keys become free. After a failure, repeat the call.
+   * @throws CardumenError `option-invalid` for a filter that is empty, or has an unknown or undefined field.
+   */
+  delete(runs: string | RunFilter, options?: RunCallOptions): Promise<RunDeletion>
+  /**
    * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet.
    * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
    */
   completeToken(token: string, value?: unknown, options?: RunCallOptions): Promise<void>
+}
+
+/** What `runs.delete` has done. */
+export interface RunDeletion {
+  /** The number of runs, with their children. */
+  readonly deleted: number
+  readonly kept: readonly KeptRun[]
+}
+
+/** A run that was selected for deletion, or is a child of one, and still exists. */
+export interface KeptRun {
+  readonly key: string
+  /** `shared`: a child that another run or a program has started. `changed`: it kept changing during the deletion. */
+  readonly reason: 'not-ended' | 'shared' | 'unreadable' | 'changed'
 }
 
 /** Selects the runs that `runs.list` yields. */

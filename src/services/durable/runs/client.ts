@@ -55,6 +55,7 @@ import {
 import { type FirstOwner, type Runners } from './code/runners.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, runNow, unpinRun } from './cancel-and-retry.ts'
+import { checkDeletionFilter, deleteRuns } from './deletion.ts'
 import { dependsOnUndoneChild } from './state/children.ts'
 import { describeRun, type PageReader, readerOf, searchRuns, storedProblemOf, summariesOf } from './read/inspect.ts'
 import { criteriaOf } from './read/run-filter.ts'
@@ -69,6 +70,7 @@ import {
   type ForkOptions,
   type RetryOptions,
   type RunCallOptions,
+  type RunDeletion,
   type RunDescription,
   type RunEvent,
   type RunFilter,
@@ -327,6 +329,15 @@ export class DurableClient implements Runs {
       yield* page.summaries
       next = page.next
     }
+  }
+
+  async delete(runs: string | RunFilter, options: RunCallOptions = {}): Promise<RunDeletion> {
+    warnOfRequestOptions('runs.delete', options)
+    if (typeof runs !== 'string') {
+      checkDeletionFilter(runs, [...filterNames, 'after'])
+      checkFilter(runs)
+    }
+    return await deleteRuns(this.#parts.member, runs, options)
   }
 
   async *search(search: RunSearch = {}): AsyncGenerator<RunSearchPage> {

@@ -13,7 +13,6 @@ import { failureTextOf } from '../state/failure-text.ts'
 import { readHead } from '../state/output-rows.ts'
 import { modulePrefix } from '../state/interface.ts'
 import { unreadOf } from '../state/messages.ts'
-import { purgeRuns } from '../state/retention.ts'
 import {
   countOfRuns,
   existingRun,
@@ -41,15 +40,15 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 import { type Criteria, criteriaOf, matches } from './run-filter.ts'
-import { isInRange, keyOfRun, pagesOfRuns } from './listing.ts'
+import { keyOfRun, pagesOfRuns } from './listing.ts'
 import { searchPages } from './search.ts'
 import { readSteps, shown, type StepRange } from './step-pages.ts'
 import { type Holdup, holdupOf, type ProblemOf, type Situation } from './stuck-children.ts'
 import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunSummary } from '../../types.ts'
-import { unpack } from '../state/segments.ts'
 import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 import { enter } from '../state/transitions.ts'
 
+export { Deletion } from '../deletion.ts'
 export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, readRunEntries, runPrefix, unreadOf }
 export { criteriaOf, keyOfRun }
 export { type PageReader, pageOfRuns, readerOf, runEntriesOf } from './listing.ts'
@@ -80,7 +79,6 @@ export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
 export { isPinned } from '../../replay/pinned.ts'
 
-const purgeAttempts = 3
 const membersPerRunMax = 4
 
 /** Why the run cannot continue, as far as its own row tells. */
@@ -220,37 +218,6 @@ export async function* searchRuns(
 ): AsyncGenerator<RunSearchPage, void> {
   for await (const { entries, ...progress } of searchPages(engine, search))
     yield { runs: await summariesOf(engine, entries, {}, problemOf), ...progress }
-}
-
-/** Removes the ended runs that match and that `isChosen` accepts, and yields their number page by page. */
-export async function* purgeMatching(
-  engine: Engine,
-  filter: RunFilter,
-  isChosen: (run: RunSummary) => boolean,
-): AsyncGenerator<number> {
-  const criteria = await criteriaOf(engine, filter)
-  const isPurged = (run: StoredRun): boolean =>
-    hasEnded(run.row.state) &&
-    isInRange(filter, run.key) &&
-    matches(criteria, run.key, run.row) &&
-    isChosen(summaryOf(run))
-  for await (const page of pagesOfRuns(engine, criteria)) {
-    let chosen = page.flatMap((entry) => readableRunOf(entry) ?? []).filter(isPurged)
-    // Runs are removed in groups, and one that has changed holds back its group.
-    for (let attempt = 0; chosen.length > 0 && attempt < purgeAttempts; attempt++) {
-      const whole = chosen.filter(({ segment }) => segment === undefined)
-      for (const key of new Set(chosen.flatMap(({ segment }) => segment ?? []))) {
-        const segment = await readRun(engine, key)
-        if (segment !== undefined && jobsOf(segment).every(isPurged)) whole.push(segment)
-        else await unpack(engine, key)
-      }
-      const count = await purgeRuns(engine, whole)
-      yield count
-      if (count === countOfRuns(whole) && chosen.every(({ segment }) => segment === undefined)) break
-      const again = await Promise.all(chosen.map(({ key }) => readRun(engine, key).catch(unlessUnreadable)))
-      chosen = again.filter((run) => run !== undefined).filter(isPurged)
-    }
-  }
 }
 
 export interface IndexedRun {

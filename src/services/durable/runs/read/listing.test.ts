@@ -13,7 +13,7 @@ import type { System } from '../../../system.ts'
 import { type RunFilter, type RunState, runStates, type RunSummary } from '../../types.ts'
 import { candidatesOf } from './indexes.ts'
 import { firstRow, retryOf, updateOf, writesOf } from '../state/changes.ts'
-import { listRuns, purgeMatching } from './inspect.ts'
+import { Deletion, listRuns } from './inspect.ts'
 import { sweepEveryMs } from '../state/retention.ts'
 import {
   existingRun,
@@ -108,7 +108,9 @@ async function keysOf(runs: AsyncIterable<RunSummary>): Promise<string[]> {
 }
 
 async function purged(engine: Engine, filter: RunFilter): Promise<number> {
-  return (await Array.fromAsync(purgeMatching(engine, filter, () => true))).reduce((sum, count) => sum + count, 0)
+  const deletion = new Deletion(engine)
+  await deletion.deleteMatching(filter)
+  return deletion.result.deleted
 }
 
 async function indexRows(engine: Engine): Promise<string[]> {

@@ -192,7 +192,10 @@ export async function dependsOnUndoneChild(engine: Engine, parent: StoredRun): P
   return false
 }
 
-async function readableJournal(engine: Engine, { key, row }: Pick<StoredRun, 'key' | 'row'>): Promise<RunRow['tail']> {
+export async function readableJournal(
+  engine: Engine,
+  { key, row }: Pick<StoredRun, 'key' | 'row'>,
+): Promise<RunRow['tail']> {
   return (await readJournal(engine, key, row).catch(unlessUnreadable)) ?? row.tail
 }
 

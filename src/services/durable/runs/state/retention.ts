@@ -1,6 +1,6 @@
 /** Removes ended runs when their retention is over, or sooner on request. Every write is conditional, so two members may do this at once. */
 import { reportAs } from '../../../../base/background-errors.ts'
-import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
@@ -217,12 +217,17 @@ async function remove(engine: Engine, removal: Removal, last: readonly Operation
   let { run } = removal
   const keys = [...removal.keys]
   if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
-  if (keys.length > deletionsAtOnce) {
-    const { succeeded, revision } = await engine.transact(updateOf(run, { isBeingRemoved: true, pages: 0, tail: [] }))
-    if (!succeeded) return false
-    run = { ...run, revision }
-  }
+  let needsMark = keys.length > deletionsAtOnce
   while (keys.length > 0) {
+    if (needsMark) {
+      // A full disk refuses the mark, but also the retry that it is to prevent.
+      const marked = await engine
+        .transact(updateOf(run, { isBeingRemoved: true, pages: 0, tail: [] }))
+        .catch(recoverWith(undefined, 'disk-full'))
+      if (marked?.succeeded === false) return false
+      needsMark = marked === undefined
+      run = { ...run, revision: marked?.revision ?? run.revision }
+    }
     const batch = keys.splice(-(keys.length % deletionsAtOnce || deletionsAtOnce))
     const then = [...batch.map(deletionOf), ...(keys.length === 0 ? last : [])]
     if (!(await engine.transact({ conditions: [unchanged(run)], then })).succeeded) return false

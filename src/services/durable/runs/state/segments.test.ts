@@ -8,7 +8,7 @@ import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../../simulator/members/world.ts'
 import type { System } from '../../../system.ts'
 import type { Queue, QueueOptions, RunFilter, StartedRun, StartOptions } from '../../types.ts'
-import { purgeMatching, unreadableRows } from '../read/inspect.ts'
+import { Deletion, unreadableRows } from '../read/inspect.ts'
 import { readRun, runKeyOf } from './rows.ts'
 import { queuePrefixOf, runOfJobKey } from './queue-rows.ts'
 import { unfinishedJobs } from '../../queues/client.ts'
@@ -147,11 +147,9 @@ for (const [keying, optionsOf] of Object.entries(keyings))
         await queue.resume()
         await results(jobs)
         const kept = jobs[60]?.key
-        const counts = await Array.fromAsync(purgeMatching(engine, {}, ({ key }) => key !== kept))
-        assert.equal(
-          counts.reduce((sum, count) => sum + count),
-          79,
-        )
+        const deletion = new Deletion(engine, { mayDelete: ({ key }) => key !== kept })
+        await deletion.deleteMatching({})
+        assert.equal(deletion.result.deleted, 79)
         assert.deepEqual(await listed(), [kept])
         assert.equal(await jobs[60]?.result(), 120)
       }))

@@ -1,0 +1,221 @@
+/**
+ * Deletes ended runs with their descendants, for `runs.delete` and for a purge. It needs only the engine.
+ *
+ * Children go before their parent, so that a deletion that was interrupted finds the rest when it is repeated.
+ */
+import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../base/chunks.ts'
+import { checkOptionNames } from '../../../base/options.ts'
+import { type Engine, operationsPerTransactionMax, type Transaction } from '../../../platform/engine.ts'
+import { keyOfText } from '../../../platform/run-keys.ts'
+import type { Participant } from '../../../store/participant.ts'
+import { request, type WriteGuard } from '../../../store/request.ts'
+import { holdKey } from '../../contents/interface.ts'
+import type { KeptRun, RunCallOptions, RunDeletion, RunFilter } from '../types.ts'
+import { isInRange, keyOfRun, pagesOfRuns } from './read/listing.ts'
+import { criteriaOf, matches } from './read/run-filter.ts'
+import { withStoredKey } from './read/short-keys.ts'
+import { readableJournal } from './state/children.ts'
+import { purgeRuns } from './state/retention.ts'
+import {
+  countOfRuns,
+  existingRun,
+  generationOf,
+  hasEnded,
+  holderKeyOf,
+  isUnreadable,
+  isUntouched,
+  jobsOf,
+  keysOfJobs,
+  readableRunOf,
+  readRun,
+  runKeyOf,
+  type StoredEntry,
+  type StoredRun,
+} from './state/rows.ts'
+import { unpack } from './state/segments.ts'
+
+const attemptsMax = 4
+const childrenAtOnce = 128
+const notCriteria: readonly string[] = ['signal', 'timeoutMs', 'redact']
+
+type RunTest = (run: StoredRun) => boolean
+
+interface DeletionRules {
+  /** Spares the ended runs that it refuses. */
+  readonly mayDelete?: (run: StoredRun, isChild: boolean) => boolean
+  /** Ends the deletion between two groups of runs. */
+  readonly isStopped?: () => boolean
+}
+
+export class Deletion {
+  readonly #engine: Engine
+  readonly #rules: DeletionRules
+  readonly #kept = new Map<string, KeptRun['reason']>()
+  #deleted = 0
+
+  constructor(engine: Engine, rules: DeletionRules = {}) {
+    this.#engine = engine
+    this.#rules = rules
+  }
+
+  get result(): RunDeletion {
+    return { deleted: this.#deleted, kept: Array.from(this.#kept, ([key, reason]) => ({ key, reason })) }
+  }
+
+  async deleteKey(key: string): Promise<void> {
+    try {
+      const run = await withStoredKey(this.#engine, key, (stored) => existingRun(this.#engine, stored))
+      await this.#delete([run], () => true, [])
+    } catch (error) {
+      if (isUnreadable(error)) this.#kept.set(key, 'unreadable')
+      else if (!isCardumenError(error, 'run-unknown')) throw error
+    }
+  }
+
+  async deleteMatching(filter: RunFilter): Promise<void> {
+    const criteria = await criteriaOf(this.#engine, filter)
+    const isMeant: RunTest = ({ key, row }) => isInRange(filter, key) && matches(criteria, key, row)
+    for await (const page of pagesOfRuns(this.#engine, criteria)) {
+      if (this.#isStopped()) return
+      const runs: StoredRun[] = []
+      for (const entry of page) {
+        const run = readableRunOf(entry)
+        if (run === undefined) this.#kept.set(keyOfRun(entry), 'unreadable')
+        else runs.push(run)
+      }
+      await this.#delete(runs, isMeant, [])
+    }
+  }
+
+  /** @param ancestors - a key that was used again can make a run its own descendant. */
+  async #delete(runs: readonly StoredRun[], isMeant: RunTest, ancestors: readonly string[]): Promise<void> {
+    const isChosen: RunTest = (run) => isMeant(run) && this.#admit(run, ancestors.length > 0)
+    let left = runs.filter(isChosen)
+    // Runs are removed in groups, and one that has changed holds back its group.
+    for (let attempt = 0; left.length > 0 && attempt < attemptsMax; attempt++) {
+      const releases = await Promise.all(
+        left.map(async (run) => {
+          const journal = await readableJournal(this.#engine, run)
+          await this.#deleteChildren(run, journal, [...ancestors, run.key])
+          return releasesOf(run, journal)
+        }),
+      )
+      if (this.#isStopped()) return
+      const isComplete = await this.#remove(left, isChosen)
+      // A full etcd refuses these, and leaves them to the collector.
+      for (const release of releases.flat())
+        await this.#engine.transact(release).catch(recoverWith(undefined, 'disk-full'))
+      if (isComplete) return
+      left = (await this.#read(left.map(({ key }) => key))).filter(isChosen)
+    }
+    for (const { key } of left) this.#kept.set(key, 'changed')
+  }
+
+  #admit(run: StoredRun, isChild: boolean): boolean {
+    if (hasEnded(run.row.state)) return this.#rules.mayDelete?.(run, isChild) ?? true
+    this.#kept.set(run.key, 'not-ended')
+    return false
+  }
+
+  /** False if some are left. A segment that also has other jobs is only unpacked, and last, since that needs room. */
+  async #remove(runs: readonly StoredRun[], isChosen: RunTest): Promise<boolean> {
+    const segments = await this.#read([...new Set(runs.flatMap(({ segment }) => segment ?? []))])
+    const mixed = segments.filter((segment) => !jobsOf(segment).every(isChosen))
+    const singles = runs.filter(({ segment }) => segment === undefined)
+    const whole = [...singles, ...segments.filter((segment) => !mixed.includes(segment))]
+    const count = await purgeRuns(this.#engine, whole)
+    this.#deleted += count
+    for (const key of whole.flatMap(keysOfJobs)) this.#kept.delete(key)
+    for (const { key } of mixed) await unpack(this.#engine, key)
+    return count === countOfRuns(whole) && singles.length === runs.length
+  }
+
+  async #deleteChildren(
+    parent: StoredRun,
+    journal: readonly StoredEntry[],
+    ancestors: readonly string[],
+  ): Promise<void> {
+    if (isUntouched(parent.row) && parent.row.continuation === undefined) return
+    const isOwn: RunTest = ({ key, row }) => row.parent?.key === parent.key && !ancestors.includes(key)
+    const recorded = new Set(journal.flatMap((entry) => (entry.kind === 'child' ? [entry.key] : [])))
+    for (const keys of chunksOf([...recorded], childrenAtOnce)) {
+      const children = await this.#read(keys)
+      for (const child of children) if (!isOwn(child)) this.#kept.set(child.key, 'shared')
+      await this.#delete(children, isOwn, ancestors)
+    }
+    // The journal lacks the children from before a `step.continueAs`, and those of a child whose retention has ended.
+    const prefix = `${encodeURI(parent.key.toWellFormed())}/`
+    const isBelow: RunTest = (run) => isOwn(run) || recorded.has(run.row.parent?.key ?? '')
+    for await (const page of pagesOfRuns(this.#engine, { prefix })) {
+      const others: StoredRun[] = []
+      for (const run of page.flatMap((entry) => readableRunOf(entry) ?? []))
+        if (!recorded.has(run.key) && isBelow(run) && (isOwn(run) || (await this.#isOrphan(run)))) others.push(run)
+      await this.#delete(others, isBelow, ancestors)
+    }
+  }
+
+  async #isOrphan({ row: { parent } }: StoredRun): Promise<boolean> {
+    return parent !== undefined && (await this.#engine.get(runKeyOf(parent.key))) === undefined
+  }
+
+  async #read(keys: readonly string[]): Promise<StoredRun[]> {
+    const reads = keys.map((key) =>
+      readRun(this.#engine, key).catch((error: unknown): undefined => {
+        if (!isUnreadable(error)) throw error
+        this.#kept.set(key, 'unreadable')
+      }),
+    )
+    return (await Promise.all(reads)).filter((run) => run !== undefined)
+  }
+
+  #isStopped(): boolean {
+    return this.#rules.isStopped?.() === true
+  }
+}
+
+/** Lets go of a run's large values once it is gone. A new run with its key would otherwise keep them. */
+function releasesOf({ key, row }: StoredRun, journal: readonly StoredEntry[]): Transaction[] {
+  const recorded = [row.state, ...journal].map((each) => ('value' in each ? each.value : undefined))
+  const holds = new Set<string>()
+  for (const value of [row.input, row.continuation?.input, ...recorded]) {
+    if (value === undefined || value instanceof Uint8Array) continue
+    holds.add(holdKey(value.digest, runKeyOf(key)))
+    holds.add(holdKey(value.digest, holderKeyOf(key, generationOf(row))))
+  }
+  return chunksOf([...holds], operationsPerTransactionMax / 2).map((keys) => ({
+    conditions: [{ kind: 'absent', key: runKeyOf(key) }],
+    then: keys.map((hold) => ({ kind: 'delete', key: hold })),
+  }))
+}
+
+export async function deleteRuns(
+  member: Pick<Participant, 'engine' | 'clock' | 'endError'>,
+  runs: string | RunFilter,
+  options: RunCallOptions,
+): Promise<RunDeletion> {
+  const filter = typeof runs === 'string' ? {} : runs
+  const { signal = filter.signal, timeoutMs = filter.timeoutMs } = options
+  let current: WriteGuard | undefined
+  const deletion = new Deletion(member.engine, { isStopped: () => current?.isGivenUp === true })
+  await request(member, { subject: 'delete runs', signal, timeoutMs }, (guard) => {
+    current = guard
+    return guard.write(() =>
+      typeof runs === 'string' ? deletion.deleteKey(keyOfText(runs)) : deletion.deleteMatching(runs),
+    )
+  })
+  return deletion.result
+}
+
+/** A listing ignores a field that is misspelt or has no value. Here, that would delete the runs of every customer. */
+export function checkDeletionFilter(filter: RunFilter, names: readonly (keyof RunFilter)[]): void {
+  if (Object(filter) !== filter) throw invalidOption('runs', filter, 'a key or a filter')
+  checkOptionNames('runs.delete', filter, names)
+  const criteria = Object.entries(filter).filter(([name]) => !notCriteria.includes(name))
+  for (const [name, value] of criteria)
+    if ((value ?? '') === '') throw invalidOption(name, value, 'a value that selects runs')
+  if (criteria.length === 0)
+    throw new CardumenError('option-invalid', 'runs.delete needs a key, or a filter that is not empty.', {
+      hint: 'To delete all ended runs, pass { untilMs: Date.now() }.',
+    })
+}

@@ -1,0 +1,97 @@
+/** Erases one customer, and searches backups and dumps for a marker. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join as joinPath } from 'node:path'
+import { describe, it } from 'node:test'
+import { z } from 'zod'
+import { defineWork, join, type RunFilter, step, type System } from '../../src/cardumen.ts'
+import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
+import { trimLog } from '../../src/engines/postgres/watches.ts'
+import { backUpState } from '../../src/engines/sqlite/backup.ts'
+import { backUpWithContents } from '../../src/node/hosts/moving/backup-contents.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+
+const mail = defineWork('mail', { send: (to: string) => to, wait: () => step.receive('never', z.string()) })
+const billing = defineWork('billing', { bill: (to: string) => step.call('receipt', mail.send, to) })
+const shop = defineWork('shop', { order, leave })
+
+async function order(to: string, isFirst: boolean): Promise<void> {
+  step.log(to)
+  await step.call('bill', billing.bill, to)
+  if (isFirst) await step.continueAs(order, to, false)
+  await step('large', () => to.repeat(10_000))
+  await step.with({ key: `chosen-${to}` }).call('confirm', mail.send, to)
+  await step.receive('paid', z.string())
+}
+
+async function leave(): Promise<void> {
+  await step.start('wait', mail.wait)
+  await step.with({ key: 'common' }).start('common', mail.send, 'all')
+}
+
+async function eraseOneOfTwo(system: System): Promise<void> {
+  await system.serve(mail)
+  await system.serve(billing)
+  await system.serve(shop)
+  for (const name of ['erased-marker', 'other-marker']) {
+    const run = await system
+      .open(shop)
+      .order.with({ key: name, tags: [name] })
+      .start(name, true)
+    await run.send('paid', name)
+    await run.result()
+  }
+  assert.deepEqual(await system.runs.delete({ tag: 'erased-marker' }), { deleted: 6, kept: [] })
+  assert.equal((await Array.fromAsync(system.runs.list())).length, 6)
+}
+
+describe('runs.delete', () => {
+  it('leaves nothing of a run and its descendants in a backup', async () => {
+    using home = temporaryFolder()
+    await using system = await join({ home: home.path })
+    await eraseOneOfTwo(system)
+    const file = joinPath(home.path, 'backup.db')
+    await backUpWithContents({ home: home.path }, {}, (options) =>
+      backUpState(joinPath(home.path, 'main'), file, options),
+    )
+    const text = readFileSync(file, 'latin1')
+    assert.ok(text.includes('other-marker'))
+    assert.equal(text.match(/.{0,80}erased-marker/gs), null)
+  })
+
+  it('leaves nothing in a pg_dump, once the log has expired and contents are collected', needsPostgres, async () => {
+    using home = temporaryFolder()
+    await using server = await TestPostgres.start()
+    const address = server.newSystem()
+    await using system = await join({ home: home.path, engine: address })
+    await eraseOneOfTwo(system)
+    await system.internals.contents.upkeep()
+    await using engine = await openPostgresEngine({ address })
+    await trimLog(engine.database, 0, 0)
+    const file = joinPath(server.folder, 'dump.sql')
+    await server.run('pg_dump', '-f', file, server.url)
+    const dump = readFileSync(file, 'latin1')
+    const has = (marker: string): boolean => dump.includes(marker) || dump.includes(Buffer.from(marker).toString('hex'))
+    assert.ok(has('other-marker'))
+    assert.ok(!has('erased-marker'))
+    assert.equal(await (await system.open(mail).send.start('later')).result(), 'later')
+  })
+
+  it('says what it has kept, and refuses a filter that would select everything', async () => {
+    using home = temporaryFolder()
+    await using system = await join({ home: home.path })
+    await system.serve(mail)
+    await system.serve(shop)
+    await (await system.open(mail).send.with({ key: 'common' }).start('all')).result()
+    await (await system.open(shop).leave.with({ key: 'parent' }).start()).result()
+    for (const filter of [undefined, [], {}, { tag: undefined }, { tags: 'a' }, { prefix: '' }, { timeoutMs: 9_000 }])
+      await assert.rejects(system.runs.delete(filter as RunFilter), { code: 'option-invalid' })
+    const kept = [
+      { key: 'common', reason: 'shared' },
+      { key: 'parent/wait', reason: 'not-ended' },
+    ]
+    assert.deepEqual(await system.runs.delete('parent'), { deleted: 1, kept })
+    assert.deepEqual(await system.runs.delete('parent'), { deleted: 0, kept: [] })
+  })
+})
