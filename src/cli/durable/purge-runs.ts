@@ -78,6 +78,8 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   }
   if (failed.size > 0) note(`Kept ${counted(failed.size, 'failed run')}; --state failed purges those.`)
   for (const [reason, runs] of Map.groupBy(kept, (run) => run.reason)) {
+    // A purge that only makes room is expected to leave unfinished runs.
+    if (reason === 'not-ended' && (key ?? filter.tag ?? filter.prefix ?? filter.text) === undefined) continue
     const keys = runs.slice(0, keptShownMax).map((run) => oneLine(run.key))
     if (runs.length > keptShownMax) keys.push('…')
     note(`Kept ${counted(runs.length, 'run')} (${reason}): ${keys.join(', ')}`)
