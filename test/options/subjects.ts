@@ -246,6 +246,7 @@ export async function subjectsOf(
     'FileEdit.delete': [0, 1],
     'Files.transaction': [nothing],
     Queue: ['key'],
+    'Runs.delete': [{ tag: 'unused' }],
     Served: ['member'],
     'TupleSpace.cancel': ['all'],
     'TupleSpace.retry': ['all'],
