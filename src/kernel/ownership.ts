@@ -71,6 +71,7 @@ export class Ownership {
   readonly #options: OwnershipOptions
   readonly #abandoned: AbandonedRows
   readonly #signals = new Set<Pick<SignalSource, 'abort'>>()
+  readonly #endListeners = new Set<() => void>()
   #endError: CardumenError | undefined
 
   constructor(options: OwnershipOptions) {
@@ -190,6 +191,13 @@ export class Ownership {
     return () => void this.#signals.delete(source)
   }
 
+  /** Calls the listener when the member ends, unless the returned function was called before. */
+  whenEnded(listener: () => void): () => void {
+    if (this.#endError === undefined) this.#endListeners.add(listener)
+    else listener()
+    return () => void this.#endListeners.delete(listener)
+  }
+
   onLapsed(): void {
     for (const source of this.#signals) {
       this.#signals.delete(source)
@@ -200,6 +208,7 @@ export class Ownership {
   /** Call this before the member gives up its lease. */
   end(endError: CardumenError): void {
     this.#endError = endError
+    for (const listener of this.#endListeners) listener()
     this.onLapsed()
   }
 
@@ -279,9 +288,12 @@ export class Owned {
     return this.#source.signal
   }
 
-  /** Like listening to `signal`, at a fraction of its cost, for one listener at a time. Returns the function that stops it. */
+  /**
+   * Calls one listener when the ownership has surely ended, and not while the lease is only in doubt. Returns the function
+   * that stops it.
+   */
   whenLost(listener: () => void): () => void {
-    const unwatch = this.#ownership.abortOnLapse({ abort: listener })
+    const unwatch = this.#ownership.whenEnded(listener)
     this.#onLost = listener
     if (this.#isOver) listener()
     return () => {

@@ -29,6 +29,8 @@ export interface JobOptions {
    * which the run only sleeps, or awaits a message or a child. Default Infinity.
    */
   readonly attemptTimeoutMs?: number | undefined
+  /** The run is stopped after it has ended its process this often without finishing a step. Default 5; may be Infinity. */
+  readonly crashes?: number | undefined
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
   readonly backoff?: Backoff | undefined
   /** Up to 10 texts of 1 to 200 characters, such as "tenant:acme", by which `runs.list` finds the run. */
@@ -43,6 +45,7 @@ export const jobOptionNames: readonly string[] = [
   'attempts',
   'attemptTimeoutMs',
   'backoff',
+  'crashes',
   'tags',
 ]
 
@@ -56,6 +59,7 @@ export interface JobSettings<Queue = string> {
   readonly job?: { readonly queue: Queue; readonly group: string; readonly priority: 0 | 1 | 2 | 3 } | undefined
   readonly delayMs?: number | undefined
   readonly retries?: Retries | undefined
+  readonly crashes?: number | undefined
   readonly attemptTimeoutMs?: number | undefined
   readonly tags?: readonly string[] | undefined
 }
@@ -85,6 +89,11 @@ export function jobSettingsOf<Queue>(
       invalid,
     )
     settings = { ...settings, attemptTimeoutMs }
+  }
+  const { crashes } = options
+  if (crashes !== undefined) {
+    checkNumber('crashes', crashes, { kind: 'count', least: 1, allowsInfinity: true }, invalid)
+    settings = { ...settings, crashes }
   }
   const tags = options.tags === undefined ? [] : checkedTags(options.tags, invalid)
   return tags.length === 0 ? settings : { ...settings, tags }

@@ -304,7 +304,7 @@ export class Wiring {
       latest: () => system.internals.queues,
     })
     this.#servers = [
-      new QueueServer(member, runners, this.runner.channels, () => this.runs.starts.drawKey()),
+      new QueueServer(member, runners, this.runner.table),
       scheduleServer,
       this.runner,
       this.#reports,

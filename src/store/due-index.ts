@@ -33,11 +33,11 @@ export interface DueIndexOptions {
   /** Names the work in a warning, after "could not". */
   readonly task: string
   readonly prefix: string
-  /** If false, the times only order the runs: all are due, whatever the clock says. */
-  readonly isTimed: boolean
   /** True: entries that no member takes do not hold up those behind them. */
   readonly skipsRefused?: boolean
   readonly signal: Signal
+  /** How long this member leaves a due entry to another that follows the index too. Default 0. */
+  lagMs?(): number
   /** Resolves to the number of runs that members took. */
   offer(keys: readonly string[]): Promise<number>
   /** Gets the rows of an offer of which none was taken. Resolves to the number that it has removed from the index. */
@@ -73,12 +73,17 @@ export class DueIndex {
 
   #watch(): Promise<void> {
     return watchFromNow(this.#member.engine, this.#options.prefix, this.#options.signal, {
-      onListing: ([first]) => first && this.#note(first.key),
-      onChange: ({ kind, key }) => void (kind === 'put' && this.#note(key)),
+      onListing: ([first]) => first && this.note(first.key),
+      onChange: ({ kind, key }) => void (kind === 'put' && this.note(key)),
     })
   }
 
-  #note(indexKey: string): void {
+  get hasEntries(): boolean {
+    return this.#isOffering || this.#cursor !== undefined
+  }
+
+  /** A caller that watches the index itself calls this for its first row and each new one, instead of `start`. */
+  note(indexKey: string): void {
     const atMs = this.#dueAtMs(indexKey)
     this.#moveCursorBack(indexKey)
     if (atMs >= this.#nextAtMs) return
@@ -124,7 +129,7 @@ export class DueIndex {
       if (entries[0] !== undefined) this.#moveCursorBack(entries[0].key)
       const nowMs = clock.wallMs()
       const due = entries.filter(({ key }) => this.#dueAtMs(key) <= nowMs)
-      if (due.length === 0) return entries[0] && this.#note(entries[0].key)
+      if (due.length === 0) return entries[0] && this.note(entries[0].key)
       const taken = await this.#offer(due)
       entriesMax = Math.min(keysPerOfferMax, Math.max(firstPageEntries, 4 * taken))
       if (taken > 0) refusals = 0
@@ -148,6 +153,6 @@ export class DueIndex {
   }
 
   #dueAtMs(indexKey: string): number {
-    return this.#options.isTimed ? parseTimedKey(this.#options.prefix, indexKey).atMs : Number.NEGATIVE_INFINITY
+    return parseTimedKey(this.#options.prefix, indexKey).atMs + (this.#options.lagMs?.() ?? 0)
   }
 }

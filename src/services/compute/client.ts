@@ -409,9 +409,15 @@ class ModuleCaller implements FunctionCaller {
     this.#module = module
     this.#imported = imported
     this.#own = own
-    this.#startOption = ['message', 'debounce', 'throttle', 'transaction', 'attemptTimeoutMs', 'onConflict'].find(
-      (name) => Reflect.get(own, name) !== undefined,
-    )
+    this.#startOption = [
+      'message',
+      'debounce',
+      'throttle',
+      'transaction',
+      'attemptTimeoutMs',
+      'crashes',
+      'onConflict',
+    ].find((name) => Reflect.get(own, name) !== undefined)
     this.#callOptions = callOptionsOf(this.#timeoutMs, own.signal)
   }
 

@@ -72,7 +72,7 @@ function takes(trips: number, what: string, measure: Measure): void {
 }
 
 describe('sequential round trips', () => {
-  takes(3, 'from a message to the next step', async (system, work, world) => {
+  takes(5, 'from a message of another member to the next step', async (system, work, world) => {
     const run = await work.receive.start()
     await world.sleep(10 * tripMs)
     const sentAtMs = system.internals.member.clock.wallMs()
@@ -84,7 +84,7 @@ describe('sequential round trips', () => {
     (await work.call.start()).result(),
   )
 
-  takes(1, 'from the first line of a job to its first step', async (_, work) =>
+  takes(0, 'from the first line of a job to its first step', async (_, work) =>
     (await work.stepOnce.with({ queue: '/queues/q' }).start()).result(),
   )
 

@@ -395,7 +395,7 @@ export interface QueueDescription extends QueueOptions, QueueCounts {
   readonly pausedUntilMs?: number
   /** The done jobs that are still kept. Only with `countDone`. */
   readonly done?: number
-  /** The member that hands out its jobs. There is none while no member runs durable functions. */
+  /** A live worker that has taken jobs from it, if one is known. It has no special role: every worker claims its own jobs. */
   readonly owner?: string
   /** Why it starts no jobs although it is not paused, as text for people. */
   readonly problem?: string
@@ -446,7 +446,7 @@ export interface Queue {
   pause(options?: QueuePauseOptions): Promise<void>
   resume(options?: RunCallOptions): Promise<void>
   /**
-   * Reads up to 2,000 rows, and asks the queue's owner for the numbers of a larger queue. While jobs move, one may be
+   * Reads up to 2,000 rows, and asks a worker for the numbers of a larger queue. While jobs move, one may be
    * missed or counted twice.
    */
   describe(options?: QueueDescribeOptions): Promise<QueueDescription>

@@ -1,4 +1,4 @@
-/** Declares, steers and describes queues. It works on the engine alone, so it needs no live owner. */
+/** Declares, steers and describes queues. It works on the engine alone, so it needs no live worker. */
 import { isUnexpected } from '../../../base/background-errors.ts'
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
@@ -22,10 +22,18 @@ import { parseTimedKey } from '../../../store/due-index.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
 import { decodeRow, encodeRow, pathOf } from '../../../store/rows.ts'
 import type { Values } from '../../contents/client.ts'
-import { flawOf, holdQueue, isUnreadable, runnersWithJobs, type RunCallOptions, type Runs } from '../runs/client.ts'
+import {
+  flawOf,
+  holdQueue,
+  isUnreadable,
+  type RunCallOptions,
+  runnersWithJobs,
+  type Runs,
+  untilClaimsSettled,
+} from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
-import { isSessionKey, queuePrefixOf } from '../runs/state/queue-rows.ts'
+import { queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type {
   EndedJob,
   FailedJob,
@@ -54,7 +62,7 @@ import {
 } from './rows.ts'
 import { askForTally, countRow, noJobs } from './tally.ts'
 import { originalOf } from '../../../base/view.ts'
-import { entriesBelow, pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesBelow, entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
@@ -89,7 +97,7 @@ interface Declaration {
   readonly isStored: Promise<boolean>
 }
 
-/** Makes sure that the queue gets an owner. */
+/** Makes sure that the queue is listed, and that workers look for jobs. */
 export async function enterQueue(engine: Engine, { id, path }: ListedQueue): Promise<void> {
   const key = registryPrefix + id
   const entry = await engine.get(key)
@@ -127,7 +135,7 @@ export class Queues {
     return queue
   }
 
-  /** Checks that this process may add jobs, and makes sure that the queue gets an owner. */
+  /** Checks that this process may add jobs, and makes sure that the queue is listed. */
   async idOf(target: Queue | ResourceTarget, options: RunCallOptions = {}): Promise<string> {
     const find = finders.get(originalOf(target) as object)
     return (await (find?.(enqueue, options) ?? this.#findDeclared(target as ResourceTarget, enqueue, options))).id
@@ -172,7 +180,10 @@ export class Queues {
         })
     await forgetGroupStarts(this.#parts.member, id, 0)
     const keys = (['limits', 'paused', 'starts', 'count'] as const).map((name) => settingKeyOf(id, name))
-    await engine.transact({ then: [...keys, registryPrefix + id].map((key) => ({ kind: 'delete', key })) })
+    for await (const { key } of entriesOf(engine, queuePrefixOf(id, 'kept'))) await engine.delete(key)
+    await engine.transact({
+      then: [...keys, ownerKeyOf(id), registryPrefix + id].map((key) => ({ kind: 'delete', key })),
+    })
   }
 
   async #findDeclared(target: ResourceTarget, use: ResourceUse, options: RunCallOptions): Promise<Resource> {
@@ -254,7 +265,10 @@ class QueueClient implements Queue {
       if (untilMs <= member.clock.wallMs()) return
       await storePause(member.engine, id, untilMs, guard)
       guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
-      await untilInForce(member, id, { signal: guard.signal })
+      await Promise.all([
+        untilClaimsSettled(member, id, guard.signal),
+        untilInForce(member, id, { signal: guard.signal }),
+      ])
     })
   }
 
@@ -280,23 +294,16 @@ class QueueClient implements Queue {
     const { member } = this.#parts()
     const { engine } = member
     const counts = noJobs()
-    const marks: string[] = []
     let isAsked = false
     let tally: QueueCounts | undefined
     // One listing, so that the total is exact if it has a single page.
     for await (const { entries, more } of this.#pages(queue, queuePrefixOf(queue.id), options)) {
-      for (const { key } of entries)
-        if (key.startsWith(queuePrefixOf(queue.id, 'batch'))) marks.push(key)
-        else countRow(counts, key)
-      // The marks sort first. The owner is asked once, when the scan is past them.
-      if (isAsked || !more || marks.at(-1) === entries.at(-1)?.key) continue
+      for (const { key } of entries) countRow(counts, key)
+      if (isAsked || !more) continue
       isAsked = true
       tally = await askForTally(member, queue.id, options.signal)
       if (tally !== undefined) break
     }
-    // Only the owner knows which of the ready jobs have begun.
-    if (!isAsked && counts.ready > 0 && marks.some(isSessionKey))
-      tally = await askForTally(member, queue.id, options.signal)
     return await askAbout(member, queue, options, () => describeQueue(engine, queue, tally ?? counts))
   }
 
@@ -417,7 +424,7 @@ function ifUnreadable(error: unknown): CardumenError {
   throw error
 }
 
-/** Waits until the queue's owner knows of a new setting, and no job is left on its way to a worker. */
+/** Fallback for level 4: waits until such an owner knows of a new setting, and no job is left on its way to a worker. */
 async function untilInForce(member: Member, id: string, wait: Parameters<typeof holdQueue>[2]): Promise<void> {
   if ((await runnersWithJobs(member.engine, id)).length > 0) await (await holdQueue(member, id, wait))?.release()
 }

@@ -1,20 +1,22 @@
 /**
  * The recent starts of each group of a queue with `ratePerGroup`.
  *
- *     queue-rate/ID/"GROUP"    written with each batch that has a job of the group, and removed when its period is over
+ *     queue-rate/ID/"GROUP"    written with each claim of a job of the group, and removed when its period is over
  *
- * Only the latest groups are in memory; the row of any other is read when it has a job. The rows are outside the queue's
- * own prefix, which its owner watches and `describe` reads.
+ * A worker reads a group's row when it first has a job of it, and then counts the claims that it sees. The rows are outside
+ * the queue's own prefix, which workers watch and `describe` reads.
  */
-import { attempt } from '../../../base/thrown.ts'
+import { BoundedMap } from '../../../base/bounded-map.ts'
+import { chunksOf } from '../../../base/chunks.ts'
+import type { Revision } from '../../../base/identifiers.ts'
 import { asRead, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
-import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { nextStartAtMs, onOtherClock, type Rate, type Starts, startsLeft, withoutStarts, withStarts } from './rate.ts'
-import { chunksOf } from '../../../base/chunks.ts'
+import { ungrouped } from '../runs/state/queue-rows.ts'
+import { groupsMax } from './lane.ts'
+import { putStarts, type Rate, type RecentStarts, startsIn, withStarts } from './rate.ts'
 
-const groupsKeptMax = 4_096
+const groupsKeptMax = 4 * groupsMax
 const deletionsAtOnce = 100
 
 type Parts = Pick<Member, 'engine' | 'clock'>
@@ -22,67 +24,51 @@ type Parts = Pick<Member, 'engine' | 'clock'>
 export class GroupRates {
   readonly #member: Parts
   readonly #prefix: string
-  /** By the monotonic clock, the least recently used first. */
-  readonly #starts = new Map<string, Starts>()
-  /** The starts of the batches that are not written yet. */
-  readonly #planned = new Map<string, number>()
+  readonly #rate: Rate | undefined
+  readonly #known = new BoundedMap<string, { starts: RecentStarts; readonly readAt: number }>(groupsKeptMax)
 
-  constructor(member: Parts, id: string) {
+  constructor(member: Parts, id: string, rate: Rate | undefined) {
     this.#member = member
     this.#prefix = prefixOf(id)
+    this.#rate = rate
   }
 
-  /** Plans a start, or resolves to the time at which the group may have one again. */
-  async take(group: string, rate: Rate, nowMs: number): Promise<number | undefined> {
-    const starts = this.#starts.get(group) ?? (await this.#read(group))
-    this.#starts.delete(group)
-    this.#starts.set(group, starts)
-    const planned = this.#planned.get(group) ?? 0
-    if (startsLeft(starts, rate, nowMs) <= planned) return nextStartAtMs(starts, rate, nowMs)
-    this.#planned.set(group, planned + 1)
-    return undefined
+  /** Whether `read` must come before a claim of the group's job. */
+  lacks(group: string): boolean {
+    return this.#rate !== undefined && group !== ungrouped && !this.#known.has(group)
   }
 
-  /** Batches are written concurrently, so each counts all that is planned for its groups. */
-  writesOf(groups: readonly string[], rate: Rate): Operation[] {
+  async read(group: string): Promise<void> {
+    const entry = await this.#member.engine.get(this.#prefix + group)
+    this.#known.set(group, { starts: startsIn(entry, this.#member.clock), readAt: entry?.revision ?? 0 })
+  }
+
+  of(group: string): RecentStarts {
+    return this.#known.get(group)?.starts ?? []
+  }
+
+  onStart(group: string, revision: Revision): void {
+    const known = this.#known.get(group)
+    if (this.#rate === undefined || known === undefined || revision <= known.readAt) return
+    known.starts = withStarts(known.starts, this.#rate, this.#member.clock.now(), 1)
+  }
+
+  /** @param groups - that of each job that is claimed. */
+  writesOf(groups: readonly string[]): Operation[] {
     const { clock } = this.#member
-    return [...new Set(groups)].flatMap((group) => {
-      const count = this.#planned.get(group)
-      if (count === undefined) return []
-      const starts = withStarts(this.#starts.get(group) ?? [], rate, clock.now(), count)
-      const value = encodeRow(onOtherClock(starts, clock.now(), clock.wallMs()))
-      return { kind: 'put', key: this.#prefix + group, value }
-    })
-  }
-
-  /** Ends a plan. @param groups - that of each job that was handed out. */
-  onHandedOut(groups: readonly string[], rate: Rate, nowMs: number): void {
-    for (const group of groups)
-      if (this.#planned.has(group)) this.#starts.set(group, withStarts(this.#starts.get(group) ?? [], rate, nowMs, 1))
-    this.#planned.clear()
-    for (const group of this.#starts.keys()) {
-      if (this.#starts.size <= groupsKeptMax) break
-      this.#starts.delete(group)
-    }
-  }
-
-  /** Takes back a start of `onHandedOut`. The group's row has it until its next start. */
-  refund(group: string, rate: Rate, handedAtMs: number): void {
-    const starts = this.#starts.get(group)
-    if (starts !== undefined) this.#starts.set(group, withoutStarts(starts, rate, handedAtMs))
-  }
-
-  async #read(group: string): Promise<Starts> {
-    const { engine, clock } = this.#member
-    const entry = await engine.get(this.#prefix + group)
-    return entry === undefined ? [] : onOtherClock(startsOf(entry), clock.wallMs(), clock.now())
+    const rate = this.#rate
+    if (rate === undefined) return []
+    const jobsByGroup = Map.groupBy(groups, (group) => group)
+    jobsByGroup.delete(ungrouped)
+    return Array.from(jobsByGroup, ([group, { length }]) =>
+      putStarts(this.#prefix + group, withStarts(this.of(group), rate, clock.now(), length), clock),
+    )
   }
 }
 
 /** Removes the rows of the groups that have had no start for this long. */
 export async function forgetGroupStarts({ engine, clock }: Parts, id: string, perMs: number): Promise<void> {
-  const isOver = (entry: Entry): boolean =>
-    perMs === 0 || startsOf(entry).every(([atMs]) => atMs + perMs <= clock.wallMs())
+  const isOver = (entry: Entry): boolean => startsIn(entry, clock).every(([atMs]) => atMs + perMs <= clock.now())
   for await (const { entries } of pagesOf(engine, prefixOf(id)))
     for (const some of chunksOf(entries.filter(isOver), deletionsAtOnce))
       await engine.transact({
@@ -93,9 +79,4 @@ export async function forgetGroupStarts({ engine, clock }: Parts, id: string, pe
 
 function prefixOf(id: string): string {
   return `queue-rate/${id}/`
-}
-
-/** A row that cannot be read is written again with the next start. */
-function startsOf(entry: Entry): Starts {
-  return attempt(() => (decodeRow(entry) as Starts).map(([atMs, count]) => [atMs, count] as const)) ?? []
 }

@@ -26,7 +26,7 @@ const states = ['ready', 'running', 'waiting', 'failed'] as const
 const readyRunsMax = 2_000
 const groupHeadsMax = 8
 const queuesSampledMax = 200
-/** A queue with more rows is counted by its owner. */
+/** A queue with more rows is counted by a worker. */
 const levelRowsMax = 500
 
 type Reader = Pick<Member, 'engine' | 'clock'>
@@ -106,7 +106,6 @@ export async function sampledQueues(engine: Engine): Promise<{
   return { queues: entries.map((entry) => queueTable.read(entry)), hasMore: more }
 }
 
-/** Jobs that are handed out count as ready until they are claimed, which is at most a moment. */
 export async function readQueueLevels(member: Member): Promise<readonly QueueLevel[]> {
   const { queues } = await sampledQueues(member.engine)
   const rows = new Map<string, readonly Entry[]>()
@@ -125,7 +124,7 @@ export async function readQueueLevels(member: Member): Promise<readonly QueueLev
   )
 }
 
-/** For a large queue whose owner does not answer, these are lower bounds. */
+/** For a large queue for which no worker answers, these are lower bounds. */
 async function countJobs(member: Member, id: string): Promise<QueueCounts> {
   const list = (state?: keyof QueueCounts): Promise<Listing> =>
     member.engine.list(queuePrefixOf(id, state), { entriesMax: levelRowsMax })

@@ -74,7 +74,7 @@ describe('a job that keeps its slot', () => {
 
   for (const loses of [false, true])
     play(
-      `keeps it for its cleanup${loses ? ' under a new owner' : ''}`,
+      `keeps it for its cleanup${loses ? ' after the death of a worker' : ''}`,
       { concurrency: 1 },
       async ({ world, notes, add }) => {
         const first = await add('a', 'cleans up')
@@ -88,14 +88,18 @@ describe('a job that keeps its slot', () => {
       },
     )
 
-  play('shares it with its children, also under a new owner', { concurrency: 1 }, async ({ world, notes, add }) => {
-    await add('a', 'calls')
-    const last = await add('b', 'sleeps')
-    await world.sleep(1_900)
-    world.crash('m1')
-    await last.result()
-    assert.deepEqual(notes.slice(-3), ['-a', '+b', '-b'])
-  })
+  play(
+    'shares it with its children, also after the death of a worker',
+    { concurrency: 1 },
+    async ({ world, notes, add }) => {
+      await add('a', 'calls')
+      const last = await add('b', 'sleeps')
+      await world.sleep(1_900)
+      world.crash('m1')
+      await last.result()
+      assert.deepEqual(notes.slice(-3), ['-a', '+b', '-b'])
+    },
+  )
 
   play('gives it up when the option is taken away', { concurrency: 1 }, async ({ system, notes, add }) => {
     await add('a', 'lingers')

@@ -1,47 +1,38 @@
+/** Reads the jobs that keep a slot of their queue: those that were interrupted, and with `keepSlot` all that have begun. */
+import { asRead, entriesAt, entriesOf } from '../../../kernel/engine-rows.ts'
+import type { Engine, Operation } from '../../../platform/engine.ts'
+import { needsSlot, queueOf, readableRunOf, readyKeyOf, runKeyOf, type StoredRun } from '../runs/client.ts'
+import { keptKeyOf } from '../runs/state/queue-rows.ts'
+import type { QueueLimits } from './limits.ts'
+
 /**
- * The jobs of a queue with `keepSlot` that have been handed out and have not ended. They count for the limits when a new
- * job is to begin, whether they run or wait.
- *
- * A job's descendants, whose keys continue its own, belong to its slot. Otherwise a parent that waits for a child in the
- * same queue would hold the slot that the child needs. The ready jobs of a kept slot are held here instead of in a window,
- * so that they can pass new jobs.
+ * Resolves to the index keys of the ready runs that belong to these jobs' slots. It also frees the slots that are no longer
+ * needed, because the job is damaged, an earlier release has ended it, or the queue has lost its `keepSlot`.
  */
-import { type ReadyJob, runOfJobKey } from './rows.ts'
-import { Counters } from '../../../base/counters.ts'
-
-export class KeptSlots {
-  /** The ready jobs by the keys of their index rows, in the order of arrival. */
-  readonly ready = new Map<string, ReadyJob>()
-  readonly slotsOfGroup = new Counters()
-  /** By the key of the job that keeps the slot, its group with quotes. Change it only by `add` and `remove`. */
-  readonly groups = new Map<string, string>()
-
-  /** Whether the job of an index row keeps a slot, or descends from one that does. */
-  covers(jobKey: string): boolean {
-    if (this.groups.size === 0) return false
-    const run = runOfJobKey(jobKey)
-    for (let end = run.length; end > 0; end = run.lastIndexOf('/', end - 1))
-      if (this.groups.has(run.slice(0, end))) return true
-    return false
-  }
-
-  add(run: string, group: string): void {
-    this.groups.set(run, group)
-    this.slotsOfGroup.add(group, 1)
-  }
-
-  /** Returns the group of the slot, if the job kept one. */
-  remove(run: string): string | undefined {
-    const group = this.groups.get(run)
-    this.groups.delete(run)
-    if (group !== undefined) this.slotsOfGroup.add(group, -1)
-    return group
-  }
-
-  /** Takes out the ready jobs that no longer belong to a slot. */
-  takeUncovered(): readonly ReadyJob[] {
-    const jobs = [...this.ready.values()].filter(({ key }) => !this.covers(key))
-    for (const { key } of jobs) this.ready.delete(key)
-    return jobs
-  }
+export async function reviewKeptSlots(
+  engine: Engine,
+  id: string,
+  { kept, options }: QueueLimits,
+  jobs: readonly string[],
+): Promise<string[]> {
+  const slotKeys = jobs.map((job) => keptKeyOf(id, kept.jobs.get(job) ?? '', job))
+  const entries = new Map((await entriesAt(engine, jobs.map(runKeyOf))).map((entry) => [entry.key, entry]))
+  const runs: StoredRun[] = []
+  const reviews = jobs.map(async (job, index) => {
+    const entry = entries.get(runKeyOf(job))
+    const run = entry && readableRunOf(entry)
+    if (run === undefined || queueOf(run.row) !== id || !needsSlot(run.row, options.keepSlot === true)) {
+      const deletion: Operation = { kind: 'delete', key: slotKeys[index] as string }
+      await engine.transact({ conditions: [asRead(runKeyOf(job), entry)], then: [deletion] })
+      return
+    }
+    runs.push(run)
+    if (options.keepSlot !== true) return
+    for await (const each of entriesOf(engine, runKeyOf(`${job}/`))) {
+      const descendant = readableRunOf(each)
+      if (descendant?.row.state.kind === 'ready') runs.push(descendant)
+    }
+  })
+  await Promise.all(reviews)
+  return runs.flatMap((run) => (run.row.job?.queue === id ? (readyKeyOf(run) ?? []) : []))
 }

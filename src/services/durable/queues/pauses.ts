@@ -1,4 +1,4 @@
-/** Stores the pause of a queue. Of several pauses the longest counts, and the queue's owner ends it. */
+/** Stores the pause of a queue. Of several pauses the longest counts, and a worker ends it. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkDuration, checkNumber } from '../../../base/options.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'

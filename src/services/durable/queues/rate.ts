@@ -2,25 +2,29 @@
  * A limit on the starts within any period of a given length. The log of starts stays short because those of one slice of
  * the period count as if all had been at the time of the last, which errs on the slow side.
  */
+import { attempt } from '../../../base/thrown.ts'
+import type { Clock } from '../../../platform/clock.ts'
+import type { Operation } from '../../../platform/engine.ts'
+import { decodeRow, encodeRow, type Row } from '../../../store/rows.ts'
 import type { QueueOptions } from '../types.ts'
 
 export type Rate = NonNullable<QueueOptions['rate']>
 /** Oldest first. */
-export type Starts = readonly (readonly [atMs: number, count: number])[]
+export type RecentStarts = readonly (readonly [atMs: number, count: number])[]
 
 const slicesPerPeriod = 64
 
-export function startsLeft(starts: Starts, rate: Rate, nowMs: number): number {
+export function startsLeft(starts: RecentStarts, rate: Rate, nowMs: number): number {
   const used = recent(starts, rate, nowMs).reduce((sum, [, count]) => sum + count, 0)
   return Math.max(0, rate.calls - used)
 }
 
 /** The next time at which `startsLeft` may have grown. */
-export function nextStartAtMs(starts: Starts, rate: Rate, nowMs: number): number {
+export function nextStartAtMs(starts: RecentStarts, rate: Rate, nowMs: number): number {
   return (recent(starts, rate, nowMs)[0]?.[0] ?? nowMs) + rate.perMs
 }
 
-export function withStarts(starts: Starts, rate: Rate, nowMs: number, count: number): Starts {
+export function withStarts(starts: RecentStarts, rate: Rate, nowMs: number, count: number): RecentStarts {
   const kept = recent(starts, rate, nowMs)
   if (count === 0) return kept
   const last = kept.at(-1)
@@ -29,16 +33,17 @@ export function withStarts(starts: Starts, rate: Rate, nowMs: number, count: num
     : [...kept, [nowMs, count]]
 }
 
-/** Takes back some of the starts that were added at this time, unless its period is over. */
-export function withoutStarts(starts: Starts, rate: Rate, addedAtMs: number, taken = 1): Starts {
-  const index = starts.findIndex(([atMs]) => atMs >= addedAtMs && sliceOf(atMs, rate) === sliceOf(addedAtMs, rate))
-  const [atMs, count] = starts[index] ?? []
-  if (atMs === undefined || count === undefined) return starts
-  return count > taken ? starts.with(index, [atMs, count - taken]) : starts.toSpliced(index, 1)
+/** Reads stored starts into the monotonic clock. A row that cannot be read is written again with the next start. */
+export function startsIn(row: Row | undefined, clock: Clock): RecentStarts {
+  return (row && attempt(() => onOtherClock(decodeRow(row) as RecentStarts, clock.wallMs(), clock.now()))) ?? []
+}
+
+export function putStarts(key: string, starts: RecentStarts, clock: Clock): Operation {
+  return { kind: 'put', key, value: encodeRow(onOtherClock(starts, clock.now(), clock.wallMs())) }
 }
 
 /** Converts between two clocks, given what each shows now. A start in the future, after a clock was set back, is now. */
-export function onOtherClock(starts: Starts, fromMs: number, toMs: number): Starts {
+function onOtherClock(starts: RecentStarts, fromMs: number, toMs: number): RecentStarts {
   return starts.map(([atMs, count]) => [toMs - Math.max(0, fromMs - atMs), count])
 }
 
@@ -46,6 +51,6 @@ function sliceOf(atMs: number, { perMs }: Rate): number {
   return Math.floor((atMs * slicesPerPeriod) / perMs)
 }
 
-function recent(starts: Starts, { perMs }: Rate, nowMs: number): Starts {
+function recent(starts: RecentStarts, { perMs }: Rate, nowMs: number): RecentStarts {
   return starts.filter(([atMs]) => atMs + perMs > nowMs)
 }

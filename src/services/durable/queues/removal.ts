@@ -2,9 +2,11 @@
  * Takes jobs out of a queue, a page at a time: one call of `empty`, `remove` or `clean`.
  *
  * A job is always cancelled before it is deleted, so that its callers, its parent and the stream of endings learn of it.
- * A ready job may be running, so it is cancelled only under a hold of the queue (`../runs/state/holds.ts`).
+ * Fallback for level 4: a ready job is cancelled under a hold of the queue (`../runs/state/holds.ts`).
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { chunksBySize } from '../../../base/chunks.ts'
+import { engineOutage } from '../../../base/temporary-errors.ts'
 import { entriesAt } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry } from '../../../platform/engine.ts'
@@ -29,7 +31,7 @@ import {
   type StoredRun,
   wholeRunsAt,
 } from '../runs/client.ts'
-import { isUnpackedFrom, jobCountAt, jobKeyOf, queuePrefixOf } from '../runs/state/queue-rows.ts'
+import { isUnpackedFrom, jobCountAt, jobKeyOf, queuePrefixOf, settingKeyOf } from '../runs/state/queue-rows.ts'
 import { type Ask, finishedJobs } from './finished-jobs.ts'
 import { runOfJobKey } from './rows.ts'
 
@@ -60,7 +62,8 @@ export class Removal {
 
   /** Cancels the chosen ones among the jobs that were queued when it began, and yields their keys. No job begins meanwhile. */
   async *empty(isChosen: (row: RunRow) => boolean): AsyncGenerator<readonly string[]> {
-    const { engine, clock } = this.#parts.member
+    const { engine, clock, ownership } = this.#parts.member
+    const mark = settingKeyOf(this.#id, 'emptying')
     const beganAtMs = clock.wallMs()
     let beganAt: number | undefined
     // Neither test is enough alone: clocks differ, and an old job is written again when it comes due.
@@ -72,6 +75,11 @@ export class Removal {
           const after: string = next
           const keys: string[] = []
           next = await this.#ask(async (guard): Promise<string | undefined> => {
+            // Another call may have ended and removed the mark.
+            await guard.transact({
+              conditions: [{ kind: 'absent', key: mark }],
+              then: [{ kind: 'put', key: mark, value: new Uint8Array(0), lease: ownership.leaseId }],
+            })
             await this.#renewHold(guard)
             const { entries, more, revision } = await engine.list(prefix, { after, entriesMax: rowsPerPage })
             beganAt ??= revision
@@ -86,6 +94,9 @@ export class Removal {
         }
     } finally {
       this.#release()
+      ownership
+        .remove({ kind: 'present', key: mark }, [mark])
+        .catch(reportAs(engine, 'end the emptying of a queue', engineOutage))
     }
   }
 

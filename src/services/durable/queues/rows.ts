@@ -1,38 +1,38 @@
 /**
  * The rows of a queue itself, and how the keys of `../runs/state/queue-rows.ts` are read.
  *
- *     queues/ID           its path; tells the members that the queue needs an owner
- *     queue-owner/ID      the owner's address, under its lease
+ *     queues/ID           its path
+ *     queue-owner/ID      keeps earlier releases out (`gate.ts`)
  *     queue/ID/limits     its `QueueOptions`
- *     queue/ID/paused     present while it is paused; empty, or with the time at which the owner deletes it
- *     queue/ID/starts     the recent starts, if it has a rate
- *     queue/ID/count      a question for the numbers of its jobs, or the owner's answer (`tally.ts`)
- *     queue/ID/kept/"GROUP"/KEY   empty; with `keepSlot`, the owner writes it with a job's first batch, and deletes it after its end
+ *     queue/ID/paused     present while it is paused; empty, or with the time at which a worker deletes it
+ *     queue/ID/emptying   present while a member empties it, under that member's lease
+ *     queue/ID/starts     the recent starts; every claim writes it if the queue has limits (`limits.ts`)
+ *     queue/ID/count      a question for the numbers of its jobs, or a worker's answer (`tally.ts`)
  */
-import type { Revision } from '../../../base/identifiers.ts'
+import { crc32 } from '../../../base/crc32.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { decodeRow, type Row } from '../../../store/rows.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
-import { beyond, entriesAt, entriesBelow, entriesOf } from '../../../kernel/engine-rows.ts'
+import { toUtf8 } from '../../../base/text.ts'
+import { beyond, entriesBelow } from '../../../kernel/engine-rows.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
+import { parseTimedKey } from '../../../store/due-index.ts'
 import {
-  functionNameIn,
   isUnpackedFrom,
   jobCountAt,
-  jobKeyOf,
   positionOf,
   queuePrefixOf,
+  quotedAt,
   runOfJobKey,
+  ungrouped,
 } from '../runs/state/queue-rows.ts'
 import {
   drawnKeysOf,
   keysOfJobs,
-  readableRunOf,
   readRun,
+  readyPrefix,
   repairIndexRows,
-  runKeyOf,
   segmentJobsMax,
-  type StoredRun,
   unlessUnreadable,
   unpack,
 } from '../runs/client.ts'
@@ -46,23 +46,61 @@ export const unfinishedStates = ['waiting', 'ready', 'running'] as const
 const pageRowsPerQueue = 32
 const pageRowsMax = 512
 
-/** The index row of a ready job. */
-export interface ReadyJob extends Pick<Entry, 'key' | 'revision'> {
-  /** Earlier releases leave it empty. */
-  readonly functionName?: string | undefined
+/** The parts of the index key of a ready run, with or without a queue. */
+export interface ReadyKey {
+  readonly indexKey: string
+  /** The index key up to its priority, and up to its group. */
+  readonly lanePrefix: string
+  readonly groupPrefix: string
+  readonly module: string
+  readonly priority: number
+  /** With its quotes. */
+  readonly group: string
+  /** The run's own key. */
+  readonly key: string
+  /** Decides to which worker the run falls. Jobs that are added together have consecutive numbers. */
+  readonly number: number
 }
 
-export function readyJobOf({ key, value }: Pick<Entry, 'key' | 'value'>, revision: Revision): ReadyJob {
-  return { key, revision, functionName: functionNameIn(value) }
+export function parseReadyKey(indexKey: string): ReadyKey {
+  const moduleAt = indexKey.indexOf('"')
+  const quoted = quotedAt(indexKey, moduleAt)
+  const module = attempt(() => JSON.parse(quoted) as string) ?? ''
+  const restAt = moduleAt + quoted.length + 1
+  if (indexKey.startsWith(readyPrefix)) {
+    const lanePrefix = indexKey.slice(0, restAt)
+    const { key } = parseTimedKey(lanePrefix, indexKey)
+    return {
+      indexKey,
+      lanePrefix,
+      groupPrefix: lanePrefix,
+      module,
+      priority: 0,
+      group: ungrouped,
+      key,
+      number: crc32(toUtf8(key)),
+    }
+  }
+  const groupAt = indexKey.indexOf('/', restAt) + 1
+  const group = quotedAt(indexKey, groupAt)
+  const timeAt = groupAt + group.length + 1
+  const orderAt = timeAt + sortableDigits + '.0'.length
+  const keyAt = indexKey.indexOf('/', timeAt) + 1
+  const second = Math.floor(Number(indexKey.slice(timeAt, timeAt + sortableDigits)) / 1_000)
+  return {
+    indexKey,
+    lanePrefix: indexKey.slice(0, groupAt),
+    groupPrefix: indexKey.slice(0, timeAt),
+    module,
+    priority: Number(indexKey.slice(restAt, groupAt - 1)),
+    group,
+    key: indexKey.slice(keyAt),
+    number: second + Number.parseInt(indexKey.slice(orderAt, keyAt - 1), 36) || 0,
+  }
 }
 
 export function pauseOf(row: Row): { readonly untilMs: number; readonly value: Uint8Array } {
   return { untilMs: attempt(() => (decodeRow(row) as { untilMs?: number }).untilMs) ?? Infinity, value: row.value }
-}
-
-/** @param group - with its quotes. */
-export function keptKeyOf(id: string, group: string, run: string): string {
-  return `${queuePrefixOf(id, 'kept')}${group}/${run}`
 }
 
 /** Since when the job of a ready index row has waited to start. */
@@ -71,24 +109,12 @@ export function readySinceMs(jobKey: string): number {
   return Number(jobKey.slice(start, start + sortableDigits))
 }
 
-/** Those of the index rows that still exist, or have taken the place of a segment. */
-export async function readyRowsAt(engine: Engine, jobKeys: readonly string[]): Promise<readonly ReadyJob[]> {
-  const rows = await entriesAt(engine, jobKeys)
-  for (const segment of jobKeys.filter((each) => jobCountAt(each) > 1 && !rows.some(({ key }) => key === each)))
-    rows.push(...(await unpackedRowsOf(engine, segment)))
-  return rows.map((row) => readyJobOf(row, row.revision))
-}
-
 /** The index rows of the jobs that are still ready, of a ready segment that has been unpacked. */
 async function unpackedRowsOf(engine: Engine, segment: string): Promise<Entry[]> {
   const { prefix, after } = positionOf(segment)
   // Other members may have added jobs in the same millisecond.
   const { entries } = await engine.list(prefix, { after, entriesMax: 4 * jobCountAt(segment) })
   return entries.filter(({ key }) => jobCountAt(key) === 1 && isUnpackedFrom(segment, key))
-}
-
-export function countOfJobs(rows: readonly Pick<Entry, 'key'>[]): number {
-  return rows.reduce((sum, { key }) => sum + jobCountAt(key), 0)
 }
 
 /** The keys of the runs that an index row stands for. Its segment may have been unpacked since the row was read. */
@@ -137,37 +163,13 @@ export async function* pagesOfQueues(
   }
 }
 
-/** The keys of those index rows that stand for segments. */
-export function segmentsAmong(rows: readonly Pick<Entry, 'key'>[]): string[] {
-  return rows.flatMap(({ key }) => (jobCountAt(key) > 1 ? key : []))
-}
-
-/** Unpacks the segments of these index rows. Resolves to the revision of its last write, or to 0. */
-export async function unpackRows(engine: Engine, jobKeys: readonly string[]): Promise<number> {
-  const revisions = jobKeys.map(async (jobKey) => {
-    const result = await unpack(engine, runOfJobKey(jobKey)).catch(unlessUnreadable)
-    if (result?.succeeded === true) return result.revision
-    await repairJobRows(engine, [jobKey])
-    return 0
-  })
-  return Math.max(0, ...(await Promise.all(revisions)))
+/** Gives the jobs of a segment rows of their own, in the same place of the queue. */
+export async function unpackRow(engine: Engine, jobKey: string): Promise<void> {
+  const result = await unpack(engine, runOfJobKey(jobKey)).catch(unlessUnreadable)
+  if (result?.succeeded !== true) await repairJobRows(engine, [jobKey])
 }
 
 /** Takes those of a queue's index rows out that lead to no job. A spurious call is harmless. */
 export function repairJobRows(engine: Engine, jobKeys: readonly string[]): Promise<number> {
   return repairIndexRows(engine, jobKeys.map(runOfJobKey), jobKeys)
-}
-
-/** The index row of a run, if it is ready in this queue. */
-export async function readyRowOf(engine: Engine, id: string, run: StoredRun | undefined): Promise<ReadyJob[]> {
-  const key = run && jobKeyOf(run.key, run.row)
-  const job = key?.startsWith(queuePrefixOf(id, 'ready')) === true ? await engine.get(key) : undefined
-  return job === undefined ? [] : [job]
-}
-
-export async function readyDescendants(engine: Engine, id: string, run: string): Promise<readonly ReadyJob[]> {
-  const jobs: ReadyJob[] = []
-  for await (const entry of entriesOf(engine, runKeyOf(`${run}/`)))
-    jobs.push(...(await readyRowOf(engine, id, readableRunOf(entry))))
-  return jobs
 }

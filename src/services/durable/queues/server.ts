@@ -1,171 +1,164 @@
 /**
- * Owns this member's share of the queues (`../runs/code/duties.ts`). Members may disagree for a moment on who should
- * own a queue, so it also claims each. Nothing here reads or watches until the system has a queue.
+ * Finds work for this member's free slots. It follows the ready runs of all queues, and lets the queues take turns.
+ *
+ * The runs without a queue are in an implicit one. Nothing here reads or watches until this member has code for runs.
  */
-import { reportAs } from '../../../base/background-errors.ts'
-import type { Address } from '../../../base/identifiers.ts'
-import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
-import { fromUtf8, toUtf8 } from '../../../base/text.ts'
-import { follow } from '../../../kernel/follow.ts'
+import { type Revision, revision } from '../../../base/identifiers.ts'
+import { signalSource } from '../../../base/signal.ts'
+import { beyond } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { sleep } from '../../../kernel/sleep.ts'
-import type { Entry } from '../../../platform/engine.ts'
-import { offerDuty, type Duty } from '../../../store/duty.ts'
-import { retryInBackground } from '../../../store/retry.ts'
-import { type Channels, type KnownRunner, type Runners, shareOf, stretchOf } from '../runs/client.ts'
-import { ownQueue } from './owner.ts'
-import { ownerKeyOf, pagesOfQueues, queuesFeature, registryPrefix } from './rows.ts'
+import type { Engine, Entry } from '../../../platform/engine.ts'
+import { retryWhile } from '../../../store/retry.ts'
+import { readyPrefix, type Runners, type RunTable } from '../runs/client.ts'
+import { queuePrefixOf } from '../runs/state/queue-rows.ts'
+import { Claimer, type ClaimerParts } from './claimer.ts'
+import { parseReadyKey, queuesFeature } from './rows.ts'
+import { QueueUpkeep } from './upkeep.ts'
 
-/** Jobs hold the id of their queue, so they can reach one that was destroyed. It has an owner until they are gone. */
-const strayPollMs = 10_000
-/** A search for them pauses after this many reads, so more queues make it longer, and not more costly. */
-const strayReadsPerPoll = 4
+const allQueuesPrefix = 'queue/'
+const scanEntries = 256
+const retryDelayMs = 200
 
-interface OwnQueue {
-  readonly stopper: SignalSource
-  isWaiting: boolean
+interface FollowedQueue {
+  readonly claimer: Claimer
+  readonly upkeep: QueueUpkeep | undefined
 }
 
 export class QueueServer {
-  readonly #member: Member
-  readonly #runners: Runners
-  readonly #drawKey: () => string
-  readonly #channels: Channels
+  readonly #parts: ClaimerParts
   readonly #closing = signalSource()
-  /** By id, the queues that this member owns or waits for. */
-  readonly #own = new Map<string, OwnQueue>()
-  #registered = new Set<string>()
-  /** The destroyed queues with rows that this member has found. */
-  #strays = new Set<string>()
-  #isOwn: (duty: string) => boolean = () => false
-  #isServing = false
+  /** By id, the queues that have jobs or have had some lately. The implicit queue has no id. */
+  readonly #queues = new Map<string | undefined, FollowedQueue>()
+  /** The queues that may have ready runs, in the order of their turns. */
+  readonly #turns = new Set<Claimer>()
+  #isStarted = false
+  #isDealDue = false
 
-  constructor(member: Member, runners: Runners, channels: Channels, drawKey: () => string) {
-    this.#channels = channels
-    this.#drawKey = drawKey
-    this.#member = member
-    this.#runners = runners
-    member.onceInUse(queuesFeature, () => {
-      runners.changed.add(() => this.#onRunnersChanged())
-      this.#onRunnersChanged()
+  constructor(member: Member, runners: Runners, table: RunTable) {
+    this.#parts = { member, runners, table, deal: () => this.#deal() }
+    table.onRoom = () => this.#dealSoon()
+    table.onReferred = (queue, indexKey) => {
+      this.#start()
+      const { claimer } = this.#queueOf(queue)
+      claimer.onReferred(indexKey)
+      this.#turns.add(claimer)
+      this.#dealSoon()
+    }
+    runners.changed.add(() => this.#onWorkersChanged())
+  }
+
+  close(): Promise<void> {
+    this.#closing.abort()
+    for (const id of this.#queues.keys()) this.#forget(id)
+    return Promise.resolve()
+  }
+
+  #onWorkersChanged(): void {
+    const { member, runners } = this.#parts
+    const own = runners.known(member.address)
+    if (own !== undefined && own.modules.size + own.bundles.size > 0) this.#start()
+    for (const { claimer, upkeep } of this.#queues.values()) {
+      claimer.onWorkersChanged()
+      upkeep?.onWorkersChanged()
+    }
+    this.#dealSoon()
+  }
+
+  #start(): void {
+    if (this.#isStarted) return
+    this.#isStarted = true
+    const { member } = this.#parts
+    const isWanted = (): boolean => !this.#closing.signal.aborted && member.endError === undefined
+    const keepFollowing = (prefix: string): void =>
+      void retryWhile(member, 'follow the ready runs', retryDelayMs, isWanted, () => this.#follow(prefix))
+    keepFollowing(readyPrefix)
+    member.onceInUse(queuesFeature, () => keepFollowing(allQueuesPrefix))
+  }
+
+  async #follow(prefix: string): Promise<void> {
+    const { engine } = this.#parts.member
+    const { signal } = this.#closing
+    const { rows, from } = await firstRowsOf(engine, prefix)
+    if (signal.aborted) return
+    // An earlier watch has failed, so changes may have been missed.
+    for (const id of this.#queues.keys()) if ((id === undefined) === (prefix === readyPrefix)) this.#forget(id)
+    for (const row of rows) {
+      const { claimer, upkeep } = this.#queueOf(queueIdIn(row.key))
+      claimer.onFound(row.key)
+      upkeep?.onRow(row)
+      this.#turns.add(claimer)
+    }
+    this.#dealSoon()
+    for await (const { revision, changes: all } of engine.watch(prefix, { from, signal })) {
+      for (const [id, changes] of Map.groupBy(all, ({ key }) => queueIdIn(key))) {
+        const { claimer, upkeep } = this.#queueOf(id)
+        upkeep?.onChanges({ revision, changes })
+        claimer.onChanges({ revision, changes })
+        if (!claimer.isIdle) this.#turns.add(claimer)
+      }
+      this.#dealSoon()
+    }
+  }
+
+  #queueOf(id: string | undefined): FollowedQueue {
+    const known = this.#queues.get(id)
+    if (known !== undefined) return known
+    const claimer = new Claimer(this.#parts, id)
+    const upkeep = id === undefined ? undefined : new QueueUpkeep(this.#parts, id, claimer, () => this.#forget(id))
+    this.#queues.set(id, { claimer, upkeep })
+    return { claimer, upkeep }
+  }
+
+  #forget(id: string | undefined): void {
+    const { claimer, upkeep } = this.#queues.get(id) as FollowedQueue
+    upkeep?.close()
+    this.#turns.delete(claimer)
+    this.#queues.delete(id)
+  }
+
+  #dealSoon(): void {
+    if (this.#isDealDue || this.#turns.size === 0) return
+    this.#isDealDue = true
+    this.#parts.member.clock.soon(() => {
+      this.#isDealDue = false
+      this.#deal()
     })
   }
 
-  async close(): Promise<void> {
-    this.#closing.abort()
-    for (const id of this.#own.keys()) this.#review(id)
-  }
-
-  #onRunnersChanged(): void {
-    const [{ address }, all] = [this.#member, this.#runners.all()]
-    this.#isOwn = shareOf(address, all)
-    for (const id of new Set([...this.#own.keys(), ...this.#registered])) this.#review(id)
-    if (all.some(mustNotOwn))
-      for (const [id, { stopper, isWaiting }] of this.#own)
-        if (isWaiting) this.#evictUnfit(id, stopper.signal).catch(reportAs(this.#member, 'take a queue from its owner'))
-    if (this.#isServing || !all.some((runner) => runner.address === address)) return
-    this.#isServing = true
-    this.#serve().catch(reportAs(this.#member, 'serve queues'))
-  }
-
-  #review(id: string): void {
-    const isOwn = !this.#closing.signal.aborted && (this.#registered.has(id) ? this.#isOwn(id) : this.#strays.has(id))
-    if (isOwn === this.#own.has(id)) return
-    if (isOwn) return void this.#offer(id)
-    this.#own.get(id)?.stopper.abort()
-    this.#own.delete(id)
-  }
-
-  async #serve(): Promise<void> {
-    const { clock } = this.#member
-    const { signal } = this.#closing
-    const following = await retryInBackground(clock, signal, () =>
-      follow(this.#member, registryPrefix, {
-        onListing: (entries) => {
-          this.#registered = new Set(entries.map(({ key }) => key.slice(registryPrefix.length)))
-          this.#onRunnersChanged()
-        },
-        onChange: ({ kind, key }) => {
-          const id = key.slice(registryPrefix.length)
-          this.#registered[kind === 'put' ? 'add' : 'delete'](id)
-          this.#review(id)
-        },
-      }),
-    )
-    try {
-      for (;;) {
-        await sleep(clock, strayPollMs, signal, { background: true })
-        const found = await retryInBackground(clock, signal, () => this.#findStrays())
-        const former = this.#strays
-        this.#strays = found
-        for (const id of former) this.#review(id)
+  /** Deals out the free slots, one to each queue in turn. */
+  #deal(): void {
+    if (this.#parts.member.endError !== undefined) return
+    const round = new Map(Array.from(this.#turns, (claimer) => [claimer, claimer.turns()]))
+    while (round.size > 0)
+      for (const [claimer, turns] of round) {
+        const hasTakenSlot = turns.next().done !== true
+        if (hasTakenSlot || claimer.isIdle) this.#turns.delete(claimer)
+        if (hasTakenSlot) this.#turns.add(claimer)
+        else round.delete(claimer)
       }
-    } finally {
-      await following.close()
-    }
-  }
-
-  /** Each member searches a stretch of the ids, and owns what it finds. */
-  async #findStrays(): Promise<Set<string>> {
-    const { engine, clock, address } = this.#member
-    const found = new Set<string>()
-    const ids = [...this.#registered].sort()
-    // There is one gap before each queue, and one after the last.
-    const [start, end] = stretchOf(address, this.#runners.all(), ids.length + 1)
-    if (start === end) return found
-    let reads = 0
-    for await (const { byId } of pagesOfQueues(engine, {
-      after: ids[start - 1],
-      last: ids[end - 1],
-      count: end - start,
-    })) {
-      for (const id of byId.keys()) {
-        if (this.#registered.has(id)) continue
-        found.add(id)
-        this.#strays.add(id)
-        this.#review(id)
-      }
-      if (++reads % strayReadsPerPoll === 0) await sleep(clock, strayPollMs, this.#closing.signal, { background: true })
-    }
-    return found
-  }
-
-  #offer(id: string): Promise<void> {
-    const member = this.#member
-    const own = { stopper: signalSource(), isWaiting: true }
-    const { signal } = own.stopper
-    this.#own.set(id, own)
-    // An outdated runner competes for the claim, and may win it after the eviction.
-    const mayReplace = ({ value }: Entry): boolean =>
-      this.#runners.known(fromUtf8(value) as Address)?.isOutdated === true
-    const claim: Duty['claim'] = async (row) => {
-      own.isWaiting = true
-      await this.#evictUnfit(id, signal)
-      const owned = await retryInBackground(member.clock, signal, () =>
-        member.ownership.claim({ ...row, mayReplace }, signal),
-      )
-      own.isWaiting = false
-      return owned
-    }
-    return offerDuty(member, { task: 'hand out the jobs of a queue', key: ownerKeyOf(id), signal, claim }, (owned) =>
-      ownQueue({ drawKey: this.#drawKey, member, runners: this.#runners, channels: this.#channels, id, owned, signal }),
-    )
-  }
-
-  /** Ends the claim of an owner that is outdated, or whose event loop is blocked. Its later writes fail at the fence. */
-  async #evictUnfit(id: string, signal: Signal): Promise<void> {
-    const { engine, clock } = this.#member
-    const key = ownerKeyOf(id)
-    for (const { address } of this.#runners.all().filter(mustNotOwn))
-      await retryInBackground(clock, signal, () =>
-        engine.transact({
-          conditions: [{ kind: 'value', key, equals: toUtf8(address) }],
-          then: [{ kind: 'delete', key }],
-        }),
-      )
   }
 }
 
-function mustNotOwn({ blockedAfter, isOutdated }: KnownRunner): boolean {
-  return blockedAfter !== undefined || isOutdated
+function queueIdIn(key: string): string | undefined {
+  return key.startsWith(allQueuesPrefix) ? key.split('/', 2)[1] : undefined
+}
+
+/** The first row of each lane and each index of waiting jobs, the pauses, and the revision to watch from. */
+async function firstRowsOf(engine: Engine, prefix: string): Promise<{ rows: Entry[]; from: Revision }> {
+  const rows: Entry[] = []
+  let from: Revision | undefined
+  let part = ''
+  for (let after = prefix; ; after = part.endsWith('/') ? beyond(part) : part) {
+    const page = await engine.list(prefix, { after, entriesMax: scanEntries })
+    from ??= revision(page.revision + 1)
+    for (const entry of page.entries) {
+      const [, id = '', name = '', rest] = entry.key.split('/', 4)
+      const isReady = prefix === readyPrefix || name === 'ready'
+      const index = rest === undefined ? entry.key : `${queuePrefixOf(id)}${name}/`
+      const next = isReady ? parseReadyKey(entry.key).lanePrefix : index
+      if (next !== part && (isReady || name === 'waiting' || name === 'paused')) rows.push(entry)
+      part = next
+    }
+    if (!page.more) return { rows, from }
+  }
 }

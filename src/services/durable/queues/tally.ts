@@ -1,7 +1,7 @@
 /**
- * Counts the jobs of a large queue without reading them all: its owner scans the index once, and then applies its watch.
+ * Counts the jobs of a large queue without reading them all: one worker scans the index once, and then applies its watch.
  *
- * A member asks by writing the row `count` empty, and the owner writes the answer into it. The question arrives in the
+ * A member asks by writing the row `count` empty, and that worker writes the answer into it. The question arrives in the
  * same watch as the jobs, so the answer includes every change before it.
  */
 import { reportAs } from '../../../base/background-errors.ts'
@@ -14,9 +14,10 @@ import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { WatchBatch } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
+import { isAnyWorkerAlive } from '../runs/client.ts'
 import { isWrittenAgain, jobCountAt, queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueCounts } from '../types.ts'
-import { ownerKeyOf, settingKeyOf } from './rows.ts'
+import { registryPrefix, settingKeyOf } from './rows.ts'
 
 /** A queue that has grown by this many rows gets a tally before any question, while its scan is still short. */
 const grownRowsMin = 2_000
@@ -48,19 +49,13 @@ export function noJobs(): Counts {
   return { ready: 0, running: 0, waiting: 0, failed: 0 }
 }
 
-/** Counts so many of the ready jobs as running. */
-function withRunning(counts: QueueCounts, count: number): QueueCounts {
-  const moved = Math.min(counts.ready, count)
-  return { ...counts, ready: counts.ready - moved, running: counts.running + moved }
-}
-
 /** Ignores a row of the queue that is not an index row. */
 export function countRow(counts: Counts, key: string, sign: 1 | -1 = 1): void {
   const part = key.split('/', 3)[2] ?? ''
   if (part in counts) counts[part as keyof Counts] += sign * jobCountAt(key)
 }
 
-/** The counts of the index rows. Undefined if the queue has no owner, or no answer comes soon. */
+/** The counts of the index rows. Undefined if no worker is alive, or no answer comes soon. */
 export async function askForTally(
   { engine, clock }: Member,
   id: string,
@@ -69,8 +64,9 @@ export async function askForTally(
   using wait = linkedSignal(signal)
   const ask = async (): Promise<QueueCounts | undefined> => {
     const key = settingKeyOf(id, 'count')
+    if (!(await isAnyWorkerAlive(engine))) return undefined
     const asked = await engine.transact({
-      conditions: [{ kind: 'present', key: ownerKeyOf(id) }],
+      conditions: [{ kind: 'present', key: registryPrefix + id }],
       then: [{ kind: 'put', key, value: new Uint8Array(0) }],
     })
     if (!asked.succeeded) return undefined
@@ -85,18 +81,15 @@ export async function askForTally(
   return (await settlesWithin(clock, answerWaitMs, counts, signal)) ? await counts : undefined
 }
 
-/** The owner's side. It must be given every batch of a watch of the queue's rows. */
+/** The worker's side. It must be given every batch of a watch of the queue's rows. */
 export class Tally {
   readonly #parts: Parts
   readonly #countKey: string
-  readonly #countUnclaimed: () => number
   #grownRows = 0
   #askedAt: number | undefined
   #scan: Scan | undefined
 
-  /** @param countUnclaimed - how many of the ready jobs are running. */
-  constructor(parts: Parts, countUnclaimed: () => number) {
-    this.#countUnclaimed = countUnclaimed
+  constructor(parts: Parts) {
     this.#parts = parts
     this.#countKey = settingKeyOf(parts.id, 'count')
   }
@@ -148,7 +141,7 @@ export class Tally {
     const key = this.#countKey
     const value = encodeRow({
       askedAt: this.#askedAt,
-      counts: withRunning(counts, this.#countUnclaimed()),
+      counts,
     } satisfies Answer)
     this.#askedAt = undefined
     // The condition keeps a late answer out of a queue that was destroyed.

@@ -1,5 +1,5 @@
 /**
- * Calls the function of a queued job that has no records. Most such jobs only return a result, which costs less than a
+ * Calls the function of a run that has no records. Most jobs only return a result, which costs less than a
  * replayer does. So the job gets one only when it uses `step`, prints, throws, times out, or is sent a message.
  */
 import { encode } from '../../../base/codec/codec.ts'
@@ -26,9 +26,9 @@ const lazyStep: ProxyHandler<() => Replayer> = {
 }
 
 export function executionOf(history: RunHistory, thread: ReplayThread): ThreadExecution {
-  const { untouched, journal, executionId, cancel, earlierEvents } = history
+  const { untouched, journal, resumes, cancel, earlierEvents } = history
   const isNew = untouched === 'unclaimed' && journal.length === 0
-  return isNew && (executionId ?? cancel ?? earlierEvents) === undefined
+  return isNew && (resumes ?? cancel ?? earlierEvents) === undefined
     ? new FirstCall(history, thread)
     : Replayer.of(history, thread)
 }

@@ -5,7 +5,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
-import { blockedMsMin, type Engine } from '../../../platform/engine.ts'
+import type { Engine } from '../../../platform/engine.ts'
 import { deliveryOf, noChange, retryOf, together, updateOf } from './state/changes.ts'
 import { isDelayed, openAttemptsOf } from './read/backoffs.ts'
 import type { Endings } from './read/endings.ts'
@@ -13,6 +13,7 @@ import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/c
 import type { WriteGuard } from '../../../store/request.ts'
 import type { MessageParts as Parts } from './state/messages.ts'
 import { appended, commitBytesMax } from './state/decisions.ts'
+import { untilRead } from './state/fresh-claims.ts'
 import { type Hold, holdJob, runnersWithJobs } from './state/holds.ts'
 import {
   notificationPrefixOf,
@@ -35,8 +36,6 @@ import { enter } from './state/transitions.ts'
 
 /** A cancellation waits this long for a worker if it is forced. */
 const workerAwaitedMs = 1_000
-/** By this time, a worker that is alive has either answered or is marked as blocked. */
-const answerMsMax = 2 * blockedMsMin
 const notificationsMax = 64
 const trialMsMax = 10_000
 const replayMsMax = 3_000
@@ -58,13 +57,13 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
     else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) {
       // A job that was just claimed may be about to begin.
       if (state.kind === 'running' && !hasRecords(run.row))
-        await (await holdJob(parts.member, run, { signal: guard.signal, withinMs: answerMsMax }))?.release()
+        await untilRead(parts.member, [notificationPrefixOf(state.owner) + key], guard.signal)
       return true
     }
   }
 }
 
-/** A job that is ready may have begun, or even have returned. Its row has then changed when this resolves. */
+/** Fallback for level 4: a job that is ready may have begun, or even have returned. Its row has then changed when this resolves. */
 async function holdIfReady(
   member: Participant,
   run: StoredRun,

@@ -1,19 +1,15 @@
 /**
  * Starts durable runs, and finds, steers and awaits them by key.
  *
- * Everything here works on the engine alone, so it needs no live owner. A start, its result and a message first try a short cut
- * through a member that can execute the run, which saves a commit and two watches. Its errors are ignored, because
- * the engine has the answer.
+ * Everything here works on the engine alone, so it needs no live owner. A member with a free slot claims a run in the commit
+ * that starts or wakes it.
  */
-import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { showCallSite } from '../../../base/call-site.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { Lazy } from '../../../base/lazy.ts'
 import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
-import { anyOutage } from '../../../base/temporary-errors.ts'
-import { timerMsMax } from '../../../kernel/sleep.ts'
-import type { Cancel } from '../../../platform/clock.ts'
+import { settlesWithin } from '../../../kernel/sleep.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
@@ -21,13 +17,10 @@ import { keyOfText } from '../../../platform/run-keys.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
 import { type OutputSource, readEvents, readLog } from './read/output-reader.ts'
-import { firstRow, startOf } from './state/changes.ts'
 import { removeDamagedRun } from './read/damaged-rows.ts'
 import { Endings, type FinalState } from './read/endings.ts'
-import { Enqueuer } from './start/enqueuer.ts'
 import { forkRun } from './start/fork.ts'
-import { withInstance } from './state/key-reuse.ts'
-import { type Delivery, type Message, storeMessage } from './state/messages.ts'
+import { type Message, storeMessage } from './state/messages.ts'
 import { pinProblemOf } from './code/pins.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { completeToken } from './state/tokens.ts'
@@ -41,18 +34,8 @@ import {
   warnOfRequestOptions,
   type WriteGuard,
 } from '../../../store/request.ts'
-import {
-  existingRun,
-  hasEnded,
-  isJob,
-  isUnreadable,
-  runBehind,
-  runKeyOf,
-  runLaneOf,
-  stoppedRun,
-  type StoredRun,
-} from './state/rows.ts'
-import { type FirstOwner, type Runners } from './code/runners.ts'
+import { existingRun, hasEnded, isUnreadable, runLaneOf, stoppedRun, type StoredRun } from './state/rows.ts'
+import type { Runners } from './code/runners.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { afterTrial, endsAsBefore, cancelRun, failsAgain, retryRun, runNow, unpinRun } from './cancel-and-retry.ts'
 import { checkDeletionFilter, deleteRuns } from './deletion.ts'
@@ -85,22 +68,25 @@ import {
   type StartMessage,
   type StartOptions,
 } from '../types.ts'
+import { Starter } from './start/starter.ts'
 import { unpack } from './state/segments.ts'
 import { isSegmentKey, segmentOfDrawnKey } from './state/segment-keys.ts'
 
 export { delayedState, noChange, type RunChange, together, updateOf } from './state/changes.ts'
 export { enter } from './state/transitions.ts'
-export { afterMemberLoss } from './state/decisions.ts'
 export { repairIndexRows } from './state/index-repair.ts'
-export { dutySetter, seniorAmong, shareOf, stretchOf } from './code/duties.ts'
+export { dutySetter, lagMsOf, shareOf } from './code/duties.ts'
 export {
   flawOf,
   hasEnded,
   isUnreadable,
   keysOfJobs,
+  needsSlot,
   readableRunOf,
   readableRunsAt,
   readRun,
+  readyKeyOf,
+  readyPrefix,
   runKeyOf,
   type RunRow,
   scoped,
@@ -112,24 +98,24 @@ export {
 export { unfinishedRun, untilFinished } from './read/endings.ts'
 export type { LocalWork } from './code/code.ts'
 export { versionOf } from './code/release-order.ts'
-export { drawnKeysOf, segmentJobsMax } from './state/segment-keys.ts'
-export { mergingOf, unpack } from './state/segments.ts'
+export { drawnKeysOf, isSegmentKey, segmentJobsMax } from './state/segment-keys.ts'
+export { unpack } from './state/segments.ts'
 export { Slots } from './owner/slots.ts'
-export type { Channels } from './code/channels.ts'
 export { cancelQueued, isQueued, keepCancellations, wholeRunsAt } from './bulk-changes.ts'
 export { cancelRun } from './cancel-and-retry.ts'
 export { endsAmong, type MarkedEnd, queueOf } from './state/end-marks.ts'
 export { purgeRuns } from './state/retention.ts'
-export { guardOf, untilBatchEnded } from './state/stored-batches.ts'
 export { type Hold, holdQueue, runnersWithJobs } from './state/holds.ts'
-export { concurrencyOf, type KnownRunner, readRunnerRow, runnerKeyOf, Runners } from './code/runners.ts'
+export { isAnyWorkerAlive, type KnownRunner, readRunnerRow, runnerKeyOf, Runners } from './code/runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
+export type { Place, RunClaim, RunTable } from './owner/run-table.ts'
+export { wakeRuns } from './owner/upkeep.ts'
+export { untilClaimsSettled } from './state/fresh-claims.ts'
 
 /** The limit for the names of steps, and for the names and keys of messages. */
 const nameCharactersMax = 256
-/** Half of the calls that can be in flight to one member, so that waiting for results holds up no other call. */
-const outcomeCallsMax = 512
+const ownOutcomeMsMax = 1_000
 const filterNames = [
   'state',
   'functionName',
@@ -157,29 +143,22 @@ export interface DurableParts extends StartParts {
   readonly latest?: () => DurableClient
 }
 
-interface StartedOn extends Started {
-  readonly firstOwner?: FirstOwner
-  readonly key?: string
-}
-
 const stagedRuns = new Lazy(() => import('./start/staged-runs.ts'))
 
 export class DurableClient implements Runs {
   readonly starts: Starts
-  readonly #enqueuer: Enqueuer
+  readonly #starter: Starter
   readonly #parts: DurableParts & { readonly starts: Starts }
   readonly #endings: Endings
   /** The last message that is being sent to each run, or trigger of each key. The next one waits for it, so that they keep their order. */
   readonly #sending = new Map<string, Promise<unknown>>()
   /** Set once this process has staged a write. */
   #staged: StagedWrites | undefined
-  #outcomeCalls = 0
-  #endKeepAlive: Cancel | undefined
 
   constructor(parts: DurableParts) {
     this.starts = new Starts(parts)
     this.#parts = { ...parts, starts: this.starts }
-    this.#enqueuer = new Enqueuer(parts, this.starts)
+    this.#starter = new Starter(this.#parts)
     this.#endings = new Endings(parts.member, parts)
   }
 
@@ -203,17 +182,10 @@ export class DurableClient implements Runs {
       })
     const message = options.message === undefined ? undefined : this.#firstMessageOf(plan, options.message)
     if (options.transaction !== undefined) return await this.#stageStart(plan, message, options.transaction)
-    // The short cut through a member knows nothing of tags, or of a retention by outcome.
-    const isStoredFirst =
-      isJob(plan.settings) ||
-      (plan.settings.tags ?? plan.retentionByOutcome) !== undefined ||
-      !this.#parts.runners.canCall
-    let started: StartedOn
-    if (message !== undefined) started = await this.#startWith(plan, message)
-    else started = await (isStoredFirst ? this.#enqueuer.add(plan) : this.#startNow(plan))
-    const { isNew, runId, firstOwner, key = plan.key } = started
-    span?.set('cardumen.run.key', key)
-    return startedRun(this.#handleOf(key, firstOwner, runId), isNew)
+    const starting =
+      message === undefined ? this.#starter.start(plan, about('start', plan.key, plan)) : this.#startWith(plan, message)
+    const { isNew, runId } = await starting
+    return startedRun(this.#handleOf(plan.key, runId), isNew)
   }
 
   async #trigger(plan: PlannedStart, trigger: Trigger, span: Span | undefined): Promise<StartedRun> {
@@ -224,7 +196,7 @@ export class DurableClient implements Runs {
       startTriggered(this.#parts, plan, trigger, guard),
     )
     span?.set('cardumen.run.key', key)
-    return startedRun(this.#handleOf(key, undefined), key === plan.key)
+    return startedRun(this.#handleOf(key), key === plan.key)
   }
 
   #firstMessageOf(plan: PlannedStart, given: StartMessage): Message {
@@ -238,62 +210,26 @@ export class DurableClient implements Runs {
     return this.#messageOf(given)
   }
 
-  #startWith(plan: PlannedStart, message: Message): Promise<StartedOn> {
+  #startWith(plan: PlannedStart, message: Message): Promise<Started> {
     return this.#inOrder(plan.key, about('start', plan.key, plan), async (guard) => {
-      return await startWithMessage(
-        { ...this.#parts, deliver: this.#deliver },
-        plan,
-        await this.starts.templateOf(plan),
-        message,
-        guard,
-      )
+      return await startWithMessage(this.#parts, plan, await this.starts.templateOf(plan), message, guard)
     })
   }
 
   async #stageStart(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
     const [staged, { stageStart }] = await this.#loadStaging()
     const start = await stageStart(this.#parts, staged, transaction, plan, message, about('start', plan.key, plan))
-    return startedRun(this.#handleOf(plan.key, undefined, plan.startId, start), start.isNew)
-  }
-
-  #startNow(plan: PlannedStart): Promise<StartedOn> {
-    const { member, contents, runners } = this.#parts
-    const { key, startId } = plan
-    const startedAtMs = member.clock.wallMs()
-    return request(member, about('start', key, plan), async (guard) => {
-      const [template] = await Promise.all([this.starts.templateOf(plan), runners.start()])
-      for (;;) {
-        const input = await contents.store(plan.input, runKeyOf(key))
-        const spec = withInstance(this.starts.specOf(template, input, startedAtMs, startId), plan)
-        const runner = runners.choose(spec.module)
-        if (
-          runner !== undefined &&
-          (await guard
-            .write(() => runner.start(key, spec))
-            .catch(reportAs(member, 'ask a worker to start a run', anyOutage)))
-        )
-          return { isNew: true, runId: startId, firstOwner: runner }
-        const { succeeded, reads } = await guard.transact({
-          ...startOf(key, firstRow(spec)),
-          otherwise: [{ kind: 'get', key: runKeyOf(key) }],
-        })
-        const existing = reads[0] && (await runBehind(member.engine, reads[0]))
-        const next = existing && (await this.starts.resolveKeyConflict(existing, spec, plan))
-        if (next !== undefined && 'isNew' in next) return next
-        if (succeeded || (next !== undefined && (await guard.transact(next.change)).succeeded))
-          return { isNew: true, runId: startId }
-      }
-    })
+    return startedRun(this.#handleOf(plan.key, plan.startId, start), start.isNew)
   }
 
   get<Result = unknown>(key: string): RunHandle<Result> {
-    const run = this.#handleOf(keyOfText(key), undefined) as RunHandle<Result>
+    const run = this.#handleOf(keyOfText(key)) as RunHandle<Result>
     if (!isSegmentKey(key)) return run
     // A damaged segment is listed under its own key, by which an operator inspects and removes it.
     const orSegment = <Answer>(ask: (handle: RunHandle) => Promise<Answer>): Promise<Answer> =>
       ask(run).catch((error: unknown) => {
         if (!isCardumenError(error, 'run-unknown')) throw error
-        return ask(this.#handleOf(key, undefined))
+        return ask(this.#handleOf(key))
       })
     return {
       ...run,
@@ -364,14 +300,14 @@ export class DurableClient implements Runs {
     }
   }
 
-  /** A handle calls the system's current member. A later member cannot use `firstOwner` or `start`. */
-  #handleOf(key: string, firstOwner: FirstOwner | undefined, runId?: string, start?: Staged): RunHandle {
+  /** A handle calls the system's current member. A later member cannot use `start`. */
+  #handleOf(key: string, runId?: string, start?: Staged): RunHandle {
     return {
       key,
       result: (options = {}) =>
         this.#latest === this
-          ? this.#result(key, firstOwner, runId, options, start)
-          : this.#latest.#result(key, undefined, runId, options, undefined),
+          ? this.#result(key, runId, options, start)
+          : this.#latest.#result(key, runId, options, undefined),
       send: (name, value, options = {}) => this.#latest.#send(key, name, value, options),
       cancel: (options = {}) => this.#latest.#cancel(key, options),
       events: <Value>(options: EventsOptions = {}) =>
@@ -469,7 +405,6 @@ export class DurableClient implements Runs {
 
   async #result(
     key: string,
-    firstOwner: FirstOwner | undefined,
     runId: string | undefined,
     options: RunCallOptions,
     start: Staged | undefined,
@@ -480,7 +415,7 @@ export class DurableClient implements Runs {
     const asked = { ...about('result of', key, { signal, timeoutMs }), executedIfGivenUp: 'unknown' } as const
     const { kind, bytes } = await request(member, asked, async (guard) => {
       if (start !== undefined) await start.settled(guard)
-      const told = await this.#askOutcome(key, firstOwner, runId)
+      const told = await this.#ownOutcome(key, runId)
       const onGivenUp = told === undefined ? this.#parts.warnings?.onAwaited(key) : undefined
       const wait = (stored: string): Promise<FinalState> => this.#endings.wait(stored, guard.signal, runId)
       const end =
@@ -493,23 +428,14 @@ export class DurableClient implements Runs {
     throw showCallSite(decode(bytes))
   }
 
-  async #askOutcome(
-    key: string,
-    owner: FirstOwner | undefined,
-    runId: string | undefined,
-  ): Promise<FinalState | undefined> {
-    if (owner === undefined || this.#outcomeCalls >= outcomeCallsMax) return undefined
-    // All else may be background work, and a simulation would then take the caller for stuck.
-    if (this.#outcomeCalls++ === 0) this.#endKeepAlive = this.#parts.member.clock.after(timerMsMax, () => undefined)
-    try {
-      const told = await owner
-        .outcome(key)
-        ?.catch(reportAs(this.#parts.member, 'ask a worker for an outcome', anyOutage))
-      // The member may be executing a later run with this key.
-      return told?.startId === undefined || told.startId === runId ? told : undefined
-    } finally {
-      if (--this.#outcomeCalls === 0) this.#endKeepAlive?.()
-    }
+  /** A run that this member is executing needs no watch. One that takes longer gets it, to warn if it stands still. */
+  async #ownOutcome(key: string, runId: string | undefined): Promise<FinalState | undefined> {
+    const { member, runners } = this.#parts
+    const outcome = runners.own?.outcome(key)
+    if (outcome === undefined || !(await settlesWithin(member.clock, ownOutcomeMsMax, outcome))) return undefined
+    const told = await outcome
+    // The member may be executing a later run with this key.
+    return told?.startId === undefined || told.startId === runId ? told : undefined
   }
 
   async #send(key: string, name: string, value: unknown, options: SendOptions): Promise<void> {
@@ -520,16 +446,8 @@ export class DurableClient implements Runs {
       return await stageMessage(this.#parts, staged, options.transaction, key, message, about('send to', key, options))
     }
     await this.#inOrder(key, about('send to', key, options), (guard) =>
-      this.#withRun(key, (stored) => storeMessage({ ...this.#parts, deliver: this.#deliver }, stored, message, guard)),
+      this.#withRun(key, (stored) => storeMessage(this.#parts, stored, message, guard)),
     )
-  }
-
-  readonly #deliver = async (delivery: Delivery, guard: WriteGuard): Promise<boolean> => {
-    const { runners } = this.#parts
-    if (!runners.canCall) return false
-    await runners.start()
-    const runner = runners.choose(delivery.run.row.module)
-    return runner !== undefined && (await guard.write(() => runner.deliver(delivery)))
   }
 
   #messageOf({ name, value, key }: StartMessage): Message {
@@ -570,7 +488,7 @@ export class DurableClient implements Runs {
         return forkRun(this.#parts, fork, guard)
       }),
     )
-    return startedRun(this.#handleOf(key, undefined, runId), isNew)
+    return startedRun(this.#handleOf(key, runId), isNew)
   }
 
   #retry(key: string, options: RetryOptions): Promise<boolean> {

@@ -98,7 +98,6 @@ export class ScheduleServer {
     new DueIndex(this.#parts.member, {
       task: 'follow the schedules',
       prefix: duePrefixOf(module),
-      isTimed: true,
       skipsRefused: true,
       signal,
       // A schedule that fails stays due, and is offered again.

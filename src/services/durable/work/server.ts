@@ -44,7 +44,7 @@ export interface WorkParts {
 }
 
 export async function serveWork(parts: WorkParts, work: Work, options: ServeWorkOptions = {}): Promise<ServedWork> {
-  const { member, runner } = parts
+  const { runner } = parts
   const { name, functions } = work[workKey]
   checkOptionNames(`The server of work ${name}`, options, ['queues', 'concurrency', 'onFailed', 'around'])
   const { queues, concurrency, onFailed, around } = options
@@ -71,7 +71,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     version: versionOf(executor.digest, parts.release),
     release: parts.release,
     queues: ids,
-    slots: new Slots(member.clock, concurrency ?? Infinity),
+    slots: new Slots(concurrency ?? Infinity),
     onFailed:
       onFailed &&
       ((error, run) => new Promise((resolve) => parts.runAsJob(new RunningJob(), () => resolve(tell(error, run))))),
@@ -87,7 +87,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   const setConcurrency = async (count: number): Promise<void> => {
     checkCount('concurrency', count, 1, executionsMax)
     served.concurrency = count
-    local.slots.resize(count)
+    local.slots.count = count
     await runner.review()
   }
   const served = { concurrency, close, setConcurrency, [Symbol.asyncDispose]: () => close() }

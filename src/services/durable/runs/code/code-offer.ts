@@ -326,11 +326,8 @@ export class CodeOffer {
 }
 
 function limitsOf(works: readonly LocalWork[]): WorkerLimits {
-  const finite = (count: number): number | undefined => (count === Infinity ? undefined : count)
-  const servings = works.map(({ queues, slots }) => ({ queues, concurrency: finite(slots.count) }))
   return {
     queues: works.some(({ queues }) => queues === undefined) ? undefined : works.flatMap(({ queues = [] }) => queues),
-    concurrency: finite(works.reduce((sum, { slots }) => sum + slots.count, 0)),
-    ...(works.length > 1 && { servings }),
+    slots: works.map(({ slots }) => slots.count),
   }
 }

@@ -3,16 +3,23 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../../../test/support/effort.ts'
 import { address, incarnation, memberId } from '../../../../base/identifiers.ts'
+import { ownLevel } from '../../../../base/version.ts'
 import type { VirtualEngine } from '../../../../simulator/engine/virtual-engine.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
-import { seniorAmong, shareOf, stretchOf } from './duties.ts'
+import { seniorAmong, shareOf } from './duties.ts'
 import type { KnownRunner } from './runners.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 const duties = range(300).map((number) => `queue ${number}`)
 
 function runner(number: number, fields: Partial<KnownRunner> = {}): KnownRunner {
-  const usual = { modules: new Set(['work.ts']), bundles: new Map(), isUnreachable: () => false, isOutdated: false }
+  const usual = {
+    modules: new Set(['work.ts']),
+    bundles: new Map(),
+    isUnreachable: () => false,
+    isOutdated: false,
+    level: ownLevel,
+  }
   return { address: address(memberId(`m${number}`), incarnation(number)), ...usual, ...fields } as KnownRunner
 }
 
@@ -29,20 +36,8 @@ describe('duties', () => {
     assert.deepEqual(new Set(after?.flat()), new Set(range(4)))
   })
 
-  it('over a sorted list cover each item once', () => {
-    for (const count of [1, 2, 3, 12])
-      for (const length of range(30)) {
-        const runners = [...range(count).map((number) => runner(number + 1)), runner(99, { wasBlocked: true })]
-        const items = runners.flatMap(({ address }) => range(length).slice(...stretchOf(address, runners, length)))
-        assert.deepEqual(
-          items.sort((one, other) => one - other),
-          range(length),
-        )
-      }
-  })
-
   for (const [what, fields] of [
-    ['is blocked', { blockedAfter: 7 }],
+    ['is blocked', { isBlocked: true }],
     ['was blocked', { wasBlocked: true }],
     ['has no code', { modules: new Set<string>() }],
     ['cannot be dialled', { isUnreachable: () => true }],

@@ -1,18 +1,22 @@
 /**
- * Which runner owns a queue, follows the timers of a module, or fires its schedules. Each member computes this from the
+ * Which runner goes first for the timers of a queue or module, and which fires its schedules.
+ * Each member computes this from the
  * runners' rows. Members may disagree for a moment, so a duty either is harmless twice, or also has a claim.
  */
 import { crc32 } from '../../../../base/crc32.ts'
 import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { toUtf8 } from '../../../../base/text.ts'
+import { ownLevel } from '../../../../base/version.ts'
 import { scoreOf } from '../../../../store/rendezvous.ts'
 import { preferring } from './routing.ts'
 import type { KnownRunner } from './runners.ts'
 
+const lagMsMin = 250
+
 /** The qualities that a runner needs for a duty, the most important first. A runner without code may be leaving. */
 const preferences: readonly ((runner: KnownRunner) => boolean)[] = [
-  ({ blockedAfter }) => blockedAfter === undefined,
+  ({ isBlocked }) => !isBlocked,
   ({ modules, bundles }) => modules.size + bundles.size > 0,
   (runner) => !runner.isUnreachable(),
   ({ wasBlocked }) => !wasBlocked,
@@ -25,16 +29,9 @@ function fittestOf(runners: readonly KnownRunner[]): readonly KnownRunner[] {
 
 /** The runner that has the duties of which a system has only one: the oldest that is fit. */
 export function seniorAmong(runners: readonly KnownRunner[]): Address | undefined {
-  const fittest = fittestOf(runners)
+  const fittest = fittestOf(claiming(runners))
   const ages: number[] = fittest.map(({ address }) => incarnationOf(address))
   return fittest[ages.indexOf(Math.min(...ages))]?.address
-}
-
-/** The runner to which a duty falls. */
-export function holderOf(duty: string, runners: readonly KnownRunner[]): KnownRunner | undefined {
-  const [able, hash] = [fittestOf(runners), crc32(toUtf8(duty))]
-  const scores = able.map(({ address }) => scoreOf(hash, address))
-  return able[scores.indexOf(Math.max(...scores))]
 }
 
 /** Tells by the name of a duty whether it falls to this member. */
@@ -48,12 +45,20 @@ export function shareOf(member: Address, runners: readonly KnownRunner[]): (duty
   }
 }
 
-/** Divides a sorted list into one stretch for each runner. Returns the indexes at which this member's begins and ends. */
-export function stretchOf(member: Address, runners: readonly KnownRunner[], length: number): readonly [number, number] {
-  const addresses = fittestOf(runners).map(({ address }) => address)
-  if (!addresses.includes(member)) return [0, 0]
-  const rank = addresses.filter((address) => address < member).length
-  return [Math.floor((rank * length) / addresses.length), Math.floor(((rank + 1) * length) / addresses.length)]
+/** For a duty that every runner does: how long this member leaves it to the one to which it falls. */
+export function lagMsOf(
+  { address }: { readonly address: Address },
+  duty: string,
+  runners: readonly KnownRunner[],
+): number {
+  if (shareOf(address, claiming(runners))(duty)) return 0
+  // If that one has died, the others should not all step in at once.
+  return lagMsMin + (Math.abs(scoreOf(0, address)) % lagMsMin)
+}
+
+/** Fallback for level 4: its runners hand runs to each other, and to none of this release. */
+function claiming(runners: readonly KnownRunner[]): readonly KnownRunner[] {
+  return runners.filter(({ level }) => level >= ownLevel)
 }
 
 /** Returns a function that takes the duties which a member has now. It begins new ones, and aborts those that are gone. */

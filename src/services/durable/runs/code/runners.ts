@@ -4,40 +4,41 @@
  * Each has the row `durable/runner/ADDRESS` under its lease. Its runs are written on the condition that this row exists,
  * and taken over on the condition that it does not. An address is never used twice, so a row that is gone stays gone.
  */
-import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
+import type { Address } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
-import { fromUtf8 } from '../../../../base/text.ts'
+import { compareCodePoints, fromUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { levelOf, oldestLevel } from '../../../../base/version.ts'
+import { levelOf, oldestLevel, ownLevel } from '../../../../base/version.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Client } from '../../../../kernel/service.ts'
-import type { Engine, Entry, LeaseId } from '../../../../platform/engine.ts'
+import type { Engine, Entry, LeaseId, TransactionResult } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
-import { type Announcement, Runner } from '../state/interface.ts'
+import type { ClaimRun, RunChange } from '../state/changes.ts'
+import { Runner } from '../state/interface.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
-import type { Delivery } from '../state/messages.ts'
-import { encodeRun, type EndedState, isUntouched, runKeyOf, type RunRow, type RunSpec } from '../state/rows.ts'
+import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
 
 const runnerPrefix = 'durable/runner/'
-const shortCut = { timeoutMs: 1_000 }
-/** A sender then stores its message itself, so a busy runner holds it up no longer than this. */
-const deliveryMsMax = 250
-/** A busy peer still gets a start this often, to report its load. A much older report does not count. */
-const loadAskedMs = 250
-const loadTrustedMs = 1_000
 
 export type ToldOutcome = EndedState & Pick<RunSpec, 'startId'>
 
-/** The member that a new or woken run goes to. See `Runner`. */
-export interface FirstOwner {
-  start(key: string, spec: RunSpec): Promise<boolean>
-  deliver(delivery: Delivery): Promise<boolean>
+/** The answer to a transaction that may have claimed runs. */
+export type Written = TransactionResult & { readonly wasInDoubt?: boolean }
+
+/** The runs that this member executes. */
+export interface OwnRuns {
+  /**
+   * Lets one transaction claim the runs that it starts or wakes, and executes them if it succeeds.
+   * @param write - must have the condition `whileWorker` if it claims a run.
+   */
+  withClaims<Result extends Written>(write: (claim: ClaimRun) => Promise<Result>): Promise<Result>
+  /** Resolves when the run is no longer executed here: to its outcome, if it has ended. */
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
@@ -45,9 +46,8 @@ export interface FirstOwner {
 export interface WorkerLimits {
   /** The ids of the queues whose jobs it takes. */
   readonly queues?: readonly string[] | undefined
-  readonly concurrency?: number | undefined
-  /** If the work is served several times, the limits of each, the latest last. The other fields then are their sum. */
-  readonly servings?: readonly WorkerLimits[]
+  /** The slots of each serving. A change makes the worker look for runs. */
+  readonly slots?: readonly number[]
 }
 
 export interface RunnerRow {
@@ -63,7 +63,9 @@ export interface RunnerRow {
   readonly limits?: Readonly<Record<string, WorkerLimits>>
   /** Counts the writes of the row. */
   readonly edition?: number
-  /** Set while its event loop is blocked (`own-row.ts`). The number no longer matters. */
+  /** Set while its event loop is blocked (`own-row.ts`). */
+  readonly isBlocked?: boolean
+  /** The same in 0.2.1. This release always sets it. */
   readonly blockedAfter?: number
   /** The level of its release. Read it with `levelOf`. */
   readonly level?: number
@@ -80,15 +82,13 @@ export interface KnownRunner {
   readonly bundles: ReadonlyMap<string, readonly string[]>
   readonly limits: Readonly<Record<string, WorkerLimits | undefined>>
   readonly client: Client<(typeof Runner)['operations']>
-  readonly blockedAfter: number | undefined
+  readonly isBlocked: boolean
   readonly wasBlocked: boolean
   readonly level: number
   readonly lease: LeaseId | undefined
   /** Its release is too old. It counts as having no code, so it gets no work and no duty, but keeps the runs that it has. */
   readonly isOutdated: boolean
   isUnreachable(): boolean
-  /** How many runs it had when it last answered a start, and when it was last sent one. */
-  readonly load: { runs: number; askedAtMs: number }
 }
 
 export type LiveCandidate = Candidate<KnownRunner>
@@ -98,8 +98,17 @@ export function runnerKeyOf(address: Address): string {
   return runnerPrefix + address
 }
 
-/** The row that is written with the mark of a blocked runner. It has `StoredRunner.held` as JSON. */
-export function heldKeyOf(address: Address): string {
+export async function isAnyWorkerAlive(engine: Engine): Promise<boolean> {
+  return (await engine.list(runnerPrefix, { entriesMax: 1 })).entries.length > 0
+}
+
+/** The condition of every claim, and of every write of an owner. */
+export function whileWorker(address: Address): RunChange {
+  return { conditions: [{ kind: 'present', key: runnerKeyOf(address) }], then: [] }
+}
+
+/** Fallback for level 4: the row that it writes with the mark of a blocked runner. It has `StoredRunner.held` as JSON. */
+function heldKeyOf(address: Address): string {
   return `durable/held/${address}`
 }
 
@@ -128,17 +137,10 @@ export function servingFor<Serving extends Pick<WorkerLimits, 'queues'>>(
   return named ?? servings.findLast(({ queues }) => queues === undefined) ?? servings.at(-1)
 }
 
-/** Infinity if the runner has no limit for the jobs of this queue. */
-export function concurrencyOf(runner: KnownRunner | undefined, module: string, queue: string): number {
-  const limits = runner?.limits[module]
-  return (servingFor(limits?.servings ?? [], queue) ?? limits)?.concurrency ?? Infinity
-}
-
 export class Runners {
   readonly changed: Listeners<void>
-  /** This member's own runs, which need no call. */
-  own: (FirstOwner & { readonly size: number }) | undefined
-  onOwnAnnouncement: ((announcement: Announcement) => boolean) | undefined
+  /** Undefined for a thin client. */
+  own: OwnRuns | undefined
   readonly #member: Participant
   /** Undefined for a thin client, which calls no runner and follows none. */
   readonly #caller: Member | undefined
@@ -147,7 +149,6 @@ export class Runners {
   readonly #order: ReleaseOrder
   /** The answers of `of` until the next change, by module and queue. */
   readonly #takers = new Map<string, readonly KnownRunner[]>()
-  #rotation: number
 
   constructor(member: Member | Participant, order: ReleaseOrder) {
     this.#member = member
@@ -157,7 +158,6 @@ export class Runners {
     this.#caller?.reach.changed.add((address) => {
       if (this.#known.has(runnerKeyOf(address))) this.changed.tell()
     })
-    this.#rotation = incarnationOf(member.address)
   }
 
   /** May be called again, also after it has failed. @throws CardumenError what the engine throws. */
@@ -178,10 +178,6 @@ export class Runners {
 
   get isAnyOutdated(): boolean {
     return this.all().some(({ isOutdated }) => isOutdated)
-  }
-
-  get canCall(): boolean {
-    return this.#caller !== undefined
   }
 
   /** Whether the owner of a run is alive, as far as this process knows. */
@@ -227,12 +223,6 @@ export class Runners {
     return this.#known.get(runnerKeyOf(address))
   }
 
-  /** Also finds a runner that the watch has not reported yet. */
-  async find(address: Address): Promise<KnownRunner | undefined> {
-    const entry = this.known(address) === undefined ? await this.#member.engine.get(runnerKeyOf(address)) : undefined
-    return entry === undefined ? this.known(address) : this.#runnerOf(entry)
-  }
-
   /** All members that have the module, in whichever version. With a queue, only those that take its jobs. */
   candidatesOf(module: string, queue?: string, runners = this.all()): readonly LiveCandidate[] {
     return runners.flatMap((runner) => {
@@ -260,11 +250,15 @@ export class Runners {
 
   /** The members with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
   #firstOf(module: string, queue: string | undefined): readonly LiveCandidate[] {
-    const candidates = this.candidatesOf(module, queue)
+    // Fallback for level 4: one release at a time executes a queue, and this one goes first.
+    const candidates = preferring(
+      this.candidatesOf(module, queue),
+      ({ runner }) => queue === undefined || runner.level >= ownLevel,
+    )
     return candidates.length > 0 ? newestOf(candidates) : this.#withBundles(module)
   }
 
-  /** The members to which runs of the module are offered. Empty while they only stand by. */
+  /** The members that claim runs of the module. Empty while they only stand by. */
   of(module: string, queue?: string): readonly KnownRunner[] {
     const id = queue === undefined ? module : `${queue} ${module}`
     let takers = this.#takers.get(id)
@@ -275,7 +269,7 @@ export class Runners {
     return takers
   }
 
-  /** Whether runs of the module are offered to this member. */
+  /** Whether this member claims runs of the module. */
   takes(module: string, queue?: string): boolean {
     return this.of(module, queue).some(({ address }) => address === this.#member.address)
   }
@@ -313,37 +307,16 @@ export class Runners {
     return (await entriesBelow(this.#member.engine, runnerPrefix)).flatMap((entry) => this.#runnerOf(entry) ?? [])
   }
 
-  /**
-   * The member for a new run: each that can take it and is neither silent nor blocked, in turn. A run costs less on the member that starts
-   * it, so it stays here unless this member has more than twice as many as the other.
-   */
-  choose(module: string): FirstOwner | undefined {
-    const { address: self, clock } = this.#member
-    const able = this.of(module).filter(
-      ({ address, blockedAfter }) => blockedAfter === undefined && this.#caller?.isSilent(address) === false,
-    )
-    const next = able[this.#rotation++ % able.length]
-    if (next === undefined) return undefined
-    const { load, client } = next
-    const ageMs = clock.now() - load.askedAtMs
-    if (ageMs > loadTrustedMs) load.runs = 0
-    const keptMax = next.address === self ? Infinity : ageMs > loadAskedMs ? 0 : 2 * load.runs
-    if (this.own !== undefined && this.own.size <= keptMax && able.some(({ address }) => address === self))
-      return this.own
-    load.askedAtMs += ageMs
-    const onAnswer = (runs: number | undefined): boolean => {
-      load.runs = runs ?? load.runs
-      return runs !== undefined
-    }
-    return {
-      start: async (key, spec) => onAnswer(await client.start({ key, spec }, shortCut)),
-      deliver: async ({ run: { key, row, revision }, ...rest }) => {
-        if (next.isUnreachable()) return false
-        const run = { key: runKeyOf(key), value: encodeRun(row), revision }
-        return onAnswer(await client.deliver({ ...rest, run }, { timeoutMs: deliveryMsMax }))
-      },
-      outcome: (key) => client.outcome(key, shortCut),
-    }
+  /** This member's position among those that are claiming runs of the module, or -1, and their number. */
+  seatOf(module: string, queue: string | undefined): { readonly index: number; readonly count: number } {
+    const active = this.of(module, queue).filter(({ isBlocked, level }) => !isBlocked && level >= ownLevel)
+    const addresses = active.map(({ address }) => address).sort(compareCodePoints)
+    return { index: addresses.indexOf(this.#member.address), count: addresses.length }
+  }
+
+  /** See `OwnRuns`. A process that executes no runs claims none. */
+  withClaims<Result extends Written>(write: (claim?: ClaimRun) => Promise<Result>): Promise<Result> {
+    return this.own?.withClaims(write) ?? write()
   }
 
   async close(): Promise<void> {
@@ -371,14 +344,13 @@ export class Runners {
         offersThreads: row.offersThreads ?? false,
         bundles: new Map(Object.entries(row.bundles ?? {})),
         limits: row.limits ?? {},
-        blockedAfter: row.blockedAfter,
+        isBlocked: row.isBlocked ?? row.blockedAfter !== undefined,
         wasBlocked: row.wasBlocked ?? false,
         level,
         lease: entry.lease,
         isOutdated,
         client: this.#known.get(entry.key)?.client ?? (this.#caller?.open(Runner, capability) as KnownRunner['client']),
         isUnreachable: () => this.#caller?.reach.isUnreachable(address) ?? true,
-        load: { runs: 0, askedAtMs: 0 },
       }
     } catch (error) {
       return this.#member.background.report('read the row of a worker', error, ['state-newer'])

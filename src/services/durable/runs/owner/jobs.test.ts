@@ -241,15 +241,15 @@ describe('a job without steps', () => {
     }))
 
   for (const [when, afterMs] of [
-    ['before', 0],
-    ['after', 1_000],
+    ['just after', 0],
+    ['long after', 1_000],
   ] as const) {
     it(`has its signal aborted if it is cancelled ${when} its claim`, () =>
       play(async ({ world, start, calls, firstCall }) => {
         const run = await start('wait', 60_000, { attempts: 3 })
         await firstCall()
         await world.sleep(afterMs)
-        assert.equal((await run.describe()).state, afterMs === 0 ? 'ready' : 'running')
+        assert.equal((await run.describe()).state, 'running')
         await run.cancel()
         await assert.rejects(run.result(), { code: 'cancelled' })
         await world.sleep(1_000)
@@ -269,20 +269,21 @@ describe('a job without steps', () => {
         assert.equal(calls.length, 1)
       }))
 
-    it(`is aborted before it is repeated, if its member is cut off ${when} its claim`, () =>
+    it(`is repeated, and aborted once its member learns that, if that is cut off ${when} its claim`, () =>
       play(async ({ world, start, calls, firstCall }) => {
         const run = await start('wait', 30_000)
         const { member, signal } = await firstCall()
         await world.sleep(afterMs)
-        world.inject({ kind: 'engine-unreachable', member, atMs: 0 })
-        while (signal?.aborted === false) await world.sleep(100)
-        assert.equal(calls.length, 1)
+        world.inject({ kind: 'engine-unreachable', member, atMs: 0, untilMs: 20_000 })
+        await world.sleep(19_000)
+        assert.deepEqual([calls.length, signal?.aborted], [2, false])
+        await world.until(() => signal?.aborted === true, { withinMs: 8_000 })
         await run.result()
         assert.equal(calls.length, 2)
       }))
   }
 
-  it('keeps its outcome if another of its batch was cancelled', notQuick, () =>
+  it('keeps its outcome if another beside it was cancelled', notQuick, () =>
     play(async ({ start, calls, firstCall }) => {
       const [first, ...others] = await Promise.all(range(8).map(() => start('wait', 80)))
       await firstCall()

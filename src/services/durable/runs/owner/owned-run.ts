@@ -10,7 +10,8 @@ import { type Code, compareCode, type OfferedCode } from '../code/code.ts'
 import { unpinnableProblemOf } from '../code/pins.ts'
 import { unreadStartsOf } from '../start/start-with-message.ts'
 import { noChange } from '../state/changes.ts'
-import { attemptLimitOf, awaitsAny, lossesMax, memberLossesOf } from '../state/decisions.ts'
+import { attemptLimitOf, awaitsAny, hasLostTooOften, memberLossesOf } from '../state/decisions.ts'
+import { claimFreshMs } from '../state/fresh-claims.ts'
 import { unreadOf } from '../state/messages.ts'
 import { settingKeyOf } from '../state/queue-rows.ts'
 import {
@@ -22,36 +23,46 @@ import {
   isUntouched,
   type StoredRun,
 } from '../state/rows.ts'
-import { enter } from '../state/transitions.ts'
-import type { EarlyExecution } from './early-execution.ts'
 import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
 import { Relay } from './relay.ts'
 import { type RunContext, RunRecord } from './run-record.ts'
-import { Trial } from './trial.ts'
+import type { Trial } from './trial.ts'
 
 /** A thread asks once to have its computed imports confirmed. More differences mean that files are being edited. */
 const differencesMax = 3
 
+/** A run as its claim has left it. */
+export interface ClaimedRun {
+  readonly run: StoredRun
+  /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
+  readonly wasUntouched: boolean
+  readonly sentAtMs: number
+}
+
 export class OwnedRun {
-  /** Called when a quick job has returned for good, before its result is stored. */
-  onReturned: (() => void) | undefined
   readonly #record: RunRecord
-  #early: EarlyExecution | undefined
   #execution: Execution | undefined
-  #trial: Trial | undefined
+  #relay: Relay | undefined
+  readonly #trial: Trial | undefined
+  /** Undefined once the run has given up its slot. */
+  #freeSlot: (() => void) | undefined
   #isDraining = false
   /** Whether the latest execution knew of a cancellation from its beginning. */
   #knewOfCancel = false
   #differences = 0
-  /** The block of the event loop after which the job was last checked. */
-  #checkedBlock: number | undefined
+  /** Until this time, the run may begin without another look at the engine (`fresh-claims.ts`). */
+  #freshUntilMs: number
+  #looks = 0
   /** No step can have begun, although the row may have `hasSteps` already. */
   #isUntouched: boolean
 
-  constructor(context: RunContext, run: StoredRun, wasUntouched: boolean, early?: EarlyExecution) {
-    this.#isUntouched = wasUntouched
-    this.#early = early
-    this.#record = new RunRecord(context, run)
+  constructor(context: RunContext, claimed: ClaimedRun, trial: Trial | undefined, freeSlot: () => void) {
+    this.#isUntouched = claimed.wasUntouched
+    this.#freshUntilMs = claimed.sentAtMs + claimFreshMs
+    this.#freeSlot = freeSlot
+    this.#trial = trial
+    this.#record = new RunRecord(context, claimed.run)
+    if (trial !== undefined) trial.onOver = () => this.#record.wake?.()
   }
 
   /**
@@ -72,13 +83,8 @@ export class OwnedRun {
     } finally {
       record.owned.forget()
       record.output?.close()
-      this.#trial?.leave()
     }
     return hasEnded(record.row.state) ? record.row.state : undefined
-  }
-
-  get hasBegun(): boolean {
-    return this.#execution?.hasBegun === true
   }
 
   /** Call this when the inbox may have changed. A spurious call costs one write, which also checks the fence. */
@@ -91,6 +97,13 @@ export class OwnedRun {
   drain(): void {
     this.#isDraining = true
     this.#execution?.drain()
+  }
+
+  /** Gives the run back if no thread has taken it yet. */
+  withdraw(): void {
+    this.#freshUntilMs = -Infinity
+    if (this.#execution?.withdraw() !== true) return
+    this.#relay?.onEnd({ kind: 'lost', failure: { code: 'closed', executed: 'no', message: 'The queue was paused.' } })
   }
 
   /** Aborts the running steps and writes nothing more. */
@@ -112,57 +125,55 @@ export class OwnedRun {
     if (own === undefined) return await record.release()
     const { row, cancelReason, context } = record
     this.#isUntouched ||= isUntouched(row)
-    if (cancelReason !== undefined && this.#early === undefined && this.#isUntouched) {
+    if (cancelReason !== undefined && this.#isUntouched) {
       await record.settle(outcomeOfCancellation(record.key, cancelReason))
       return
     }
-    // Its cleanup would only end one more thread or member.
-    if (cancelReason !== undefined && row.losses >= lossesMax)
+    if (cancelReason !== undefined && hasLostTooOften(row))
       return await stop(record, `It lost its thread or member ${row.losses} times in a row.`)
+    if (this.#freeSlot === undefined) return await record.release()
     const isRight = own.kind !== 'absent' && (row.pin ?? own).version === own.version
     const code = isRight ? own : await bundleOrSetAside(record, own)
     if (code === undefined) return
-    const delay = row.losses > 0 ? await (this.#trial ??= new Trial(record)).beginIfDue() : undefined
-    if (delay !== undefined) return await postpone(record, delay, Infinity)
+
     const executionId = ++context.memory.executionCount
     const request = await this.#requestFor(code, executionId)
     await context.member.ownership.whenHeld(context.closed)
-    const queue = (this.#early ?? this.#execution) === undefined ? row.job?.queue : undefined
-    const block = queue === undefined ? undefined : context.offer.row.recentBlock()
-    if (queue !== undefined && block !== this.#checkedBlock) return await this.#checkAfter(block, queue)
-    const relay = new Relay(record)
-    const beganAtMs = this.#early?.beganAtMs ?? context.member.clock.now()
-    this.#execution = this.#begin(request, code, relay)
+    const beganAtMs = context.member.clock.now()
+    if (this.#execution === undefined && beganAtMs > this.#freshUntilMs) return await this.#lookAgain()
+    this.#relay = new Relay(record)
+    this.#execution = record.owned.isOurs() && !this.#isDraining ? code.execute(request, this.#relay) : undefined
     if (this.#execution === undefined) return await record.release()
     // No other job may block the event loop between the check and the first line.
-    if (queue !== undefined) this.#execution.begin()
-    const end = await relay.run(this.#execution, code, this.#trial)
-    if (row.job !== undefined) this.#onJobExecuted(end, code, context.member.clock.now() - beganAtMs)
+    if (row.job !== undefined) this.#execution.begin()
+    const end = await this.#relay.run(this.#execution, code, this.#trial)
+    if (end?.kind === 'done' || end?.kind === 'failed') this.#onReturned(end, beganAtMs)
     if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
-    // The ownership is lost or in doubt. This write fails unless the run is still this member's.
+    // The ownership is lost, and this write fails with the reason.
     if (end === undefined) await record.refreshInbox()
     else await this.#onEnd(end, code, executionId)
   }
 
-  #onJobExecuted(end: ExecutionEnd | undefined, code: Code, tookMs: number): void {
-    const { row, inbox, context } = this.#record
-    const hadSteps = hasRecords(row) || (end !== undefined && 'entries' in end && end.entries.length > 0)
-    if (!hadSteps && end?.kind === 'done') context.meter.onStepDone(row, '', tookMs)
-    const isQuick = context.memory.onJobExecuted(row, code, tookMs, hadSteps)
-    // A run with a chosen key or an unread message may have to begin again.
-    if (isQuick && end?.kind === 'done' && row.startId === undefined && inbox.size === 0) this.onReturned?.()
+  /** The slot is free from here on, so that the claim of the next run shares a commit with this outcome. */
+  #onReturned(end: Outcome, beganAtMs: number): void {
+    const { row, context } = this.#record
+    const isPlainJob = row.job !== undefined && !hasRecords(row) && end.entries.length === 0
+    if (isPlainJob && end.kind === 'done') context.meter.onStepDone(row, '', context.member.clock.now() - beganAtMs)
+    this.#freeSlot?.()
+    this.#freeSlot = undefined
   }
 
-  /** A pause or a cancellation does not wait for a blocked worker, so a claimed job looks for them before it begins. */
-  async #checkAfter(block: number | undefined, queue: string): Promise<void> {
+  /** Looks for a cancellation or a pause that has come since the claim. */
+  async #lookAgain(): Promise<void> {
     const record = this.#record
-    const { engine, retry } = record.context
-    this.#checkedBlock = block
-    const [pause] = await Promise.all([retry(() => engine.get(settingKeyOf(queue, 'paused'))), record.readInbox()])
-    if (pause === undefined || record.cancelReason !== undefined) return
-    // The job must not fall behind those that were added after it.
-    await record.write([], { state: enter.ready('release', record.row.startedAtMs) })
+    const { member, engine, retry } = record.context
+    const queue = record.row.job?.queue
+    // The time grows, or no run would begin with an engine that is slower than it.
+    this.#freshUntilMs = member.clock.now() + claimFreshMs * ++this.#looks
+    await record.refreshInbox()
+    const pause = queue === undefined ? undefined : await retry(() => engine.get(settingKeyOf(queue, 'paused')))
+    if (pause !== undefined && record.cancelReason === undefined) await record.release()
   }
 
   async #requestFor(code: Code, executionId: number): Promise<ExecutionRequest> {
@@ -183,7 +194,7 @@ export class OwnedRun {
     // A wait resets the count of losses, from which this may be known.
     if (relation.wasCutOff === true) record.onCutOff()
     record.code = code
-    this.#knewOfCancel = record.isCancelAsked && this.#early === undefined
+    this.#knewOfCancel = record.isCancelAsked
     return {
       key,
       moduleUrl: code.url,
@@ -212,19 +223,6 @@ export class OwnedRun {
       resumes: warm?.executionId,
       earlierEvents: record.output && (await record.output.earlierEvents()),
     }
-  }
-
-  /** Undefined if there is no thread for the run, or this member should no longer execute it. */
-  #begin(request: ExecutionRequest, code: Code, relay: Relay): Execution | undefined {
-    if (!this.#record.owned.isOurs() || (this.#isDraining && this.#early === undefined)) return undefined
-    const execution = this.#early?.handTo(relay)
-    this.#early = undefined
-    if (execution === undefined) return code.execute(request, relay)
-    for (const arrival of request.inbox) execution.deliver(arrival)
-    if (request.cancel !== undefined) execution.cancel(request.cancel)
-    if (this.#isDraining) execution.drain()
-    if (request.untouched !== 'unclaimed') execution.claimed(this.#record.origin)
-    return execution
   }
 
   /** If the bundle or the files have changed meanwhile, nothing is written, and the next execution asks again. */

@@ -2,7 +2,7 @@
  * Relays between one execution and the rows of its run: commits what the thread reports, and passes on what arrives in the
  * inbox. Events only note what has happened, and one loop acts on them, so no two writes of a run overlap.
  */
-import type { Entry, Execution, ExecutionEnd, ExecutionEvents } from '../../../../platform/journal.ts'
+import type { Arrival, Entry, Execution, ExecutionEnd, ExecutionEvents } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
 import type { Code } from '../code/code.ts'
 import { isUntouched } from '../state/rows.ts'
@@ -45,7 +45,12 @@ export class Relay implements ExecutionEvents {
     this.#record.wake?.()
   }
 
-  /** Resolves to the end of the execution, or to undefined if the ownership is lost or in doubt. */
+  #passOn(arrivals: readonly Arrival[], execution: Execution): void {
+    for (const arrival of arrivals) execution.deliver(arrival)
+    if (this.#record.isCancelAsked) execution.cancel('cancelled')
+  }
+
+  /** Resolves to the end of the execution, or to undefined if the ownership is lost. While that is in doubt, the bodies go on. */
   async run(execution: Execution, code: Code, trial: Trial | undefined): Promise<ExecutionEnd | undefined> {
     const record = this.#record
     const { member, closed, memory, meter } = record.context
@@ -67,10 +72,13 @@ export class Relay implements ExecutionEvents {
           execution.recorded()
         } else if (this.#end !== undefined || isLost) return this.#end
         else if (record.isInboxStale) {
-          for (const arrival of await record.refreshInbox()) execution.deliver(arrival)
-          if (record.isCancelAsked) execution.cancel('cancelled')
-        } else if (trial?.isOver === true) await trial.pass()
-        else if (this.#needsClaim) {
+          // A caller that cancels takes the end of its notification for the promise that the function will not begin.
+          if (!execution.hasBegun) this.#passOn(await record.readInbox(), execution)
+          this.#passOn(await record.refreshInbox(), execution)
+        } else if (trial?.isOver === true) {
+          await record.annotate({ isOnTrial: undefined })
+          trial.end()
+        } else if (this.#needsClaim) {
           this.#needsClaim = false
           memory.onStepReached(record.row, code)
           if (isUntouched(record.row)) await record.update({ hasSteps: true })

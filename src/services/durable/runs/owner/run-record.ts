@@ -24,7 +24,16 @@ import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts
 import type { RunMeter } from '../../../members/run-meter.ts'
 import type { FailureReports } from './failure-reports.ts'
 import { OutputRecord } from './output-record.ts'
-import { asCutOff, type ClaimRun, noChange, outOfQueue, type RunChange, together, writesOf } from '../state/changes.ts'
+import {
+  asCutOff,
+  type ClaimRun,
+  interruptedState,
+  noChange,
+  outOfQueue,
+  type RunChange,
+  together,
+  writesOf,
+} from '../state/changes.ts'
 import {
   afterExecution,
   appended,
@@ -84,10 +93,6 @@ export interface RunContext extends RunStores {
   readonly closed: Signal
   readonly retry: Retry
   readonly warnings: StuckWarnings | undefined
-  /** See `RunTable.withClaims`. */
-  withClaims(write: (claim: ClaimRun) => Promise<Settled>): Promise<Settled>
-  /** The key of the run that is on trial here. */
-  onTrial: string | undefined
 }
 
 export class RunRecord {
@@ -210,6 +215,7 @@ export class RunRecord {
   async settle(end: Outcome | Suspension): Promise<boolean> {
     const { entries, fields } = afterExecution(this.#row, end, this.isCancelAsked, this.nowMs)
     const { state } = fields
+    if (state.kind === 'ready') return await this.write(entries, { ...fields, state: interruptedState(this.#row) })
     if (end.kind === 'suspended' || !hasEnded(state)) return await this.write(entries, fields)
     // A function that is gone, or no longer fits its journal, has not cancelled its children.
     const isAborted = end.kind === 'cancelled' || (end.kind === 'failed' && this.cancelReason !== undefined)
@@ -222,7 +228,7 @@ export class RunRecord {
 
   /** Gives the run up, so that any member can take it. */
   async release(fields?: Partial<RunRow>): Promise<void> {
-    await this.write([], { ...fields, state: enter.ready('release', this.nowMs) })
+    await this.write([], { ...fields, state: interruptedState(this.#row) })
   }
 
   /** Changes what the state says while this member keeps the run. */
@@ -312,7 +318,7 @@ export class RunRecord {
       if (!hasFamily) return await this.#tryCommit(own)
       const write = async (claim?: ClaimRun): Promise<Settled> =>
         await this.#transact(await this.#withFamily(own, entries, row, claim))
-      const { succeeded } = await (isFirst ? this.context.withClaims(write) : write())
+      const { succeeded } = await (isFirst ? this.context.runners.withClaims(write) : write())
       isFirst = false
       return succeeded
     }
@@ -364,7 +370,7 @@ export class RunRecord {
   async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow, claim?: ClaimRun): Promise<RunChange> {
     const run = { key: this.key, row, revision: this.owned.revision }
     const children = childrenOf(entries)
-    // The dispatcher spreads children that start together.
+    // Children that start together are left for all workers to claim.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
     const changes = children.map((entry) => startOfChild(this.context, run, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)

@@ -1,399 +1,375 @@
 /**
- * The runs that this member owns or is claiming.
+ * The runs that this member owns or is claiming. The table is bounded; runs that find no room stay in the engine as ready.
  *
- * A claim is a compare-and-set on the run's row, so it is harmless to offer a run twice, or to several members. The table
- * is bounded; runs that find no room stay in the engine as ready.
- *
- * A commit of this member that would make a run ready may claim it instead, which saves the way through the dispatcher.
+ * Every run comes here in the same way. It gets a place with a slot, a compare-and-set on its row makes this member its owner,
+ * and only then does its function begin. That write is a transaction of its own (`commitClaims`), or part of one of this
+ * member that would otherwise make the run ready (`withClaims`).
  */
 import { reportAs } from '../../../../base/background-errors.ts'
-import { isCardumenError } from '../../../../base/cardumen-error.ts'
-import { memberOf } from '../../../../base/identifiers.ts'
+import { Counters } from '../../../../base/counters.ts'
+import { crc32 } from '../../../../base/crc32.ts'
+import type { Revision } from '../../../../base/identifiers.ts'
+import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import { ownLevel } from '../../../../base/version.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Settled } from '../../../../kernel/ownership.ts'
-import type { Entry, Transaction } from '../../../../platform/engine.ts'
+import type { Operation, Transaction, TransactionResult } from '../../../../platform/engine.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
-import {
-  type ClaimRun,
-  firstRow,
-  noChange,
-  outOfQueue,
-  type RunChange,
-  startOf,
-  together,
-  updateOf,
-} from '../state/changes.ts'
-import { afterMemberLoss } from '../state/decisions.ts'
-import { changeOfDelivery, type Delivery, sentPrefixOf } from '../state/messages.ts'
-import type { EarlyExecution } from './early-execution.ts'
-import { OwnedRun } from './owned-run.ts'
+import type { OfferedCode } from '../code/code.ts'
+import { type KnownRunner, type OwnRuns, type ToldOutcome, whileWorker, type Written } from '../code/runners.ts'
+import { type ClaimRun, type RunChange, together, unchanged, updateOf } from '../state/changes.ts'
+import { isSuspect } from '../state/decisions.ts'
+import { sentPrefixOf } from '../state/messages.ts'
 import {
   cancelItem,
   type InboxItem,
   inboxPrefixOf,
   isUntouched,
+  livePrefixOf,
   notificationPrefixOf,
+  readableRunOf,
   readInbox,
-  readRun,
-  type RunRow,
+  readyKeyOf,
   runKeyOf,
-  runOf,
-  type RunSpec,
+  type RunRow,
   type StoredRun,
 } from '../state/rows.ts'
-import { type KnownRunner, runnerKeyOf, type ToldOutcome } from '../code/runners.ts'
-import type { Slots } from './slots.ts'
 import { enter } from '../state/transitions.ts'
-import { type OfferedCode } from '../code/code.ts'
-import { type RunContext } from './run-record.ts'
-import { Counters } from '../../../../base/counters.ts'
-import { anyOutage, engineOutage, unreadableCodes } from '../../../../base/temporary-errors.ts'
+import { type ClaimedRun, OwnedRun } from './owned-run.ts'
+import type { RunContext } from './run-record.ts'
+import type { Slots } from './slots.ts'
+import { type Trial, Trials } from './trial.ts'
 
-interface Claimed {
-  readonly run: StoredRun
+/** A queue may fill this many places for each that stays free. So one takes at most 7/8 of them, and any number leave some. */
+const placesPerFreePlace = 7
+/** The times after which a worker looks at a run again that it could not execute. */
+const obstacleRetryMs = 200
+const referralRetryMs = 1_000
+
+interface Claimed extends ClaimedRun {
   readonly code: OfferedCode
-  /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
-  readonly wasUntouched: boolean
   /** Undefined if it must still be read. */
   readonly inbox: readonly InboxItem[] | undefined
 }
 
-interface Held {
+/** A place in the table, with a slot of the run's work. */
+export interface Place {
   readonly queue: string | undefined
-  early: EarlyExecution | undefined
-  run: OwnedRun | undefined
-  /** Set if the run has taken a slot of its work. */
+  /** Executes the run, or without one frees the place. Only the first call counts. */
+  fill(this: void, claimed: Claimed | undefined): void
   slots: Slots | undefined
+  trial: Trial | undefined
+  run: OwnedRun | undefined
   /** A notification can come before the answer to the claim. */
   isInboxStale: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
-/** A run that is offered waits this long for a slot of its work. The dispatcher expects an answer soon after. */
-const offerWaitMs = 300
-const passOnMsMax = 2_000
-/** A queue may fill this many places for each that stays free. So one takes at most 7/8 of them, and any number leave some. */
-const placesPerFreePlace = 7
+/** A claim that is ready to be sent. `row` is what it writes. */
+export interface RunClaim {
+  readonly place: Place
+  readonly run: StoredRun
+  readonly row: RunRow
+  readonly code: OfferedCode
+}
 
-export class RunTable {
+/** After a failure, `runs` has the runs as they are now, and `reads` what the caller's `otherwise` has read. */
+type ClaimResult =
+  | { readonly isClaimed: true; readonly revision: Revision }
+  | {
+      readonly isClaimed: false
+      readonly runs: readonly (StoredRun | undefined)[]
+      readonly reads: TransactionResult['reads']
+    }
+
+export class RunTable implements OwnRuns {
+  /** Called when a slot or a place has become free. */
+  onRoom: (() => void) | undefined
+  /** Called for a ready run that needs this member's code, although other code is newer. */
+  onReferred: ((queue: string | undefined, indexKey: string) => void) | undefined
   readonly #context: RunContext
-  readonly #entries = new Map<string, Held>()
-  /** By queue, the places that its jobs fill. */
+  readonly #places = new Map<string, Place>()
+  /** By queue, the places that its runs fill. */
   readonly #filled = new Counters()
-  /** The runs that have a child here that was claimed with its start. Their other children go to the dispatcher. */
-  readonly #callers = new Set<string>()
-  #unclaimed = 0
+  readonly #trials: Trials
   #isDraining = false
 
   constructor(context: RunContext) {
     this.#context = context
+    this.#trials = new Trials(context.member.clock)
   }
 
-  get size(): number {
-    return this.#entries.size + this.#unclaimed
+  has(key: string): boolean {
+    return this.#places.has(key)
+  }
+
+  /** Undefined for a module, whose runs have no slots. */
+  slotsOf(module: string, queue: string | undefined): Slots | undefined {
+    return this.#context.offer.workOf(module, queue)?.slots
   }
 
   /** @param queue - undefined for a run that is not a job. */
-  hasRoomFor(queue: string | undefined): boolean {
+  hasRoomFor(module: string, queue: string | undefined): boolean {
+    if (this.#isDraining || this.slotsOf(module, queue)?.isAnyFree === false) return false
     const filled = queue === undefined ? 0 : this.#filled.of(queue)
-    return !this.#isDraining && filled < placesPerFreePlace * (executionsMax - this.size)
+    return filled < placesPerFreePlace * (executionsMax - this.#places.size)
   }
 
-  /** Counts the jobs that this member executes without having claimed them (`job-batch.ts`). */
-  countUnclaimed(queue: string | undefined, change: number): void {
-    this.#unclaimed += change
-    if (queue !== undefined) this.#filled.add(queue, change)
+  /** The caller must have checked `hasRoomFor` and `has`, and must fill the place. */
+  reserve(key: string, module: string, queue: string | undefined): Place {
+    const { promise, resolve: fill } = Promise.withResolvers<Claimed | undefined>()
+    const slots = this.slotsOf(module, queue)
+    const place: Place = {
+      queue,
+      fill,
+      slots,
+      trial: undefined,
+      run: undefined,
+      isInboxStale: false,
+      outcome: undefined,
+    }
+    slots?.take()
+    if (queue !== undefined) this.#filled.add(queue, 1)
+    this.#places.set(key, place)
+    place.outcome = this.#execute(key, place, promise)
+    return place
   }
 
-  start(key: string, spec: RunSpec): Promise<boolean> {
-    return this.#admit(key, async () => {
-      const code = await this.#context.offer.codeOf(spec.module)
-      if (code === undefined || code.kind === 'absent' || !this.#context.runners.takes(spec.module)) return undefined
-      if (!(await this.#takeSlot(key, code, 0))) return undefined
-      const row = this.#context.memory.withStepsFlag(firstRow(spec, this.#context.member.address), code)
-      return await this.#claim(key, row, startOf(key, row), code, undefined)
+  /** Returns a function that looks up the code of each module once, since that may cost a read. */
+  codeFinder(queue: string | undefined): (module: string) => Promise<OfferedCode | undefined> {
+    const found = new Map<string, Promise<OfferedCode | undefined>>()
+    return (module) => {
+      const code = found.get(module) ?? this.#context.offer.codeOf(module, queue)
+      found.set(module, code)
+      return code
+    }
+  }
+
+  /** Prepares the claim of a ready run, or says when to ask again. A run that needs other code is referred to its workers. */
+  async claimOf(
+    place: Place,
+    run: StoredRun,
+    code: OfferedCode | undefined,
+    keepsSlot: boolean,
+  ): Promise<RunClaim | { readonly retryMs: number }> {
+    const { member, runners } = this.#context
+    if (code === undefined) return { retryMs: obstacleRetryMs }
+    const others = runners.isUsual(run.row, code.version) ? undefined : await runners.othersFor(run.row)
+    if (others !== undefined) {
+      refer(member, run, others).catch(reportAs(member, 'refer a run to other code', anyOutage))
+      return { retryMs: referralRetryMs }
+    }
+    if (isSuspect(run.row)) {
+      place.trial = this.#trials.begin(run.row)
+      if (place.trial === undefined) return { retryMs: obstacleRetryMs }
+    }
+    const row = this.#asOwn(run.row, 'claim', code, place)
+    // A job that cleans up has left its queue, and keeps its slot all the same.
+    if (row.job === undefined || !(keepsSlot || row.keepsSlot === true)) return { place, run, code, row }
+    // The slot may have been freed while the queue had no `keepSlot`, so its row is written again.
+    const before = keepsSlot ? { ...run, row: { ...run.row, keepsSlot: false } } : run
+    return { place, run: before, code, row: { ...row, keepsSlot } }
+  }
+
+  /** Claims all of the runs or none, and executes them. It waits for an engine that is away, since no claim may stay in doubt. */
+  async commitClaims(claims: readonly RunClaim[], also: Transaction): Promise<ClaimResult> {
+    const { member, engine, retry } = this.#context
+    const { conditions = [], then, otherwise = [] } = also
+    const changes = claims.map(({ run, row }) => updateOf(run, row))
+    const signs = claims.flatMap(({ run }) => [sentPrefixOf(run.key), inboxPrefixOf(run.key) + cancelItem.id])
+    const transaction = {
+      ...together(this.#whileWorker, { conditions, then: [...then, ...signs.map(getOf)] }, ...changes),
+      otherwise: [...claims.map(({ run }) => getOf(runKeyOf(run.key))), ...otherwise],
+    }
+    const sentAtMs = member.clock.now()
+    const { succeeded, revision, reads } = await retry(() => engine.transact(transaction))
+    const runs = claims.map(({ run: { key }, row }, index) => {
+      const entry = reads[index]
+      return succeeded ? { key, row, revision } : entry && readableRunOf(entry)
     })
+    for (const [index, { place, run: before, code }] of claims.entries()) {
+      const run = runs[index]
+      // After a failure, the run is this member's if an earlier attempt was committed.
+      if (!this.#isOwn(run)) continue
+      const wasUntouched = isUntouched(before.row)
+      // A run that has never had a child has an empty inbox, unless one of its two signs exists.
+      const hasNoSigns = succeeded && (reads[2 * index] ?? reads[2 * index + 1]) === undefined
+      const inbox = hasNoSigns && wasUntouched && run.row.continuation === undefined ? [] : undefined
+      place.fill({ run, code, wasUntouched, inbox, sentAtMs })
+    }
+    return succeeded ? { isClaimed: true, revision } : { isClaimed: false, runs, reads: reads.slice(claims.length) }
   }
 
-  async deliver(delivery: Delivery): Promise<boolean> {
-    const { member, engine, contents } = this.#context
-    const { succeeded } = await this.withClaims(async (claim) => {
-      const change = await changeOfDelivery({ member, contents }, delivery, claim)
-      return { ...(await engine.transact(this.#whileRunner(change))), wasInDoubt: false }
-    })
-    return succeeded
-  }
-
-  /**
-   * Lets one transaction claim the runs that it starts or wakes, and executes them if it succeeds.
-   * @param write - must have the condition that this member is still a runner.
-   */
-  async withClaims(write: (claim: ClaimRun) => Promise<Settled>): Promise<Settled> {
-    const written = Promise.withResolvers<Settled | undefined>()
-    let result: Settled | undefined
+  async withClaims<Result extends Written>(write: (claim: ClaimRun) => Promise<Result>): Promise<Result> {
+    const written = Promise.withResolvers<Written | undefined>()
+    let result: Result | undefined
     try {
-      result = await write((key, row, item) => this.#reserve(key, row, item, written.promise))
+      result = await write((key, row, item) => this.#claimBeside(key, row, item, written.promise))
       return result
     } finally {
       written.resolve(result)
     }
   }
 
-  /** Keeps a place and a slot for a run until it is known whether the row that this returns was written. */
-  async #reserve(
+  /** Keeps a place for a run until it is known whether the row that this returns was written. */
+  async #claimBeside(
     key: string,
     before: RunRow,
     item: InboxItem | undefined,
-    written: Promise<Settled | undefined>,
+    written: Promise<Written | undefined>,
   ): Promise<RunRow | undefined> {
-    const { member, engine, memory, runners, offer, retry } = this.#context
-    const caller = item === undefined ? before.parent?.key : undefined
-    if (before.job !== undefined || !runners.takes(before.module)) return undefined
-    if (caller !== undefined && this.#callers.has(caller)) return undefined
-    const reserved = Promise.withResolvers<RunRow>()
-    const admitted = this.#admit(key, async () => {
-      const code = await offer.codeOf(before.module)
-      if (code === undefined || code.kind === 'absent' || !runners.isUsual(before, code.version)) return undefined
-      if (!(await this.#takeSlot(key, code, 0))) return undefined
-      const state = enter.running(item === undefined ? 'start' : 'claim', member.address)
-      const row = memory.withStepsFlag({ ...before, state }, code)
-      reserved.resolve(row)
-      if (caller !== undefined) {
-        this.#callers.add(caller)
-        void this.outcome(key)?.then(() => this.#callers.delete(caller))
-      }
-      // The inbox can be read beside the commit: an item that comes before that fails it, and a later one notifies.
-      const [result, inbox] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
-      if (result?.wasInDoubt === false)
-        return result.succeeded
-          ? { run: { key, row, revision: result.revision }, code, wasUntouched: isUntouched(before), inbox }
-          : undefined
-      // Only a write keeps the one in doubt from being committed later. This one is harmless, as the inbox is read next.
-      const settling = { kind: 'delete', key: notificationPrefixOf(member.address) + key } as const
-      const { reads } = await retry(() => engine.transact({ then: [settling, { kind: 'get', key: runKeyOf(key) }] }))
-      return this.#claimedIn(reads[0], code, isUntouched(before))
+    const { member, runners, offer } = this.#context
+    const { module } = before
+    // A job must wait for those before it, and for the limits of its queue.
+    if (before.job !== undefined || isSuspect(before) || !runners.takes(module)) return undefined
+    const code = await offer.codeOf(module)
+    if (code === undefined || code.kind === 'absent' || !runners.isUsual(before, code.version)) return undefined
+    if (this.has(key) || !this.hasRoomFor(module, undefined) || !this.#mayKeep(key, before, item)) return undefined
+    const place = this.reserve(key, module, undefined)
+    const row = this.#asOwn(before, item === undefined ? 'start' : 'claim', code, place)
+    const facts = { code, wasUntouched: isUntouched(before), sentAtMs: member.clock.now() }
+    void this.#outcomeOfClaim(key, row, item, written)
+      .catch(reportAs(member, 'settle a claim'))
+      .then((found) => place.fill(found && { ...found, ...facts }))
+    return row
+  }
+
+  /** A run costs less where it is started. But a member that has other runs keeps only its share, so that a burst spreads. */
+  #mayKeep(key: string, { module, parent }: RunRow, item: InboxItem | undefined): boolean {
+    const otherRuns = this.#places.size - Number(parent !== undefined)
+    if (item !== undefined || otherRuns <= 0) return true
+    const { index, count } = this.#context.runners.seatOf(module, undefined)
+    return count === 1 || (crc32(toUtf8(key)) + index) % count === 0
+  }
+
+  async #outcomeOfClaim(
+    key: string,
+    row: RunRow,
+    item: InboxItem | undefined,
+    written: Promise<Written | undefined>,
+  ): Promise<Pick<Claimed, 'run' | 'inbox'> | undefined> {
+    const { member, engine, retry } = this.#context
+    // The inbox can be read beside the commit: an item that comes before that fails it, and a later one notifies.
+    const [result, inbox] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
+    if (result !== undefined && result.wasInDoubt !== true)
+      return result.succeeded ? { run: { key, row, revision: result.revision }, inbox } : undefined
+    // Only a write keeps the one in doubt from being committed later. This one is harmless, as the inbox is read next.
+    const settling: Operation = { kind: 'delete', key: notificationPrefixOf(member.address) + key }
+    const { reads } = await retry(() => engine.transact({ then: [settling, getOf(runKeyOf(key))] }))
+    const run = reads[0] && readableRunOf(reads[0])
+    return this.#isOwn(run) ? { run, inbox: undefined } : undefined
+  }
+
+  #asOwn(row: RunRow, by: 'start' | 'claim', code: OfferedCode, { trial }: Place): RunRow {
+    const { member, memory } = this.#context
+    const state = enter.running(by, member.address, {
+      ...(row.state.kind === 'ready' && row.state.sinceMs !== row.startedAtMs && { sinceMs: row.state.sinceMs }),
+      ...(trial !== undefined && { isOnTrial: true }),
     })
-    return await Promise.race([reserved.promise, admitted.then(() => undefined)])
+    // A job does its work outside of steps, so no record would tell that it has begun.
+    const isFirst = row.job !== undefined && code.kind !== 'absent' && row.pin === undefined
+    const versions = isFirst && (row.versions.length === 0 || isUntouched(row)) ? [code.version] : row.versions
+    return memory.withStepsFlag({ ...row, versions, state }, code)
   }
 
-  /** Takes a run if it is due by this member's clock, or if its owner is gone. A job only goes back to its queue. */
-  async take(key: string, isPassedOn = false): Promise<boolean> {
-    const { member, engine, memory, runners, offer } = this.#context
-    let others: readonly KnownRunner[] = []
-    // If the run is here and is offered nevertheless, it may have been taken away from this member.
-    this.#entries.get(key)?.run?.notifyInboxChanged()
-    const isTaken = await this.#admit(key, async () => {
-      const run = await readRun(engine, key)
-      if (run === undefined) return undefined
-      const { row, guard } = await withoutOwner(member, run)
-      const code =
-        row.job === undefined && isDue(row, member.clock.wallMs()) ? await offer.codeOf(row.module) : undefined
-      const elsewhere = code && !runners.isUsual(row, code.version) ? await runners.othersFor(row) : undefined
-      others = elsewhere ?? []
-      if (code === undefined || elsewhere !== undefined) {
-        if (row !== run.row && (await engine.transact(together(guard, updateOf(run, row)))).succeeded)
-          this.#context.reports.onStoredWithoutOwner(key, row)
-        return undefined
-      }
-      if (!(await this.#takeSlot(key, code, offerWaitMs))) return undefined
-      const claimed = memory.withStepsFlag({ ...row, state: enter.running('claim', member.address) }, code)
-      return await this.#claim(key, claimed, together(guard, updateOf(run, claimed)), code, row)
-    })
-    return isTaken || (!isPassedOn && (await this.#passOn(key, others)))
+  #isOwn(run: StoredRun | undefined): run is StoredRun {
+    return run?.row.state.kind === 'running' && run.row.state.owner === this.#context.member.address
   }
 
-  /** Takes a run or job that was offered to a member with other code. */
-  async takeOver(key: string): Promise<boolean> {
-    const { engine, offer, runners } = this.#context
-    const run = await readRun(engine, key)
-    if (run?.row.job === undefined || run.row.state.kind !== 'ready' || run.segment !== undefined)
-      return await this.take(key, true)
-    const code = await offer.codeOf(run.row.module, run.row.job.queue)
-    return (
-      code !== undefined &&
-      (await runners.othersFor(run.row)) === undefined &&
-      (await this.#claimJob(run, code, undefined, true))
-    )
+  get #whileWorker(): RunChange {
+    return whileWorker(this.#context.member.address)
   }
 
-  async #passOn(key: string, others: readonly KnownRunner[]): Promise<boolean> {
-    if (others.length === 0) return false
-    const other = others[this.#context.member.random.below(others.length)]
-    return (
-      (await other?.client
-        .takeOver(key, { timeoutMs: passOnMsMax })
-        .catch(reportAs(this.#context.member, 'pass a run on', anyOutage))) === true
-    )
-  }
-
-  /** Claims a job that its queue has handed to this member, with its execution if that has begun. The caller has its slot. */
-  async takeJob(run: StoredRun, code: OfferedCode, early: EarlyExecution | undefined): Promise<boolean> {
-    const { runners } = this.#context
-    if (early !== undefined || runners.isUsual(run.row, code.version)) return await this.#claimJob(run, code, early)
-    const others = await runners
-      .othersFor(run.row)
-      .catch(
-        (error: unknown) =>
-          this.#context.member.background.report('find the code for a job', error, engineOutage) ?? [],
-      )
-    // Its batch holds the job's slot in the queue until the other member has claimed it.
-    return await (others === undefined ? this.#claimJob(run, code) : this.#passOn(run.key, others))
-  }
-
-  async #claimJob(run: StoredRun, code: OfferedCode, early?: EarlyExecution, needsSlot = false): Promise<boolean> {
-    const { member, retry, memory } = this.#context
-    const { key, row } = run
-    // The answer to the write with which this member last gave the job up may still be on its way.
-    for (let held = this.#entries.get(key); held !== undefined; held = this.#entries.get(key)) {
-      held.run?.notifyInboxChanged()
-      await held.outcome
+  async #execute(key: string, place: Place, claiming: Promise<Claimed | undefined>): Promise<ToldOutcome | undefined> {
+    const { member, meter } = this.#context
+    const claimed = await claiming
+    const freeSlot = (): void => {
+      place.slots?.release()
+      place.slots = undefined
+      this.onRoom?.()
     }
-    const isFirst = code.kind !== 'absent' && row.pin === undefined && (row.versions.length === 0 || isUntouched(row))
-    const versions = isFirst ? [code.version] : row.versions
-    const claimed = memory.withStepsFlag({ ...row, versions, state: enter.running('claim', member.address) }, code)
-    const claim = async (): Promise<Claimed | undefined> =>
-      !needsSlot || (await this.#takeSlot(key, code, offerWaitMs))
-        ? await retry(() => this.#claim(key, claimed, updateOf(run, claimed), code, row))
-        : undefined
-    return await this.#admit(key, claim, row.job?.queue, early)
-  }
-
-  isAboutToBegin(key: string): boolean {
-    return this.#entries.get(key)?.run?.hasBegun === false
+    try {
+      if (claimed === undefined) return undefined
+      place.run = new OwnedRun(this.#context, claimed, place.trial, freeSlot)
+      if (place.isInboxStale) place.run.notifyInboxChanged()
+      if (this.#isDraining) place.run.drain()
+      const { startId } = claimed.run.row
+      const end = await place.run.execute(claimed.code, claimed.inbox)
+      return startId === undefined ? end : end && { ...end, startId }
+    } catch (error) {
+      return member.background.report('execute a run', error)
+    } finally {
+      this.#places.delete(key)
+      if (place.queue !== undefined) {
+        this.#filled.add(place.queue, -1)
+        if (claimed !== undefined) meter.onBusy(place.queue, member.clock.now() - claimed.sentAtMs)
+      }
+      place.trial?.end()
+      freeSlot()
+      // The map's former tables still refer to the place, and would keep all of the run until V8's next full collection.
+      place.run = place.outcome = undefined
+    }
   }
 
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
-    return this.#entries.get(key)?.outcome
+    return this.#places.get(key)?.outcome
   }
 
-  /** Like `outcome`, but does not wait for the last commit of a quick job. */
-  untilReturned(key: string): Promise<unknown> {
-    const { run, outcome } = this.#entries.get(key) ?? {}
-    const returned = Promise.withResolvers<void>()
-    if (run !== undefined) run.onReturned = returned.resolve
-    return Promise.race([Promise.resolve(outcome), returned.promise])
+  onNotified(key: string): void {
+    const { member } = this.#context
+    const place = this.#places.get(key)
+    if (place?.run !== undefined) place.run.notifyInboxChanged()
+    else if (place !== undefined) place.isInboxStale = true
+    else this.#takeReferral(key).catch(reportAs(member, 'read a run that was referred to it', engineOutage))
   }
 
-  notifyInboxChanged(key: string): void {
-    const held = this.#entries.get(key)
-    if (held?.run !== undefined) held.run.notifyInboxChanged()
-    else if (held !== undefined) held.isInboxStale = true
+  async #takeReferral(key: string): Promise<void> {
+    const { engine, address } = this.#context.member
+    const { reads } = await engine.transact({
+      conditions: [{ kind: 'absent', key: livePrefixOf(address) + key }],
+      then: [{ kind: 'delete', key: notificationPrefixOf(address) + key }, getOf(runKeyOf(key))],
+    })
+    const run = reads[0] && readableRunOf(reads[0])
+    const indexKey = run && readyKeyOf(run)
+    if (indexKey !== undefined && !this.#isDraining) this.onReferred?.(run?.row.job?.queue, indexKey)
+  }
+
+  /** Gives back the jobs of the queue that still wait for a thread. */
+  onPaused(queue: string): void {
+    for (const place of this.#places.values()) if (place.queue === queue) place.run?.withdraw()
   }
 
   /** Takes no more runs, and resolves when all are given up. */
   async drain(): Promise<void> {
     this.#isDraining = true
-    for (const { run } of this.#entries.values()) run?.drain()
-    for (const { outcome } of this.#entries.values()) await outcome
+    for (const { run } of this.#places.values()) run?.drain()
+    for (const { outcome } of this.#places.values()) await outcome
   }
 
   /** The runs that are left are taken over when this member's lease ends. */
   close(): void {
     this.#isDraining = true
-    for (const { run } of this.#entries.values()) run?.abandon()
-  }
-
-  async #takeSlot(key: string, code: OfferedCode, withinMs: number): Promise<boolean> {
-    if (code.kind !== 'work') return true
-    const isTaken = await code.slots.take(withinMs)
-    if (isTaken) (this.#entries.get(key) as Held).slots = code.slots
-    return isTaken
-  }
-
-  async #admit(
-    key: string,
-    claim: () => Promise<Claimed | undefined>,
-    queue?: string,
-    early?: EarlyExecution,
-  ): Promise<boolean> {
-    if (this.#entries.has(key) || (!this.hasRoomFor(queue) && early === undefined)) return false
-    if (queue !== undefined) this.#filled.add(queue, 1)
-    const held: Held = { queue, early, run: undefined, slots: undefined, isInboxStale: false, outcome: undefined }
-    this.#entries.set(key, held)
-    const claiming = claim().catch(reportAs(this.#context.member, 'claim a run', [...anyOutage, ...unreadableCodes]))
-    held.outcome = this.#hold(key, held, claiming)
-    return (await claiming) !== undefined
-  }
-
-  async #hold(key: string, held: Held, claiming: Promise<Claimed | undefined>): Promise<ToldOutcome | undefined> {
-    const { member, meter } = this.#context
-    const sinceMs = held.queue === undefined ? undefined : member.clock.now()
-    try {
-      const claimed = await claiming
-      if (claimed === undefined) return undefined
-      held.run = new OwnedRun(this.#context, claimed.run, claimed.wasUntouched, held.early)
-      if (held.isInboxStale) held.run.notifyInboxChanged()
-      if (this.#isDraining) held.run.drain()
-      const { startId } = claimed.run.row
-      const end = await held.run.execute(claimed.code, claimed.inbox)
-      return startId === undefined ? end : end && { ...end, startId }
-    } catch (error) {
-      return member.background.report('execute a run', error)
-    } finally {
-      held.early?.interrupt()
-      this.#entries.delete(key)
-      if (held.queue !== undefined) this.#filled.add(held.queue, -1)
-      if (sinceMs !== undefined) meter.onBusy(held.queue, member.clock.now() - sinceMs)
-      held.slots?.release()
-      // The map's former tables still refer to the entry, and would keep all of the run until V8's next full collection.
-      held.run = held.early = held.outcome = undefined
-    }
-  }
-
-  /** A claim that surely failed is dropped. One in doubt must be settled: no other member would take that run. */
-  async #claim(
-    key: string,
-    row: RunRow,
-    change: RunChange,
-    code: OfferedCode,
-    before: RunRow | undefined,
-  ): Promise<Claimed | undefined> {
-    const { engine, retry } = this.#context
-    const wasUntouched = before === undefined || isUntouched(before)
-    // A run that has never had a child has an empty inbox, unless one of these rows exists.
-    const isChildless = wasUntouched && row.continuation === undefined
-    const signs = isChildless && before !== undefined ? [sentPrefixOf(key), inboxPrefixOf(key) + cancelItem.id] : []
-    const gets = signs.map((sign) => ({ kind: 'get', key: sign }) as const)
-    const transaction = this.#whileRunner(together(change, { conditions: [], then: gets }))
-    const { succeeded, revision, reads } = await engine.transact(transaction).catch((error: unknown) => {
-      if (!isCardumenError(error) || error.executed === 'no') throw error
-      return retry(() => engine.transact({ ...transaction, otherwise: [{ kind: 'get', key: runKeyOf(key) }] }))
-    })
-    if (!succeeded) return this.#claimedIn(reads[0], code, wasUntouched)
-    const inbox = isChildless && reads.every((entry) => entry === undefined) ? [] : undefined
-    return { run: { key, row, revision }, code, wasUntouched, inbox }
-  }
-
-  #claimedIn(entry: Entry | undefined, code: OfferedCode, wasUntouched: boolean): Claimed | undefined {
-    const run = entry && runOf(entry)
-    return run?.row.state.kind === 'running' && run.row.state.owner === this.#context.member.address
-      ? { run, code, wasUntouched, inbox: undefined }
-      : undefined
-  }
-
-  #whileRunner({ conditions, then }: RunChange): Transaction {
-    return { conditions: [{ kind: 'present', key: runnerKeyOf(this.#context.member.address) }, ...conditions], then }
+    for (const { run } of this.#places.values()) run?.abandon()
   }
 }
 
-/** The inbox with an item that may not be stored yet. Undefined if it cannot be read. */
+/** Only the workers with the newest code look for ready runs, so they notify one that has the code which a run needs. */
+async function refer({ engine, random }: Member, run: StoredRun, workers: readonly KnownRunner[]): Promise<void> {
+  if (workers.length === 0) return
+  const { address, level, lease, client } = workers[random.below(workers.length)] as KnownRunner
+  // Fallback for level 4: its workers take such a run only from a call.
+  if (level < ownLevel) return void (await client.takeOver(run.key, { timeoutMs: referralRetryMs }))
+  const key = notificationPrefixOf(address) + run.key
+  const notification: Operation = { kind: 'put', key, value: new Uint8Array(0), ...(lease && { lease }) }
+  await engine.transact({ conditions: [unchanged(run)], then: [notification] })
+}
+
+/** The inbox with an item that may not be stored yet. Undefined if it cannot be read; the owner then reads it again. */
 async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<InboxItem[] | undefined> {
   const others = (await readInbox(engine, key).catch(() => undefined))?.filter(({ id }) => id !== item.id)
   return others?.toSpliced(others.findLastIndex(({ id }) => id < item.id) + 1, 0, item)
 }
 
-/** The row of a running run after the loss of its owner, and the condition that the owner's lease has ended. */
-async function withoutOwner({ clock, engine }: Member, run: StoredRun): Promise<{ row: RunRow; guard: RunChange }> {
-  const { state, job } = run.row
-  if (state.kind !== 'running') return { row: run.row, guard: noChange }
-  const row = { ...run.row, ...afterMemberLoss(run.row, memberOf(state.owner), clock.wallMs()) }
-  const guard: RunChange = { conditions: [{ kind: 'absent', key: runnerKeyOf(state.owner) }], then: [] }
-  // A cancelled run neither waits in its queue nor stays stopped.
-  const wouldWait = job !== undefined || row.state.kind === 'stopped'
-  if (!wouldWait || (await engine.get(inboxPrefixOf(run.key) + cancelItem.id)) === undefined) return { row, guard }
-  return { row: { ...row, ...outOfQueue(row), state: enter.ready('requeue', clock.wallMs()) }, guard }
-}
-
-function isDue({ state }: RunRow, nowMs: number): boolean {
-  return state.kind === 'ready' || (state.kind === 'waiting' && state.wakeAtMs !== undefined && state.wakeAtMs <= nowMs)
+function getOf(key: string): Operation {
+  return { kind: 'get', key }
 }

@@ -1,10 +1,9 @@
 /** What a runner remembers from one execution to the next. It only saves work: a runner that forgets it is still right. */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
-import type { Code, OfferedCode } from '../code/code.ts'
+import type { OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'
 
 const functionsMax = 1_024
-const quickMsMax = 100
 const warmRunsMax = 4_096
 
 /** The end of a run's journal at the time when a thread kept its function. */
@@ -15,35 +14,10 @@ export interface WarmPosition {
   readonly identity: string
 }
 
-export interface QuickFunction {
-  /** The time of its latest job that was claimed. */
-  readonly tookMs: number
-  /** How many of its latest jobs in a row had steps. */
-  steppedCount: number
-}
-
 export class RunnerMemory {
   executionCount = 0
   readonly #withSteps = new BoundedMap<string, true>(functionsMax)
-  readonly #quickFunctions = new BoundedMap<string, Map<string, QuickFunction>>(functionsMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
-
-  /** By name, the functions whose latest job has taken only a moment. */
-  quickFunctionsOf({ url, version }: Code): Map<string, QuickFunction> {
-    const code = `${version} ${url}`
-    const names = this.#quickFunctions.get(code) ?? new Map<string, QuickFunction>()
-    this.#quickFunctions.set(code, names)
-    return names
-  }
-
-  /** Returns whether the job was quick. */
-  onJobExecuted({ functionName }: RunRow, code: Code, tookMs: number, hadSteps: boolean): boolean {
-    const quick = this.quickFunctionsOf(code)
-    const steppedCount = hadSteps ? (quick.get(functionName)?.steppedCount ?? 0) + 1 : 0
-    if (tookMs < quickMsMax) quick.set(functionName, { tookMs, steppedCount })
-    else quick.delete(functionName)
-    return quick.has(functionName)
-  }
 
   onStepReached(row: RunRow, code: OfferedCode): void {
     this.#withSteps.set(functionIdOf(row, code), true)

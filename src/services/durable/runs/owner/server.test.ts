@@ -145,25 +145,27 @@ describe('a runner', () => {
       )
     }, only('none')))
 
-  it('aborts its step before another member repeats it, if it is cut off from the engine', () =>
+  it('aborts its step when the engine says that another member has the run', () =>
     play(async (world, bodies) => {
       const { member, signal } = await midStep(world, bodies, 30_000)
-      world.inject({ kind: 'engine-unreachable', member, atMs: 0 })
-      while (!signal.aborted) await world.sleep(100)
-      assert.equal(bodies.length, 1)
+      world.inject({ kind: 'engine-unreachable', member, atMs: 0, untilMs: 20_000 })
+      await world.sleep(19_000)
+      assert.equal(signal.aborted, false)
+      await world.until(() => signal.aborted, { withinMs: 8_000 })
       await result(world)
       assert.deepEqual(keysOf(bodies), ['k/a', 'k/a', 'k/b'])
     }))
 
-  it('keeps a finished step while the engine is away for a minute', () =>
-    play(async (world, bodies) => {
-      await midStep(world, bodies, 1_000)
-      world.inject({ kind: 'engine-no-quorum', atMs: 0, untilMs: 60_000 })
-      await world.sleep(59_000)
-      assert.deepEqual(keysOf(bodies), ['k/a'])
-      await result(world)
-      assert.deepEqual(keysOf(bodies), ['k/a', 'k/b'])
-    }))
+  for (const stepMs of [1_000, 50_000, 150_000])
+    it(`keeps a step of ${stepMs} ms while the engine is away for two minutes`, () =>
+      play(async (world, bodies) => {
+        await midStep(world, bodies, stepMs)
+        world.inject({ kind: 'engine-no-quorum', atMs: 0, untilMs: 120_000 })
+        await world.sleep(119_000)
+        assert.deepEqual(keysOf(bodies), ['k/a'])
+        await result(world)
+        assert.deepEqual(keysOf(bodies), ['k/a', 'k/b'])
+      }))
 
   it('leaves runs in the engine while it is full', slow, () =>
     play(async (world, bodies) => {
@@ -194,8 +196,8 @@ describe('a runner', () => {
     }, only('m1')))
 })
 
-describe('the dispatcher', () => {
-  it('spreads the runs of a dead member, also if that was the dispatcher', () =>
+describe('the upkeep of runs', () => {
+  it('spreads the runs of a dead member, also if that was the senior', () =>
     play(async (world, bodies) => {
       const keys = range(10).map(String)
       await Promise.all(keys.map((key) => start(world, 'twoSteps', 5_000, key)))
@@ -205,10 +207,8 @@ describe('the dispatcher', () => {
       assert.equal(bodies.length, 10)
       world.crash('m1')
       await Promise.all(keys.map((key) => result(world, key)))
-      assert.deepEqual(
-        ['m1', 'm2', 'm3'].map((name) => bodies.filter(({ member }) => member === name).length),
-        [10, 10, 10],
-      )
+      assert.equal(bodies.length, 30)
+      for (const name of ['m2', 'm3']) assert.ok(bodies.filter(({ member }) => member === name).length >= 6, name)
       assert.equal(await rowsUnder(world, 'live/'), 0)
     }, only('m1')))
 
@@ -234,7 +234,7 @@ describe('the dispatcher', () => {
       assert.deepEqual([await stateOf(world), await stateOf(world, 'long')], ['done', 'waiting'])
     }))
 
-  it('hands out ready runs and wakes sleeps though the clocks of the runners are a day behind', () =>
+  it('finds ready runs and wakes sleeps though the clocks of the runners are a day behind', () =>
     play(async (world) => {
       for (const member of ['m1', 'm2', 'm3']) world.inject({ kind: 'clock-jump', member, jumpMs: -dayMs, atMs: 0 })
       await start(world, 'nap', 1_000)

@@ -1,4 +1,4 @@
-/** Makes a member a runner of durable runs: serves `Runner`, dispatches its share of the runs, and hands them over when it leaves. */
+/** Makes a member a runner of durable runs: offers its code, follows its notifications, and gives its runs up when it leaves. */
 import { reportAs } from '../../../../base/background-errors.ts'
 import { signalSource } from '../../../../base/signal.ts'
 import { engineOutage } from '../../../../base/temporary-errors.ts'
@@ -8,11 +8,9 @@ import type { Member } from '../../../../kernel/member.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Contents } from '../../../contents/client.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
-import { Dispatcher } from './dispatcher.ts'
+import { RunUpkeep } from './upkeep.ts'
 import { Runner } from '../state/interface.ts'
-import { Channels } from '../code/channels.ts'
 import type { FailureReports } from './failure-reports.ts'
-import { JobBatches } from './job-batches.ts'
 import type { RunContext } from './run-record.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
@@ -22,8 +20,6 @@ import { RunTable } from './run-table.ts'
 import { RunnerMemory } from './runner-memory.ts'
 import type { Starts } from '../start/starts.ts'
 
-/** The bound on concurrent calls is high, since most only wait for the outcome of a run. */
-const callsMax = 16_384
 /** The interval between samples is well within the time after which an idle thread ends. */
 const sampleEveryMs = 2_000
 const sampleEntries = 64
@@ -37,11 +33,10 @@ export interface DurableServerOptions extends OfferOptions {
 
 export class DurableServer {
   readonly offer: CodeOffer
-  readonly channels: Channels
+  readonly table: RunTable
   readonly #context: RunContext
-  readonly #table: RunTable
-  readonly #batches: JobBatches
-  readonly #dispatcher: Dispatcher
+
+  readonly #upkeep: RunUpkeep
   readonly #closing = signalSource()
   #notifications: Following | undefined
   #isLeaving = false
@@ -55,60 +50,42 @@ export class DurableServer {
       onRunnersChanged: () => this.#onRunnersChanged(),
     })
     this.offer = offer
-    const [{ engine }, { order }, memory] = [member, options.versions, new RunnerMemory()]
-    const withClaims: RunContext['withClaims'] = (write) => this.#table.withClaims(write)
-    this.#context = { ...parts, withClaims, member, engine, order, offer, memory, onTrial: undefined }
-    this.#table = new RunTable(this.#context)
-    this.channels = new Channels(member, options.runners, parts.retry)
-    this.#batches = new JobBatches(this.#context, this.#table, this.channels)
-    options.runners.onOwnAnnouncement = (message) => this.channels.onAnnounced(message)
-    this.#dispatcher = new Dispatcher(this.#context)
-    options.runners.own = this.#table
+    const { order } = options.versions
+    this.#context = { ...parts, member, engine: member.engine, order, offer, memory: new RunnerMemory() }
+    this.table = new RunTable(this.#context)
+    this.#upkeep = new RunUpkeep(this.#context)
+    options.runners.own = this.table
   }
 
   /** Call this after the member has drained, and before its threads end. */
   async close(): Promise<void> {
     this.#closing.abort()
-    this.#dispatcher.close()
-    this.#table.close()
-    await Promise.all([this.offer.close(), this.#notifications?.close(), this.#batches.close(), this.channels.close()])
+    this.#upkeep.close()
+    this.table.close()
+    await Promise.all([this.offer.close(), this.#notifications?.close()])
   }
 
   async #serve(): Promise<Capability> {
-    const table = this.#table
+    const table = this.table
     const { member, runners } = this.#context
     await runners.start()
-    this.#notifications ??= await followKeys(member, notificationPrefixOf(member.address), (key) => {
-      table.notifyInboxChanged(key)
-      this.#batches.notifyInboxChanged(key)
-    })
-    await this.channels.start()
+    this.#notifications ??= await followKeys(member, notificationPrefixOf(member.address), (key) =>
+      table.onNotified(key),
+    )
     const served = await member.serve(
       Runner,
       {
-        start: async ({ key, spec: { traceContext, startId, instance, ...rest } }) => {
-          // An undefined field would be stored with its name.
-          const spec = { ...rest, ...(traceContext && { traceContext }), ...(startId && { startId }) }
-          const isStarted = await table.start(key, instance === undefined ? spec : { ...spec, instance })
-          return isStarted ? table.size : undefined
-        },
-        deliver: async ({ run, ...rest }) =>
-          (await table.deliver({ ...rest, run: runOf(run) })) ? table.size : undefined,
-        outcome: (key) => table.outcome(key),
-        tell: (packet) => {
-          this.channels.onPacket(packet)
-          return true
-        },
-        announce: (message) => this.channels.onAnnounced(message),
         reportFailure: (entry) => {
           const { key, row } = runOf(entry)
           this.#context.reports.onStored(key, row)
           return true
         },
-        takeOver: (key) => table.takeOver(key),
-        take: async (keys) => (await Promise.all(keys.map((key) => table.take(key)))).filter(Boolean).length,
+        takeOver: (key) => {
+          table.onNotified(key)
+          return false
+        },
       },
-      { concurrency: callsMax, isAuxiliary: true, onClosing: () => this.#handOver() },
+      { isAuxiliary: true, onClosing: () => this.#handOver() },
     )
     // The review that is under way decides which modules this member takes.
     this.offer
@@ -122,14 +99,13 @@ export class DurableServer {
     this.#isLeaving = true
     this.offer.withdraw()
     this.#onRunnersChanged()
-    await Promise.all([this.#table.drain(), this.#batches.drain()])
-    // Jobs that had begun may have been claimed meanwhile.
-    await this.#table.drain()
+
+    await this.table.drain()
   }
 
   #onRunnersChanged(): void {
-    if (this.#isLeaving || this.#closing.signal.aborted) this.#dispatcher.close()
-    else this.#dispatcher.onRunnersChanged()
+    if (this.#isLeaving || this.#closing.signal.aborted) this.#upkeep.close()
+    else this.#upkeep.onRunnersChanged()
   }
 }
 

@@ -1,59 +1,61 @@
 /**
  * Finds the run that keeps ending its members, for example by a crash in native code.
  *
- * A member's end says nothing about which of its runs caused it. So runs that have lost several members in a row begin
- * one at a time, each with a mark in its row, and only a marked run can be stopped for the next loss (`decisions.ts`).
- * A run that outlives its trial drops the mark and continues beside the next one.
+ * A member's end says nothing about which of its runs caused it. So the closer a run is to being stopped, the fewer other
+ * suspects begin beside it, and the last time none does. Its row says that it is on trial, and only then does the next crash
+ * count against it (`../state/decisions.ts`). A run that outlives its trial continues beside the next ones.
  */
 import { backoffMs } from '../../../../base/backoff.ts'
-import { sleep } from '../../../../kernel/sleep.ts'
-import type { Cancel } from '../../../../platform/clock.ts'
-import { memberLossesOf, memberLossesUnsuspected } from '../state/decisions.ts'
-import type { RunRecord } from './run-record.ts'
+import type { Clock } from '../../../../platform/clock.ts'
+import { crashesLeftOf, crashesOf, memberLossesOf, trialsBeforeStop } from '../state/decisions.ts'
+import type { RunRow } from '../state/rows.ts'
 
-/** A trial lasts this long, and twice as long after each further loss, so that it also catches a late crash. */
+/** While other suspects wait, a trial lasts this long, and twice as long after each crash that came too late to count. */
 const trialMsMin = 3_000
+/** A longer run is more likely to meet a deployment than to cause a crash. */
 const trialMsMax = 600_000
-/** A run that has already lost a member during its trial gets this much of a lead. */
-const trialLeadMs = 1_000
+/** Each crash leaves this fraction of the suspects: one in six. */
+const narrowing = 6
+const capacity = narrowing ** (trialsBeforeStop - 1)
 
-export class Trial {
-  /** The run has outlived its trial, and the owner should call `pass`. */
-  isOver = false
-  readonly #record: RunRecord
-  #cancelTimer: Cancel | undefined
+export interface Trial {
+  /** The run has outlived its trial. Its owner should remove the mark, and then call `end`. */
+  isOver: boolean
+  onOver: (() => void) | undefined
+  end(): void
+}
 
-  constructor(record: RunRecord) {
-    this.#record = record
+/** The trials on one member. */
+export class Trials {
+  readonly #clock: Clock
+  readonly #open = new Map<Trial, { readonly weight: number; readonly untilMs: number }>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
   }
 
-  /** Resolves to the reason why the run must wait, if another is on trial here. */
-  async beginIfDue(): Promise<string | undefined> {
-    const { context, row, key } = this.#record
-    const losses = memberLossesOf(row)
-    if (losses < memberLossesUnsuspected || this.#cancelTimer !== undefined) return undefined
-    if (row.losses <= memberLossesUnsuspected) await sleep(context.member.clock, trialLeadMs, context.closed)
-    if (context.onTrial !== undefined)
-      return `The run has lost its member ${losses} times in a row. Such runs begin one at a time, and it waits for "${context.onTrial}".`
-    context.onTrial = key
-    await this.#record.annotate({ isOnTrial: true })
-    const trialMs = backoffMs(losses - memberLossesUnsuspected, trialMsMin, trialMsMax)
-    this.#cancelTimer = context.member.clock.after(trialMs, () => {
-      this.isOver = true
-      this.#record.wake?.()
-    })
-    return undefined
+  /** Undefined if the suspect must wait for others. */
+  begin(row: RunRow): Trial | undefined {
+    const nowMs = this.#clock.now()
+    const weight = capacity / narrowing ** (crashesLeftOf(row) - 1)
+    if ([...this.#open.values()].reduce((sum, each) => sum + each.weight, weight) > capacity) {
+      for (const [trial, { untilMs }] of this.#open) if (untilMs <= nowMs) conclude(trial)
+      return undefined
+    }
+    const cancelTimer = this.#clock.after(trialMsMax, () => conclude(trial), { background: true })
+    const end = (): void => {
+      trial.isOver = false
+      cancelTimer()
+      this.#open.delete(trial)
+    }
+    const trial: Trial = { isOver: false, onOver: undefined, end }
+    const untilMs = nowMs + backoffMs(memberLossesOf(row) - crashesOf(row), trialMsMin, trialMsMax)
+    this.#open.set(trial, { weight, untilMs })
+    return trial
   }
+}
 
-  async pass(): Promise<void> {
-    this.isOver = false
-    await this.#record.annotate({ isOnTrial: undefined })
-    this.leave()
-  }
-
-  leave(): void {
-    const { context, key } = this.#record
-    this.#cancelTimer?.()
-    if (context.onTrial === key) context.onTrial = undefined
-  }
+function conclude(trial: Trial): void {
+  trial.isOver = true
+  trial.onOver?.()
 }

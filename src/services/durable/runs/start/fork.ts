@@ -114,7 +114,7 @@ async function copy(
   guard: WriteGuard,
 ): Promise<boolean> {
   const { key, startId, from } = fork
-  const { module, retries, attemptTimeoutMs, tags, deadlineAtMs, versions } = source
+  const { module, retries, attemptTimeoutMs, crashes, tags, deadlineAtMs, versions } = source
   const call = source.continuation ?? source
   const held = async (value: RunSpec['input']): Promise<RunSpec['input']> =>
     value instanceof Uint8Array ? value : await contents.store(await contents.load(value), holderKeyOf(key))
@@ -125,6 +125,7 @@ async function copy(
     ...(deadlineAtMs !== undefined && { deadlineAtMs: startedAtMs + deadlineAtMs - source.startedAtMs }),
     ...(retries !== undefined && { retries }),
     ...(attemptTimeoutMs !== undefined && { attemptTimeoutMs }),
+    ...(crashes !== undefined && { crashes }),
     ...(tags !== undefined && { tags }),
     job: source.job ?? source.formerJob,
     forkedFrom: from,

@@ -103,7 +103,7 @@ export function runAppliers(parts: Parts): { start: Applier<StagedStart>; send: 
   }
 }
 
-/** Tells what `Starts.resolveKeyConflict` would decide now, without its writes. @throws CardumenError `run-exists`. */
+/** Tells what `Starts.decide` would decide now, without its writes. @throws CardumenError `run-exists`. */
 async function wouldCreate(
   { member: { engine, clock, crypto }, starts }: Parts,
   claim: Claim,

@@ -32,7 +32,7 @@ import {
   withInstance,
 } from '../state/key-reuse.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
-import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunSpec, type StoredRun } from '../state/rows.ts'
+import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import type { Versions } from '../code/versions.ts'
 import { unpack } from '../state/segments.ts'
@@ -76,6 +76,13 @@ export interface Started {
   /** The id of the run. Undefined if the key was drawn. */
   readonly runId: string | undefined
 }
+
+/** `again`: the run that had the key was removed or rewritten, so the start begins again. */
+type StartDecision =
+  | { readonly kind: 'create'; readonly row: RunRow }
+  | { readonly kind: 'replace'; readonly change: RunChange }
+  | ({ readonly kind: 'existing' } & Started)
+  | { readonly kind: 'again' }
 
 /** Templates are stored: fields may be added, never renamed. */
 export interface RunTemplate extends Call, JobSettings {
@@ -222,44 +229,44 @@ export class Starts {
   async changeFor(template: RunTemplate, claim: Claim): Promise<RunChange> {
     const { member, contents } = this.#parts
     const { key, startId, startedAtMs, isKeyDrawn = false } = claim
-    for (;;) {
-      const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
-      const existing = isKeyDrawn ? undefined : await readRun(member.engine, key)
-      if (existing === undefined) return startOf(key, firstRow(withInstance(spec, claim)))
-      const next = await this.resolveKeyConflict(existing, spec, claim)
-      if (next !== undefined) return 'isNew' in next ? noChange : next.change
-    }
+    const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
+    const decision = await this.decide(isKeyDrawn ? undefined : await readRun(member.engine, key), spec, claim)
+    if (decision.kind === 'existing') return noChange
+    if (decision.kind === 'again') return await this.changeFor(template, claim)
+    return decision.kind === 'create' ? startOf(key, decision.row) : decision.change
   }
 
   /**
-   * Decides about the run that has the key of a start. Resolves to that run if it stays, to the change that replaces it, or
-   * to undefined if the start should try again.
+   * Decides what a start does, given the run that has its key. It removes a run that is over, and writes nothing else.
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
-  async resolveKeyConflict(
-    existing: StoredRun,
-    spec: RunSpec,
-    claim: Claim,
-  ): Promise<Started | { readonly change: RunChange } | undefined> {
+  async decide(existing: StoredRun | undefined, spec: RunSpec, claim: Claim): Promise<StartDecision> {
+    if (existing === undefined) return { kind: 'create', row: firstRow(withInstance(spec, claim)) }
     const { member, contents } = this.#parts
     const { engine, clock } = member
     const { isKeyDrawn, startId, replace } = claim
     const { row } = existing
     // An earlier attempt of this very start has succeeded without its knowledge.
     if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
-      return { isNew: true, runId: startId }
+      return { kind: 'existing', isNew: true, runId: startId }
     if (isFree(existing, clock.wallMs(), replace)) {
       await vacate({ engine, contents }, existing, claim, clock.wallMs())
-      return undefined
+      return { kind: 'again' }
     }
-    if (replace?.includes('pending') === true && isPending(existing.row)) {
-      if (existing.segment !== undefined) return void (await unpack(engine, existing.segment))
+    if (replace?.includes('pending') === true && isPending(row)) {
+      if (existing.segment !== undefined) {
+        await unpack(engine, existing.segment)
+        return { kind: 'again' }
+      }
       const hold = await holdJob(member, existing, { withinMs: holdMsMax })
       if (hold !== undefined)
-        return { change: together(replacementOf(existing, withInstance(spec, claim), clock.wallMs()), hold) }
+        return {
+          kind: 'replace',
+          change: together(replacementOf(existing, withInstance(spec, claim), clock.wallMs()), hold),
+        }
     }
     checkSameCall(row, await underNameOf(engine, row, spec), claim)
-    return { isNew: false, runId: runIdOf(row) }
+    return { kind: 'existing', isNew: false, runId: runIdOf(row) }
   }
 
   /** Finds the queue that a step has named by its path. */
@@ -290,16 +297,12 @@ export class Starts {
     if (delayMs !== undefined) spec.delayMs = delayMs
     if (retries !== undefined) spec.retries = retries
     if (template.attemptTimeoutMs !== undefined) spec.attemptTimeoutMs = template.attemptTimeoutMs
+    if (template.crashes !== undefined) spec.crashes = template.crashes
     if (template.retentionByOutcome !== undefined) spec.retentionByOutcome = template.retentionByOutcome
     if (tags !== undefined) spec.tags = tags
     const traceContext = template.traceContext ?? this.#newTrace(template)
     if (traceContext !== undefined) spec.traceContext = traceContext
     return spec
-  }
-
-  /** Leaves room in the queue's order for the other jobs of a segment. */
-  skipPlaces(count: number): void {
-    this.#jobsAdded += Math.max(0, count)
   }
 
   /** A run that no span has started, such as that of a schedule, still has one trace for all its executions. */
@@ -330,11 +333,12 @@ export class Starts {
 
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
   const { functionName, input, deadlineMs, retentionMs, retentionByOutcome, traceContext } = plan
-  const { job, delayMs, retries, attemptTimeoutMs, tags } = plan.settings
+  const { job, delayMs, retries, attemptTimeoutMs, crashes, tags } = plan.settings
   const placed = job && { queue: queueId, group: job.group, priority: job.priority }
   const call = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
   let template: RunTemplate = tags === undefined ? call : { ...call, tags }
   if (attemptTimeoutMs !== undefined) template = { ...template, attemptTimeoutMs }
+  if (crashes !== undefined) template = { ...template, crashes }
   if (retentionByOutcome !== undefined) template = { ...template, retentionByOutcome }
   return traceContext === undefined ? template : { ...template, traceContext }
 }

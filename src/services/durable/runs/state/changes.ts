@@ -12,7 +12,6 @@ import { heldConditions, isSameValue, type StoredValue } from '../../../contents
 import { endMarkOf } from './end-marks.ts'
 import { jobKeyOf, jobRowOf } from './queue-rows.ts'
 import {
-  notificationPrefixOf,
   cancelItem,
   deadlineKeyOf,
   encodeRun,
@@ -20,17 +19,19 @@ import {
   holderKeyOf,
   type InboxItem,
   inboxPrefixOf,
+  incompatibleKeyOf,
   indexKeyOf,
   indexValueOf,
   isStoredAsContinued,
   isUntouched,
   journalEndOf,
   livePrefixOf,
-  incompatibleKeyOf,
+  notificationPrefixOf,
   pinKeyOf,
   runKeyOf,
   type RunRow,
   type RunSpec,
+  slotKeyOf,
   stateKeyOf,
   type StoredRun,
   type StoredState,
@@ -56,7 +57,7 @@ export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
 /** Smaller arguments are not worth encoding the row twice. */
 const omittedBytesMin = 512
-const secondIndexes = [deadlineKeyOf, incompatibleKeyOf]
+const secondIndexes = [deadlineKeyOf, incompatibleKeyOf, slotKeyOf]
 
 export function together(...changes: readonly RunChange[]): RunChange {
   const conditions: Condition[] = []
@@ -68,14 +69,17 @@ export function together(...changes: readonly RunChange[]): RunChange {
   return { conditions, then }
 }
 
-/** Without an owner the run is ready, and any member that has its module takes it. */
-export function firstRow(spec: RunSpec, owner?: Address): RunRow {
-  return { state: firstState(spec, owner), versions: [], pages: 0, tail: [], received: 0, losses: 0, ...spec }
+export function firstRow(spec: RunSpec): RunRow {
+  const { startedAtMs, delayMs } = spec
+  const state =
+    delayMs === undefined ? enter.ready('start', startedAtMs) : delayedState(spec, startedAtMs + delayMs, 'start')
+  return { state, versions: [], pages: 0, tail: [], received: 0, losses: 0, ...spec }
 }
 
-function firstState(spec: RunSpec, owner: Address | undefined): StoredState {
-  if (spec.delayMs !== undefined) return delayedState(spec, spec.startedAtMs + spec.delayMs, 'start')
-  return owner === undefined ? enter.ready('start', spec.startedAtMs) : enter.running('start', owner)
+/** The state of a run that its owner could not finish. */
+export function interruptedState({ state, startedAtMs }: Pick<RunRow, 'state' | 'startedAtMs'>): StoredState {
+  const sinceMs = 'sinceMs' in state ? state.sinceMs : startedAtMs
+  return enter.ready('release', sinceMs, { isInterrupted: true })
 }
 
 /** No message ends this wait, but the deadline does. */
@@ -187,7 +191,7 @@ export function asCutOff(row: RunRow): RunRow {
 }
 
 /**
- * The fields with which a job leaves its queue to clean up. It is then dispatched like any other run, whatever the queue's
+ * The fields with which a job leaves its queue to clean up. It is then claimed like any other run, whatever the queue's
  * limits. The delay keeps it a job for members that know nothing of `formerJob`.
  */
 export function outOfQueue({ job, delayMs = 0 }: RunRow): Partial<RunRow> {
@@ -211,6 +215,7 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
     misfits: undefined,
     unfinished: undefined,
     obstructedAtMs: undefined,
+    ...(run.row.keepsSlot === true && { keepsSlot: false }),
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })
   return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
@@ -224,16 +229,20 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
 export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claimed?: RunRow): RunChange {
   const { state } = run.row
   const put: Operation = { kind: 'put', key: inboxPrefixOf(run.key) + item.id, value: encodeRow(item) }
-  if (state.kind === 'running')
-    return {
-      conditions: [{ kind: 'present', key: livePrefixOf(state.owner) + run.key }],
-      then: [put, { kind: 'put', key: notificationPrefixOf(state.owner) + run.key, value: empty }],
-    }
+  if (state.kind === 'running') return together({ conditions: [], then: [put] }, notificationOf(run.key, state.owner))
   if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
     return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
   const wakes = item.kind === 'message' ? awaitsMessage(state, item.name) : state.kind === 'waiting'
   const waking = wakes ? updateOf(run, claimed ?? { state: enter.ready('wake', nowMs) }).then : []
   return { conditions: [unchanged(run)], then: [put, ...waking] }
+}
+
+/** Has the owner read the run's inbox again. It fails if the run no longer has that owner. */
+export function notificationOf(key: string, owner: Address): RunChange {
+  return {
+    conditions: [{ kind: 'present', key: livePrefixOf(owner) + key }],
+    then: [{ kind: 'put', key: notificationPrefixOf(owner) + key, value: empty }],
+  }
 }
 
 export function awaitsMessage(state: StoredState, name: string): boolean {

@@ -8,7 +8,7 @@ import type { Operation } from '../../../../platform/engine.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
-import { delayedState } from './changes.ts'
+import { delayedState, interruptedState } from './changes.ts'
 import { failureTextOf } from './failure-text.ts'
 import {
   hasRecords,
@@ -55,8 +55,9 @@ const loadsOfBegunRunMax = 10
 
 /** Delay before a run is retried after a temporary failure. */
 const postponeMs = 2_000
-/** Members end for many reasons, so this many losses in a row raise no suspicion. */
-export const memberLossesUnsuspected = 3
+export const crashesDefault = 5
+/** A run is on trial for this many of its last crashes. */
+export const trialsBeforeStop = 3
 
 /** The fields with which an owner gives a run up. */
 export type ReleaseFields = Pick<RunRow, 'state'> & Partial<RunRow>
@@ -140,7 +141,7 @@ export function awaitsAny({ messages, children, entries }: Suspension, inbox: It
 
 /**
  * What follows an execution that has ended the function or only waits: the entries to append, and the run's new fields.
- * Each kind of owner commits these in its own way: under a fence, in a batch, or in the memory of a test.
+ * An owner commits these under its fence, and a test keeps them in memory.
  */
 export function afterExecution(
   run: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
@@ -202,20 +203,39 @@ export function afterObstacle(row: RunRow, problem: string, graceMs: number, now
 export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, random: Random): AfterLoss {
   const losses = row.losses + 1
   const counts = { losses, memberLosses: undefined }
-  if (losses <= lossesForgiven) return { ...counts, state: enter.ready('release', nowMs) }
+  if (losses <= lossesForgiven) return { ...counts, state: interruptedState(row) }
   const message = lossMessage(losses, reason)
   if (losses >= lossesMax) return { ...counts, state: enter.stopped(nowMs, message) }
   const delayMs = random.below(backoffMs(losses - lossesForgiven, lossDelayMs, Infinity))
   return { ...counts, state: enter.waiting('release', nowMs + delayMs, { trouble: message }) }
 }
 
-/** What follows when a run's member has ended. Only a run on trial comes closer to being stopped (`trial.ts`). */
+/** What follows when a run's member has ended. A suspect comes closer to being stopped only on trial (`trial.ts`). */
 export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
-  const isCharged = row.state.kind === 'running' && row.state.isOnTrial === true
-  const losses = isCharged || row.losses < memberLossesUnsuspected ? row.losses + 1 : row.losses
-  const message = lossMessage(losses, `the member ${member} ended.`)
-  const state = losses < lossesMax ? enter.ready('release', nowMs) : enter.stopped(nowMs, message)
-  return { losses, memberLosses: memberLossesOf(row) + 1, state }
+  const isCharged = !isSuspect(row) || (row.state.kind === 'running' && row.state.isOnTrial === true)
+  const counts = { losses: crashesOf(row) + Number(isCharged), memberLosses: memberLossesOf(row) + 1 }
+  if (!isCharged || crashesLeftOf(row) > 1) return { ...counts, state: interruptedState(row) }
+  const reason = `the member ${member} ended. If the run is not the cause, raise its option "crashes".`
+  return { ...counts, state: enter.stopped(nowMs, lossMessage(counts.memberLosses, reason)) }
+}
+
+/** The ends of members that count against the run. */
+export function crashesOf(row: RunRow): number {
+  return Math.min(row.losses, memberLossesOf(row))
+}
+
+/** At least 1, since earlier releases allowed more. */
+export function crashesLeftOf(row: RunRow): number {
+  return Math.max(1, (row.crashes ?? crashesDefault) - crashesOf(row))
+}
+
+export function isSuspect(row: RunRow): boolean {
+  return crashesOf(row) > 0 && crashesLeftOf(row) <= trialsBeforeStop
+}
+
+/** Whether another execution, even for a cleanup, would only end one more thread or member. */
+export function hasLostTooOften(row: RunRow): boolean {
+  return crashesOf(row) > 0 ? crashesOf(row) >= (row.crashes ?? crashesDefault) : row.losses >= lossesMax
 }
 
 export function memberLossesOf({ losses, memberLosses = 0 }: RunRow): number {

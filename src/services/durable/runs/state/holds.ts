@@ -1,16 +1,15 @@
 /**
- * Keeps a queued job, or all jobs of a queue, from beginning while something else decides about them.
+ * Fallback for level 4: keeps jobs from beginning while workers of 0.2.1 execute their queue.
  *
- * A job that is ready in the engine may be running, since its hand-out is not stored. So a process that cancels or
- * replaces it first asks the queue's owner for a hold (`queues/holds.ts`). Once that is granted, the job's row tells the
- * truth, and the job does not begin while the hold's row exists. The question goes through the engine, so that a thin
- * client can ask too, and a new owner knows of it.
+ * Those begin a job without claiming it, so a job that is ready in the engine may be running. A process that cancels or
+ * replaces it first asks the queue's owner for a hold. Once that is granted, the job's row tells the truth, and the job does
+ * not begin while the hold's row exists. Any other queue needs no hold.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
 import { engineOutage } from '../../../../base/temporary-errors.ts'
-import { entriesBelow } from '../../../../kernel/engine-rows.ts'
+import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { untilChanged } from '../../../../kernel/follow.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Engine } from '../../../../platform/engine.ts'
@@ -18,7 +17,15 @@ import type { Participant } from '../../../../store/participant.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { readRunnerRow } from '../code/runners.ts'
 import { noChange, type RunChange } from './changes.ts'
-import { type HoldRow, isUnpackedFrom, jobKeyOf, queuePrefixOf, runnerOfMark } from './queue-rows.ts'
+import {
+  type HoldRow,
+  isGate,
+  isUnpackedFrom,
+  jobKeyOf,
+  ownerKeyOf,
+  queuePrefixOf,
+  runnerOfMark,
+} from './queue-rows.ts'
 import type { StoredRun } from './rows.ts'
 
 const checkEveryMs = 250
@@ -40,7 +47,7 @@ interface Wait {
 
 /** Resolves to undefined if the wait ends first. The run must not be in a segment, and may have changed afterwards. */
 export function holdJob(asker: Asker, { key, row }: StoredRun, wait: Wait): Promise<Hold | undefined> {
-  if (row.job === undefined || (row.state.kind !== 'ready' && row.state.kind !== 'running'))
+  if (row.job === undefined || row.state.kind !== 'ready')
     return Promise.resolve({ ...noChange, release: () => Promise.resolve() })
   return holdQueue(asker, row.job.queue, wait, jobKeyOf(key, row))
 }
@@ -51,6 +58,10 @@ export function holdJob(asker: Asker, { key, row }: StoredRun, wait: Wait): Prom
  */
 export async function holdQueue(asker: Asker, queue: string, wait: Wait, job?: string): Promise<Hold | undefined> {
   const { engine, clock, address } = asker
+  const ownerKey = ownerKeyOf(queue)
+  const owner = await engine.get(ownerKey)
+  if ((owner === undefined || isGate(owner)) && (await runnersWithJobs(engine, queue)).length === 0)
+    return { conditions: [asRead(ownerKey, owner)], then: [], release: () => Promise.resolve() }
   const count = (holdCounts.get(asker) ?? 0) + 1
   holdCounts.set(asker, count)
   const key = `${queuePrefixOf(queue, 'hold')}${address}.${count}`

@@ -36,9 +36,6 @@ import { type Replaceable, replaceables, type StartOptions } from '../../types.t
 import { unpack } from './segments.ts'
 import { enter } from './transitions.ts'
 
-/** A start that replaces a run that has not begun takes this many operations, besides those for tags. */
-export const operationsPerReplacementMax = 11
-
 export interface RunStores {
   readonly engine: Engine
   readonly contents: Values
@@ -59,7 +56,7 @@ export interface Claim {
 }
 
 /** An instance is a hash with 16 digits, since no counter outlives the runs of a key and clocks may disagree. */
-export function instanceOf(spec: RunSpec, claim: Claim): number | undefined {
+function instanceOf(spec: RunSpec, claim: Claim): number | undefined {
   const mayBeReused =
     claim.isKeyUsed === true || claim.replace !== undefined || shortestRetentionMs(spec) < retentionMsDefault
   if (claim.isKeyDrawn === true || !mayBeReused) return undefined
@@ -119,7 +116,7 @@ export async function vacate(
   await removeRun(engine, run, [...releasesOf(key, values), ...(kept === undefined ? [] : [kept])])
 }
 
-/** Whether the run has not begun, as far as its row tells. A ready job may have, unless it is held (`holds.ts`). */
+/** Whether the run has not begun. Beside a worker of 0.2.1, that is certain only under a hold (`holds.ts`). */
 export function isPending(row: RunRow): boolean {
   const { state, versions, tail, losses, failures, continuation, hasOutput } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false

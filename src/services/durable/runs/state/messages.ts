@@ -4,18 +4,17 @@
  *     durable/sent/"KEY"/           how many messages the run was sent; their numbers order them, whatever the clocks say
  *     durable/sent/"KEY"/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
  */
-import { reportAs } from '../../../../base/background-errors.ts'
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
-import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import type { Engine } from '../../../../platform/engine.ts'
+import type { Engine, TransactionResult } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, heldConditions, inlineBytesMax } from '../../../contents/interface.ts'
 import { awaitsMessage, type ClaimRun, deliveryOf, noChange, type RunChange, together } from './changes.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
+import { type Runners, whileWorker } from '../code/runners.ts'
 import { type EndedState, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
 import { unpackedRun } from './segments.ts'
 
@@ -31,18 +30,9 @@ export interface Message {
   readonly startsRun?: boolean | undefined
 }
 
-/** A message, with what its sender has read. */
-export interface Delivery {
-  readonly run: StoredRun
-  readonly message: Message
-  readonly sent: number
-  /** The revision of the row that counts the messages. */
-  readonly countedAt?: Revision | undefined
-}
-
 export interface MessageParts {
-  /** Asks a member to store a message and take the run that it wakes. Resolves to whether it has stored it. */
-  readonly deliver?: (delivery: Delivery, guard: WriteGuard) => Promise<boolean>
+  /** Lets this member claim the run that a message wakes. */
+  readonly runners?: Pick<Runners, 'withClaims'>
   readonly member: Participant
   readonly contents: Values
 }
@@ -89,26 +79,12 @@ export async function deliveryOfMessage(
   const atMs = member.clock.wallMs()
   const item = { kind: 'message', id, name, atMs, value, ...(startsRun === true && { startsRun }) } as const
   const claimed = awaitsMessage(run.row.state, name) ? await claim?.(run.key, run.row, item) : undefined
-  return together(deliveryOf(run, item, atMs, claimed), {
+  return together(deliveryOf(run, item, atMs, claimed), claimed ? whileWorker(member.address) : noChange, {
     conditions: heldConditions(value, holder),
     then: [
       { kind: 'put', key: sentPrefixOf(run.key) + key, value: new Uint8Array(0) },
       { kind: 'put', key: sentPrefixOf(run.key), value: encodeRow({ sent: sent + 1 }) },
     ],
-  })
-}
-
-/** Fails if the message is stored already, or the run was sent another. So the sender and a runner may both attempt it. */
-export async function changeOfDelivery(
-  parts: MessageParts,
-  { run, message, sent, countedAt }: Delivery,
-  claim?: ClaimRun,
-): Promise<RunChange> {
-  const counterKey = sentPrefixOf(run.key)
-  const receiptKey = counterKey + message.key
-  return together(await deliveryOfMessage(parts, run, message, sent, claim), {
-    conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, { revision: countedAt })],
-    then: [],
   })
 }
 
@@ -127,7 +103,7 @@ export async function storeMessage(
   const { engine } = parts.member
   const counterKey = sentPrefixOf(key)
   const receiptKey = counterKey + message.key
-  for (let { deliver } = parts; ; deliver = undefined) {
+  for (;;) {
     const [run, counter] = await Promise.all([
       unpackedRun(engine, key, ({ row }) => !hasEnded(row.state)),
       engine.get(counterKey),
@@ -140,16 +116,16 @@ export async function storeMessage(
       if ((await engine.get(receiptKey)) !== undefined) return
       throw refusal
     }
-    const delivery = { run, message, sent, countedAt: counter?.revision }
-    const isPlain = also === noChange && run.row.job === undefined && message.bytes.length <= inlineBytesMax
-    if (deliver !== undefined && isPlain && awaitsMessage(run.row.state, message.name)) {
-      const isStored = await deliver(delivery, progress).catch(
-        reportAs(engine, 'ask a worker to store a message', anyOutage),
-      )
-      if (isStored === true) return
+    // It fails if the message is stored already, or the run was sent another.
+    const isNext: RunChange = {
+      conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, counter)],
+      then: [],
     }
-    const change = together(await changeOfDelivery(parts, delivery), also as RunChange)
-    const { succeeded, reads } = await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })
+    const write = async (claim?: ClaimRun): Promise<TransactionResult> => {
+      const change = together(await deliveryOfMessage(parts, run, message, sent, claim), isNext, also as RunChange)
+      return await progress.transact({ ...change, otherwise: [{ kind: 'get', key: receiptKey }] })
+    }
+    const { succeeded, reads } = await (parts.runners?.withClaims(write) ?? write())
     if (succeeded || reads[0] !== undefined) return
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The rows through which a queue, its jobs and the runners work together. `interface.ts` has their messages.
+ * The rows through which a queue and its jobs work together.
  *
  * A job is a durable run. Until it is done or cancelled it has one index row here, written with its state. A segment
  * has one for all its jobs.
@@ -12,13 +12,11 @@
  * Each holds the name of its function, except that of a running job. Earlier releases write the name only for a ready one.
  * A row that is written again under the same key holds one byte instead, so that a watch can tell it from a new one.
  *
- * The queue's owner sends batches of ready jobs to a runner in a session, without a write (`queues/sessions.ts`):
+ * A job that has a slot of its queue while it is not running has one more row (`needsSlot`):
  *
- *     queue/ID/batch/ADDRESS/session        empty; the runner may have jobs of the queue
- *     queue/ID/hold/NAME                    a `HoldRow`, which the owner writes again to grant it (`holds.ts`)
+ *     queue/ID/kept/"GROUP"/KEY             empty
  *
- * A job stays ready while it is in a batch, so one without steps needs no write of its own before its outcome. Jobs that
- * are unpacked from a segment of a batch stay in the batch.
+ * The rows below `batch` and `hold` are those of earlier releases (`holds.ts`).
  */
 import type { Address } from '../../../../base/identifiers.ts'
 import { sortableNumber } from '../../../../base/sortable-number.ts'
@@ -27,10 +25,12 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { jobCountOf } from './segment-keys.ts'
 import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
 import { partsUnder } from '../../../../kernel/engine-rows.ts'
+import type { Row } from '../../../../store/rows.ts'
 
 export const noGroup = ''
-/** A runner executes about this many jobs of a queue's batches at a time. */
-export const runnerJobsMax = 1_536
+/** The same as it stands in a key. */
+export const ungrouped: string = JSON.stringify(noGroup)
+const gateSuffix = ' claims'
 const writtenAgain = 1
 
 /** The position of a job in its queue. */
@@ -64,7 +64,21 @@ export function ownerKeyOf(id: string): string {
   return `queue-owner/${id}`
 }
 
-export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'starts' | 'count'): string {
+/** The value by which a worker keeps earlier releases out of a queue (`queues/gate.ts`). Their owners write a bare address. */
+export function gateValueOf(worker: Address): Uint8Array {
+  return toUtf8(worker + gateSuffix)
+}
+
+export function isGate({ value }: Row): boolean {
+  return fromUtf8(value)?.endsWith(gateSuffix) === true
+}
+
+/** @param group - with its quotes. */
+export function keptKeyOf(id: string, group: string, run: string): string {
+  return `${queuePrefixOf(id, 'kept')}${group}/${run}`
+}
+
+export function settingKeyOf(id: string, name: 'limits' | 'paused' | 'emptying' | 'starts' | 'count'): string {
   return queuePrefixOf(id) + name
 }
 
@@ -167,14 +181,6 @@ export async function idsWithRows(engine: Engine): Promise<readonly string[]> {
   const ids: string[] = []
   for await (const part of partsUnder(engine, 'queue/', (key) => queuePrefixOf(idOf(key)))) ids.push(idOf(part))
   return ids
-}
-
-export function sessionKeyOf(id: string, runner: Address): string {
-  return `${queuePrefixOf(id, 'batch')}${runner}/session`
-}
-
-export function isSessionKey(key: string): boolean {
-  return key.endsWith('/session') && key.split('/', 3)[2] === 'batch'
 }
 
 /** @param mark - the key of a session, or the name of a batch. */

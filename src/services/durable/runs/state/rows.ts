@@ -40,7 +40,7 @@ import type { TraceContext } from '../../../../platform/tracer.ts'
 import { timedKey } from '../../../../store/due-index.ts'
 import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { jobKeyOf, type JobPlacement, quotedAt } from './queue-rows.ts'
+import { jobKeyOf, type JobPlacement, keptKeyOf, quotedAt } from './queue-rows.ts'
 import { type RunState, runStates } from '../../types.ts'
 import { decode, encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
@@ -94,8 +94,15 @@ export type StoredState =
       readonly trouble?: string | undefined
       /** If the owner ends now, that counts as this run's fault (`trial.ts`). */
       readonly isOnTrial?: true | undefined
+      /** Its place in the order of ready runs, if that is not the time of its start. */
+      readonly sinceMs?: number
     }
-  | { readonly kind: 'ready'; readonly sinceMs: number }
+  | {
+      readonly kind: 'ready'
+      readonly sinceMs: number
+      /** It was running, and keeps its place and its slot in its queue. */
+      readonly isInterrupted?: true
+    }
   | {
       readonly kind: 'waiting'
       readonly wakeAtMs: number | undefined
@@ -133,6 +140,7 @@ export interface RunSpec extends Retention {
   readonly delayMs?: number
   readonly retries?: Retries
   readonly attemptTimeoutMs?: number | undefined
+  readonly crashes?: number | undefined
   readonly tags?: readonly string[]
   /** The key of the row that leads later triggers to this run (`triggers.ts`). */
   readonly trigger?: string
@@ -190,6 +198,8 @@ export interface RunRow extends RunSpec {
   readonly unfinished?: string | undefined
   /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
   readonly formerJob?: JobPlacement | undefined
+  /** Its queue had `keepSlot` at its latest claim. */
+  readonly keepsSlot?: boolean
   /** It has created tokens (`tokens.ts`). */
   readonly hasTokens?: true
   /** The unread messages of starts when its function last began (`start-with-message.ts`). */
@@ -373,6 +383,23 @@ export function indexKeyOf(key: string, { state, module, retentionMs, job }: Run
   return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
 }
 
+/** The index key under which workers find the run, if it is ready. */
+export function readyKeyOf({ key, row }: StoredRun): string | undefined {
+  return row.state.kind === 'ready' ? (indexKeyOf(key, row) ?? jobKeyOf(key, row)) : undefined
+}
+
+/** Whether a job that has begun counts for the limits of its queue although it may not be running. */
+export function needsSlot({ state, job }: RunRow, keepsSlot: boolean): boolean {
+  if (keepsSlot) return !hasEnded(state) && state.kind !== 'stopped'
+  return job !== undefined && state.kind === 'ready' && state.isInterrupted === true
+}
+
+export function slotKeyOf(key: string, row: RunRow): string | undefined {
+  const job = row.job ?? row.formerJob
+  if (job === undefined || !needsSlot(row, row.keepsSlot === true)) return undefined
+  return keptKeyOf(job.queue, JSON.stringify(job.group), key)
+}
+
 export function indexValueOf({ state: { kind }, module, functionName }: RunRow): Uint8Array {
   if (kind === 'running') return toUtf8(module)
   return kind === 'ready' || kind === 'waiting' ? toUtf8(functionName) : empty
@@ -437,7 +464,7 @@ export function tagKeysOf(key: string, row: RunSpec | undefined): string[] {
 
 type PackedRun = ReturnType<typeof packedOf>
 
-export const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
+const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
   'module',
   'functionName',
   'input',
@@ -488,10 +515,6 @@ export function encodeRun(row: RunRow): Uint8Array {
   }
   const packed = packedOf(row, others)
   return row.jobs === undefined ? encodeRow(packed) : encode([segmentFormat, packed])
-}
-
-export function encodePointer(segment: string): Uint8Array {
-  return encode([segmentFormat, segment])
 }
 
 /** What a row of format 2 holds. That format has its own first two bytes, so no other row is decoded. */

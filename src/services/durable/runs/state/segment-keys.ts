@@ -14,11 +14,6 @@ const segmentKey = /^[\da-z]+-[\da-z]+[-+][\da-z]{2}\/$/
 const indexes = Array.from({ length: segmentJobsMax }, (_, index) => twoDigits(index))
 const drawnJobKey = /^([\da-z]+-[\da-z]+-[\da-z]{2})\.[\da-z]{0,2}$/
 
-/** @param id - a drawn key. */
-export function segmentKeyOf(id: string, count: number, hasDrawnKeys: boolean): string {
-  return `${id}${hasDrawnKeys ? '-' : '+'}${twoDigits(count)}/`
-}
-
 export function isSegmentKey(key: string): boolean {
   return key.endsWith('/') && segmentKey.test(key)
 }

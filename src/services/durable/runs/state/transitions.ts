@@ -13,18 +13,17 @@ export const transitions = {
   start: { from: ['new'], to: ['ready', 'waiting', 'running'] },
   /** A fork holds its key while it copies its records. */
   reserve: { from: ['new'], to: ['cancelled'] },
-  /** A running run is claimed when its owner's lease has ended. */
+  /** An owner claims its run again to change what the state says. */
   claim: { from: ['ready', 'waiting', 'running'], to: ['running'] },
   /** The owner gives the run up, or has lost it. */
   release: { from: ['running'], to: ['ready', 'waiting'] },
   stop: { from: ['running'], to: ['stopped'] },
-  /** A job in a batch is executed without a claim, so it is still ready when it ends or waits for its next attempt. */
-  end: { from: ['ready', 'running'], to: ['done', 'failed', 'cancelled'] },
+  end: { from: ['running'], to: ['done', 'failed', 'cancelled'] },
   delay: { from: ['ready', 'waiting', 'running'], to: ['waiting'] },
   wake: { from: ['waiting'], to: ['ready'] },
   /** Code is alive that the run may fit, or its pin was removed. */
   resume: { from: ['waiting', 'stopped'], to: ['ready'] },
-  /** The run must be handed out again: to clean up, for a new parent, or after its row was restored. */
+  /** The run must be claimed again: to clean up, for a new parent, or after its row was restored. */
   requeue: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['ready'] },
   /** A cancellation or a deadline ends the run without its code. */
   abort: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['failed', 'cancelled'] },
@@ -50,7 +49,8 @@ function built<State extends StoredState>(by: Transition, state: State): State {
 }
 
 export const enter = {
-  ready: (by: Into<'ready'>, sinceMs: number): StoredState => built(by, { kind: 'ready', sinceMs }),
+  ready: (by: Into<'ready'>, sinceMs: number, details?: Details<'ready'>): StoredState =>
+    built(by, { kind: 'ready', sinceMs, ...details }),
   running: (by: Into<'running'>, owner: Address, details?: Details<'running'>): StoredState =>
     built(by, { kind: 'running', owner, ...details }),
   /** Without details, no message ends the wait. */
@@ -65,7 +65,7 @@ export const enter = {
 /** A wrong transition fails a simulation. In production it only warns, since a refused write would strand the run. */
 export function checkTransition(before: StoredState | undefined, after: StoredState): void {
   const by = builtFor.get(after)
-  // A state that was read is only copied: when a segment is packed or unpacked, or its run moves to another module.
+  // A state that was read is only copied: when a segment is unpacked, or its run moves to another module.
   if (by === undefined && (before === undefined || before.kind === after.kind)) return
   // A start may overwrite another run with its key, unless that has an owner.
   const from = before === undefined || (by === 'start' && before.kind !== 'running') ? 'new' : before.kind

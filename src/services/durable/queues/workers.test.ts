@@ -52,25 +52,24 @@ function play(director: (bed: Bed) => Promise<void>): Promise<void> {
 }
 
 describe('an empty queue', notQuick, () => {
-  it('costs one watch and no reads, and continues without reading its state again', (context) =>
+  it('costs no watch of its own and no reads', (context) =>
     play(async ({ world, system, serve, add }) => {
       const { engine } = world.system('m1').internals.member
-      const [watch, list] = [context.mock.method(engine, 'watch').mock, context.mock.method(engine, 'list').mock]
-      const listed = (): string[] =>
-        list.calls.map(({ arguments: [key] }) => key).filter((key) => /^queue.*\/./.test(key))
+      const watch = context.mock.method(engine, 'watch').mock
+      const list = context.mock.method(engine, 'list').mock
       await serve('m1')
       system.queue(queue, { concurrency: 1, ratePerGroup: { calls: 1, perMs: 100 } })
       await assert.rejects((await add('bad', 1, { group: 'a' })).result())
-      watch.resetCalls()
       await world.sleep(25_000)
-      assert.equal(watch.calls.filter(({ arguments: [key] }) => key.startsWith('queue/')).length, 1)
       assert.deepEqual((await system.internals.member.engine.list('queue-rate/')).entries, [])
       list.resetCalls()
       await world.sleep(65_000)
-      assert.deepEqual(listed(), [])
-      assert.equal((await system.queue(queue).describe()).owner, 'm1')
+      const prefixes = [...watch.calls, ...list.calls].map(({ arguments: [key] }) => key)
+      assert.deepEqual(
+        prefixes.filter((key) => /^queue.*\/./.test(key)),
+        [],
+      )
       await (await add('next')).result({ timeoutMs: 1_000 })
-      assert.ok(!listed().some((key) => /running|kept|batch/.test(key)))
     }))
 
   it('keeps its rate and its pause, and ends a pause in time', () =>
@@ -112,34 +111,16 @@ describe('an empty queue', notQuick, () => {
       assert.equal(begun.length, 2)
     }),
   )
-
-  for (const moment of ['before', 'after'])
-    it(`runs a job that is added just ${moment} its owner reads it as empty`, (context) =>
-      play(async ({ world, begun, serve, burst, add }) => {
-        await serve('m1')
-        await burst(1)
-        const { engine } = world.system('m1').internals.member
-        const list = engine.list.bind(engine)
-        context.mock.method(engine, 'list', async (...[prefix, range]: Parameters<typeof list>) => {
-          const listing = await list(prefix, range)
-          if (range?.after?.endsWith('/failed0') !== true) return listing
-          await world.on('m3', () => add('late'))
-          await world.sleep(200)
-          return moment === 'after' ? listing : await list(prefix, range)
-        })
-        await world.until(() => begun.length === 2, { withinMs: 25_000 })
-        assert.equal(begun.length, 2)
-      }))
 })
 
 describe('a worker with a concurrency', notQuick, () => {
-  it('writes only the outcome of a quick job', (context) =>
+  it('writes only the claim and the outcome of a job', (context) =>
     play(async ({ world, serve, burst }) => {
       await serve('m1', { concurrency: 2 })
       await burst(6)
       const { mock } = context.mock.method(world.system('m1').internals.member.engine, 'transact')
       for (const _ of range(5)) await burst(1)
-      assert.equal(mock.calls.filter(({ arguments: [{ then }] }) => then.some(({ kind }) => kind !== 'get')).length, 5)
+      assert.equal(mock.calls.filter(({ arguments: [{ then }] }) => then.some(({ kind }) => kind !== 'get')).length, 10)
     }))
 
   it('has slots for each serving, which can change while jobs run', () =>
@@ -220,33 +201,7 @@ describe('a worker with a concurrency', notQuick, () => {
         assert.equal(begun[0]?.label, stop === 'pause' ? 'first' : 'second')
       }))
 
-  it('keeps segments whole, and lists a failed job in its place among the others', slow, () =>
-    play(async ({ system, begun, serve, add, burst }) => {
-      await serve('m1', { concurrency: 10 })
-      await burst(300)
-      begun.length = 0
-      const labels = range(80).map((n) => (n === 50 ? 'bad' : n))
-      const jobs = await Promise.all(labels.map((label) => add(label)))
-      assert.deepEqual(await Promise.all(jobs.map((job) => job.result().catch(() => 'bad'))), labels)
-      assert.deepEqual(
-        begun.map(({ label }) => label),
-        labels,
-      )
-      const keys = jobs.map(({ key }) => key)
-      const listed = await Array.fromAsync(
-        system.runs.list({ after: keys[0] as string, state: 'done' }),
-        ({ key }) => key,
-      )
-      assert.deepEqual(listed, keys.toSpliced(50, 1).slice(1))
-      const { entries } = await system.internals.member.engine.list('durable/ended/')
-      assert.deepEqual(
-        entries.flatMap(({ key }) => keys.filter((each) => key.endsWith(each))),
-        [keys[50]],
-      )
-    }),
-  )
-
-  it('gives back the jobs that wait behind one that has turned out slow', slow, () =>
+  it('leaves the jobs behind a slow one to another worker', slow, () =>
     play(async ({ serve, add, burst }) => {
       await serve('m1', { concurrency: 1 })
       await burst(40)
@@ -256,7 +211,7 @@ describe('a worker with a concurrency', notQuick, () => {
     }),
   )
 
-  it('gets jobs from an owner that it cannot dial', slow, () =>
+  it('shares a queue with a worker that it cannot dial', slow, () =>
     play(async ({ world, begun, serve, add }) => {
       for (const member of ['m1', 'm2']) await serve(member, { concurrency: 1 })
       await (await add('creates the queue')).result()
@@ -287,25 +242,12 @@ describe('beside a worker of 0.2.0', notQuick, () => {
     return keys
   }
 
-  it('the other workers get all jobs, and a session has a guard until it ends', () =>
-    play(async ({ world, system, begun, serve, burst }) => {
-      const { engine } = system.internals.member
-      await serve('m1', { concurrency: 2 })
-      await addOutdated(system)
-      await burst(10)
-      assert.equal(begun.length, 10)
-      const [guard] = (await engine.list('durable/batch/')).entries
-      assert.equal(guard?.lease, world.system('m1').internals.member.ownership.leaseId)
-      await world.sleep(20_000)
-      assert.deepEqual((await engine.list('durable/batch/')).entries, [])
-    }))
-
-  it('a worker gives a stored batch back', () =>
-    play(async ({ world, system, serve }) => {
+  it('a batch that was stored for a worker of this release holds up no job', () =>
+    play(async ({ world, system, serve, burst }) => {
       await serve('m1')
       await addOutdated(system)
       const keys = await storeBatch(system, world.system('m1').internals.member.address)
-      await world.sleep(1_000)
+      await burst(10)
       for (const key of keys) assert.equal(await system.internals.member.engine.get(key), undefined)
     }))
 
@@ -327,14 +269,16 @@ describe('beside a worker of 0.2.0', notQuick, () => {
       }))
 })
 
-it('a job that ends the only worker before any write is stopped in the end', slow, () =>
-  play(async ({ world, serve, add }) => {
-    const job = await add('fatal')
-    for (let lives = 0; (await job.describe()).state !== 'stopped'; lives++) {
-      assert.ok(lives < 14)
-      if (!world.isUp('m1')) await world.restart('m1')
-      await serve('m1').catch(() => undefined)
-      await world.sleep(20_000)
-    }
-  }),
-)
+for (const crashes of [undefined, 1, 2, 7])
+  it(`a job that ends its worker is stopped after ${crashes ?? 'the default of 5'} crashes`, notQuick, () =>
+    play(async ({ world, begun, serve, add }) => {
+      const job = await add('fatal', 1, { crashes })
+      for (let lives = 0; (await job.describe()).state !== 'stopped'; lives++) {
+        assert.ok(lives < 10)
+        if (!world.isUp('m1')) await world.restart('m1')
+        await serve('m1').catch(() => undefined)
+        await world.sleep(12_000)
+      }
+      assert.equal(begun.length, crashes ?? 5)
+    }),
+  )

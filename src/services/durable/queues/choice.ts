@@ -1,0 +1,152 @@
+/**
+ * Chooses the runs of one queue that a worker should claim next. It changes nothing in the engine.
+ *
+ * All workers see the same order, and would all claim the first run. So each run falls to one of them, and the others leave
+ * it to that one for a moment. This only avoids failed claims and spreads the work: the engine decides who gets a run.
+ */
+import type { Lane, PageRequest, ReadyRun } from './lane.ts'
+import { Budget, type QueueLimits } from './limits.ts'
+
+/** A run is left to the workers before this one for this long, and as long again each time that their number doubles. */
+const graceMs = 50
+/** While those workers keep claiming, and this one has other runs, it passes over theirs for up to this long. */
+const patienceMs = 500
+const passedMax = 2_048
+
+/** A worker's position among those that take a module's runs from a queue. */
+export interface Seat {
+  /** -1 if it is not one of them. */
+  readonly index: number
+  readonly count: number
+}
+
+/** What a worker knows of a queue. */
+export interface QueueFacts {
+  readonly limits: QueueLimits | undefined
+  /** The lanes in the order of their turns. */
+  readonly lanes: ReadonlyMap<string, Lane>
+  /** The runs that go before all lanes, by their index keys: those with a slot, and those that need this worker's code. */
+  readonly first: ReadonlyMap<string, ReadyRun & { readonly isReferred?: true }>
+  /** The time at which another worker was last seen to claim, or could first be expected to. */
+  readonly rivalAtMs: number
+  seatOf(module: string): Seat
+}
+
+/** What a worker can take now. The answers may change after each run. */
+export interface Room {
+  hasRoomFor(module: string): boolean
+  /** True while the worker is still giving the run up. */
+  has(key: string): boolean
+}
+
+export class Choice {
+  readonly #queue: QueueFacts
+  readonly #room: Room
+  readonly #budget: Budget
+  readonly #nowMs: number
+  #changesAtMs = Infinity
+
+  constructor(queue: QueueFacts, room: Room, nowMs: number) {
+    this.#queue = queue
+    this.#room = room
+    this.#budget = new Budget(queue.limits, nowMs)
+    this.#nowMs = nowMs
+  }
+
+  /** The time at which a run that was held back may be chosen, if nothing else changes. */
+  get changesAtMs(): number {
+    return Math.min(this.#changesAtMs, this.#budget.growsAtMs)
+  }
+
+  /** A run that is left to another worker counts for the limits too, so no later run takes its slot. */
+  *runs(): Generator<ReadyRun | PageRequest> {
+    const { first, limits, lanes } = this.#queue
+    const budget = this.#budget
+    for (const run of first.values()) {
+      const kind = limits?.covers(run.key) === true ? 'kept' : 'new'
+      if (run.isReferred !== true && this.#queue.seatOf(run.module).index < 0) continue
+      if (!budget.queueAdmits(kind) || !budget.groupAdmits(run.group, kind)) continue
+      budget.take(run.group, kind)
+      if (this.#room.hasRoomFor(run.module) && this.#isAvailable(run)) yield run
+    }
+    const ordered = [...lanes.values()].sort((left, right) => left.priority - right.priority)
+    for (const lane of ordered) {
+      const hasLower = ordered.some((other) => other.priority > lane.priority && this.#canTake(other))
+      if (this.#canTake(lane)) yield* this.#ownRunsOf(lane, hasLower)
+      else if (limits?.isLimited === true) yield* this.#leaveRoomFor(lane)
+    }
+  }
+
+  *#ownRunsOf(lane: Lane, hasLower: boolean): Generator<ReadyRun | PageRequest> {
+    const { index, count } = this.#queue.seatOf(lane.module)
+    const passed: { readonly run: ReadyRun; readonly untilMs: number }[] = []
+    for (const run of this.#admittedOf(lane)) {
+      if (!this.#room.hasRoomFor(lane.module)) return
+      if ('onPage' in run) {
+        yield run
+        continue
+      }
+      this.#budget.take(run.group, 'new')
+      if (!this.#isAvailable(run)) continue
+      const waitMs = graceMs * Math.ceil(Math.log2(1 + ((run.number + index) % count)))
+      const reachedAtMs = (run.reachedAtMs ??= this.#nowMs)
+      const contestedUntilMs = Math.max(run.seenAtMs, this.#queue.rivalAtMs) + waitMs
+      if (Math.min(contestedUntilMs, reachedAtMs + patienceMs) <= this.#nowMs) yield run
+      else passed.push({ run, untilMs: Math.min(contestedUntilMs, reachedAtMs + waitMs) })
+      if (passed.length === passedMax) break
+    }
+    // The slot must not go to a lower priority, since the other worker may have none.
+    const isUrgent = hasLower && this.#budget.queueAdmits('new')
+    for (const { run, untilMs } of passed) {
+      if (!this.#room.hasRoomFor(lane.module)) return
+      if (isUrgent || this.#hasCome(untilMs)) yield run
+    }
+  }
+
+  /** The modules of a queue share its limits, so the workers of another module get a moment to take their turn. */
+  *#leaveRoomFor(lane: Lane): Generator<PageRequest> {
+    const { index, count } = this.#queue.seatOf(lane.module)
+    if (count === (index < 0 ? 0 : 1)) return
+    let passed = 0
+    for (const run of this.#admittedOf(lane)) {
+      if ('onPage' in run) return yield run
+      run.reachedAtMs ??= this.#nowMs
+      if (this.#hasCome(run.reachedAtMs + patienceMs) || ++passed > passedMax) return
+      this.#budget.take(run.group, 'new')
+    }
+  }
+
+  *#admittedOf(lane: Lane): Generator<ReadyRun | PageRequest> {
+    const budget = this.#budget
+    if (!budget.queueAdmits('new')) return
+    for (const run of lane.inOrder((group) => budget.groupAdmits(group, 'new'))) {
+      if ('onPage' in run || !this.#queue.first.has(run.indexKey)) yield run
+      if (!budget.queueAdmits('new')) return
+    }
+  }
+
+  #canTake({ module }: Lane): boolean {
+    return this.#queue.seatOf(module).index >= 0 && this.#room.hasRoomFor(module)
+  }
+
+  #isAvailable({ key, notBeforeMs = -Infinity }: ReadyRun): boolean {
+    return !this.#room.has(key) && this.#hasCome(notBeforeMs)
+  }
+
+  #hasCome(atMs: number): boolean {
+    if (atMs > this.#nowMs) this.#changesAtMs = Math.min(this.#changesAtMs, atMs)
+    return atMs <= this.#nowMs
+  }
+}
+
+/** The runs that are likely to be chosen next, so that their rows can be read before a slot is free. */
+export function likelyRunsOf(lane: Lane, { index, count }: Seat, runsMax: number): ReadyRun[] {
+  const runs: ReadyRun[] = []
+  let passed = 0
+  for (const run of lane.inOrder(() => true)) {
+    if ('onPage' in run || runs.length === runsMax || passed === passedMax) break
+    if ((run.number + index) % count === 0) runs.push(run)
+    else passed++
+  }
+  return runs
+}

@@ -1,0 +1,373 @@
+/**
+ * Claims the runs of one queue for this worker.
+ *
+ * It does one thing at a time: it reads what it lacks, or sends the claims for the slots that were free. Changes from the
+ * watch wait until that is over. What it knows may be out of date, which only fails a claim.
+ */
+import { reportAs } from '../../../base/background-errors.ts'
+import { backoffMs } from '../../../base/backoff.ts'
+import { anyOutage, engineOutage, unreadableCodes } from '../../../base/temporary-errors.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { timerMsMax } from '../../../kernel/sleep.ts'
+import type { Cancel } from '../../../platform/clock.ts'
+import type { WatchBatch } from '../../../platform/engine.ts'
+import {
+  isSegmentKey,
+  noChange,
+  type Place,
+  readableRunsAt,
+  readyKeyOf,
+  readyPrefix,
+  repairIndexRows,
+  type RunClaim,
+  type Runners,
+  type RunTable,
+} from '../runs/client.ts'
+import { queuePrefixOf, runOfJobKey } from '../runs/state/queue-rows.ts'
+import { Choice, likelyRunsOf, type QueueFacts, type Room, type Seat } from './choice.ts'
+import { reviewKeptSlots } from './kept-slots.ts'
+import { Lane, type PageRequest, type ReadyRun } from './lane.ts'
+import { QueueLimits, settingKeysOf } from './limits.ts'
+import { parseReadyKey, type ReadyKey, unpackRow } from './rows.ts'
+
+const claimsAtOnce = 128
+/** The claims of a queue with limits share a transaction. Each takes up to ten of its operations. */
+const limitedClaimsAtOnce = 12
+const readsAtOnce = 32
+/** Rows are read ahead for this many more rounds of claims. */
+const roundsAhead = 4
+const retryMsMin = 4
+const retryMsMax = 1_000
+/** An index row that the watch has not removed by then is checked for damage. */
+const staleMs = 1_000
+
+export interface ClaimerParts {
+  readonly member: Member
+  readonly runners: Runners
+  readonly table: RunTable
+  /** Deals out the free slots at once. */
+  deal(this: void): void
+}
+
+/** A run that was chosen, with the slot that it will get. */
+interface Chosen {
+  readonly ready: ReadyRun
+  readonly place: Place
+}
+
+export class Claimer implements QueueFacts {
+  limits: QueueLimits | undefined
+  readonly lanes = new Map<string, Lane>()
+  readonly first = new Map<string, ReadyRun & { readonly isReferred?: true }>()
+  rivalAtMs = -Infinity
+  readonly #parts: ClaimerParts
+  readonly #id: string | undefined
+  readonly #readyPrefix: string
+  readonly #settingKeys: readonly string[]
+  readonly #room: Room
+  readonly #seats = new Map<string, Seat>()
+  /** The jobs that keep a slot, and whose ready runs have not been looked for. */
+  #unsearched: string[] = []
+  /** The index keys whose runs were found not to be ready. */
+  readonly #stale = new Set<string>()
+  /** Set while it reads or claims. */
+  #held: WatchBatch[] | undefined
+  #failures = 0
+  #restsUntilMs = -Infinity
+  #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined
+
+  /** @param id - undefined for the implicit queue of the runs that have none. */
+  constructor(parts: ClaimerParts, id: string | undefined) {
+    const { table } = parts
+    this.#parts = parts
+    this.#id = id
+    this.#readyPrefix = id === undefined ? readyPrefix : queuePrefixOf(id, 'ready')
+    this.#settingKeys = id === undefined ? [] : settingKeysOf(id)
+    this.#room = { hasRoomFor: (module) => table.hasRoomFor(module, id), has: (key) => table.has(key) }
+  }
+
+  get isIdle(): boolean {
+    return this.lanes.size + this.first.size === 0 && this.#held === undefined
+  }
+
+  /** Takes a row that existed before the watch began. One of each lane is enough. */
+  onFound(key: string): void {
+    if (key.startsWith(this.#readyPrefix)) this.#laneOf(parseReadyKey(key), 'unread')
+  }
+
+  onChanges(batch: WatchBatch): void {
+    if (this.#held !== undefined) return void this.#held.push(batch)
+    const nowMs = this.#parts.member.clock.now()
+    this.limits?.apply(batch)
+    for (const { kind, key } of batch.changes) {
+      if (key.startsWith(this.#readyPrefix)) {
+        const ready = parseReadyKey(key)
+        this.#stale.delete(key)
+        if (kind === 'put') this.#add(ready, nowMs)
+        else if (this.#remove(ready)) this.rivalAtMs = nowMs
+      } else if (this.#settingKeys.includes(key)) {
+        this.limits = undefined
+        this.#restsUntilMs = -Infinity
+      } else if (this.limits?.isLimited === true && key.startsWith(this.limits.kept.prefix)) {
+        if (kind === 'put') this.#unsearched.push(runOfJobKey(key))
+        else this.#forgetUncovered()
+      }
+    }
+  }
+
+  /** Another worker has found that the run needs this worker's code. */
+  onReferred(indexKey: string): void {
+    this.first.set(indexKey, { ...parseReadyKey(indexKey), seenAtMs: -Infinity, isReferred: true })
+  }
+
+  onWorkersChanged(): void {
+    this.#seats.clear()
+  }
+
+  recallForgotten(): void {
+    if (this.#held === undefined) for (const lane of this.lanes.values()) lane.recallForgotten()
+  }
+
+  seatOf(module: string): Seat {
+    const seat = this.#seats.get(module) ?? this.#parts.runners.seatOf(module, this.#id)
+    this.#seats.set(module, seat)
+    return seat
+  }
+
+  /** Takes one free slot at each step, so that queues can take turns. The caller must iterate to the end, where the claims are sent. */
+  *turns(): Generator<void> {
+    const { member, table } = this.#parts
+    const nowMs = member.clock.now()
+    const module = this.#held === undefined ? this.#moduleWithRoom() : undefined
+    if (module === undefined || this.limits?.isStopped === true || this.limits?.isBehind === true) return
+    if (nowMs < this.#restsUntilMs) return this.#wakeAt(this.#restsUntilMs)
+    const id = this.#id
+    if (id !== undefined && this.limits === undefined) return this.#read(module, [() => this.#readLimits(id)])
+    if (id !== undefined && this.#unsearched.length > 0) return this.#read(module, [() => this.#findKeptRuns(id)])
+
+    const choice = new Choice(this, this.#room, nowMs)
+    const chosenMax = this.limits?.isLimited === true ? limitedClaimsAtOnce : claimsAtOnce
+    const chosen: Chosen[] = []
+    const reads: (() => Promise<void>)[] = []
+    let lookedAhead = 0
+    for (const next of choice.runs()) {
+      const read = this.#readFor(next)
+      if (read !== undefined) reads.push(read)
+      else if (reads.length === 0 && !('onPage' in next)) {
+        chosen.push({ ready: next, place: table.reserve(next.key, next.module, id) })
+        yield
+      }
+      if (chosen.length === chosenMax || (reads.length > 0 && ++lookedAhead === readsAtOnce)) break
+    }
+    if (chosen.length > 0) void this.#exclusively(() => this.#claim(chosen))
+    else if (reads.length > 0) this.#read(module, reads)
+    else this.#wakeAt(choice.changesAtMs)
+  }
+
+  #moduleWithRoom(): string | undefined {
+    for (const { module } of this.lanes.values())
+      if (this.seatOf(module).index >= 0 && this.#room.hasRoomFor(module)) return module
+    for (const { module, isReferred } of this.first.values())
+      if (isReferred === true && this.#room.hasRoomFor(module)) return module
+    return undefined
+  }
+
+  #readFor(next: ReadyRun | PageRequest): (() => Promise<void>) | undefined {
+    const { engine, clock } = this.#parts.member
+    const rates = this.limits?.groupRates
+    if (!('onPage' in next)) return rates?.lacks(next.group) === true ? () => rates.read(next.group) : undefined
+    const { prefix, after, entriesMax } = next
+    return async () => next.onPage(await engine.list(prefix, { after, entriesMax }), clock.now())
+  }
+
+  /** Keeps a slot meanwhile, or the queue would lose its turn. */
+  #read(module: string, reads: readonly (() => Promise<void>)[]): void {
+    const slots = this.#parts.table.slotsOf(module, this.#id)
+    slots?.take()
+    void this.#exclusively(() => allEnded(reads.map((read) => read())).finally(() => slots?.release()))
+  }
+
+  async #exclusively(work: () => Promise<void>): Promise<void> {
+    const held: WatchBatch[] = []
+    this.#held = held
+    try {
+      await work()
+    } catch (error) {
+      // `describe` reports limits that cannot be read.
+      this.#parts.member.background.report('claim runs', error, [...anyOutage, ...unreadableCodes])
+      this.#rest(retryMsMax)
+    }
+    this.#held = undefined
+    for (const lane of this.lanes.values()) if (lane.isEmpty) this.lanes.delete(lane.prefix)
+    for (const batch of held) this.onChanges(batch)
+    this.#parts.deal()
+  }
+
+  async #readLimits(id: string): Promise<void> {
+    const { member } = this.#parts
+    this.limits = await QueueLimits.read(member, id)
+    if (this.limits === undefined) return this.#rest(retryMsMax)
+    this.#unsearched = [...this.limits.kept.jobs.keys()]
+    this.#forgetUncovered()
+    // After a pause, all workers begin at once.
+    this.rivalAtMs = member.clock.now()
+  }
+
+  /** Such a run may be far back in a lane, behind jobs for which there is no slot. */
+  async #findKeptRuns(id: string): Promise<void> {
+    const limits = this.limits as QueueLimits
+    const jobs = this.#unsearched.slice(0, claimsAtOnce).filter((job) => limits.kept.jobs.has(job))
+    for (const indexKey of await reviewKeptSlots(this.#parts.member.engine, id, limits, jobs))
+      if (!this.first.has(indexKey)) this.first.set(indexKey, { ...parseReadyKey(indexKey), seenAtMs: -Infinity })
+    this.#unsearched.splice(0, claimsAtOnce)
+  }
+
+  async #claim(chosen: readonly Chosen[]): Promise<void> {
+    try {
+      this.#askForRows(chosen.map(({ ready }) => ready))
+      const claims = await this.#claimsOf(chosen)
+      const isShared = this.limits?.isLimited === true && claims.length > 0
+      const sent = (isShared ? [claims] : claims.map((claim) => [claim])).map((some) => this.#send(some))
+      this.#readAhead(chosen)
+      await allEnded(sent)
+    } finally {
+      for (const { place } of chosen) place.fill(undefined)
+    }
+  }
+
+  /** Leaves out the runs that are no longer ready, or that this worker cannot execute now. */
+  async #claimsOf(chosen: readonly Chosen[]): Promise<(Chosen & RunClaim)[]> {
+    const { member, table } = this.#parts
+    const codeOf = table.codeFinder(this.#id)
+    const claims: (Chosen & RunClaim)[] = []
+    for (const { ready, place } of chosen) {
+      if (isSegmentKey(ready.key)) {
+        await unpackRow(member.engine, ready.indexKey)
+        this.lanes.get(ready.lanePrefix)?.invalidate(ready.group)
+        break
+      }
+      const run = await ready.stored
+      if (run === undefined || readyKeyOf(run) !== ready.indexKey) {
+        this.#onStale(ready)
+        continue
+      }
+      const claim = await table.claimOf(
+        place,
+        run,
+        await codeOf(ready.module),
+        this.limits?.keepsSlot(run.key) === true,
+      )
+      if ('row' in claim) claims.push({ ready, ...claim })
+      else {
+        ready.notBeforeMs = member.clock.now() + claim.retryMs
+        ready.stored = undefined
+      }
+    }
+    return claims
+  }
+
+  async #send(claims: readonly (Chosen & RunClaim)[]): Promise<void> {
+    const { limits } = this
+    const also = limits?.transactionFor(claims.map(({ ready }) => ready)) ?? noChange
+    const result = await this.#parts.table.commitClaims(claims, also)
+    if (result.isClaimed) {
+      this.#failures = 0
+      for (const { ready } of claims) this.#remove(ready)
+      if (limits?.isLimited === true) limits.onClaimSeen(result.revision)
+      return
+    }
+    limits?.onClaimSeen(result.reads[0]?.revision ?? 0)
+    for (const [index, { ready }] of claims.entries()) ready.stored = Promise.resolve(result.runs[index])
+    if (limits?.isBehind === true) {
+      // Workers that have lost together must not try again together.
+      this.#rest(retryMsMin * this.#parts.runners.all().length)
+    } else if (claims.every(({ run }, index) => run.revision === result.runs[index]?.revision)) {
+      if (this.limits === limits) this.#rest(retryMsMax)
+      this.limits = undefined
+    }
+  }
+
+  #readAhead(chosen: readonly Chosen[]): void {
+    const lane = this.lanes.get(chosen.at(-1)?.ready.lanePrefix ?? '')
+    const seat = lane && this.seatOf(lane.module)
+    if (lane === undefined || seat === undefined || seat.index < 0) return
+    // The chosen runs are still the first of their lane.
+    if (likelyRunsOf(lane, seat, 3 * chosen.length).every(({ stored }) => stored !== undefined)) return
+    this.#askForRows(likelyRunsOf(lane, seat, (3 + roundsAhead) * chosen.length))
+  }
+
+  #askForRows(runs: readonly ReadyRun[]): void {
+    const unread = runs.filter(({ stored, key }) => stored === undefined && !isSegmentKey(key)).slice(0, claimsAtOnce)
+    if (unread.length === 0) return
+    const keys = unread.map(({ key }) => key)
+    const reading = readableRunsAt(this.#parts.member.engine, keys)
+    const byKey = reading.then((found) => new Map(found.map((run) => [run.key, run])))
+    for (const ready of unread) {
+      ready.stored = byKey.then((found) => found.get(ready.key))
+      // The claim that needs the row reports the error, or reads it again.
+      ready.stored.catch(() => (ready.stored = undefined))
+    }
+  }
+
+  /** Usually another worker has the run, and the watch is about to say so. */
+  #onStale(ready: ReadyRun): void {
+    const { engine, clock } = this.#parts.member
+    this.#remove(ready)
+    this.rivalAtMs = clock.now()
+    this.#stale.add(ready.indexKey)
+    const check = (): void => {
+      if (!this.#stale.delete(ready.indexKey)) return
+      repairIndexRows(engine, [ready.key], [ready.indexKey]).catch(reportAs(engine, 'repair an index', engineOutage))
+    }
+    clock.after(staleMs, check, { background: true })
+  }
+
+  #add(ready: ReadyKey, nowMs: number): void {
+    this.#laneOf(ready, 'empty').add(ready, nowMs)
+    if (this.limits?.covers(ready.key) === true) this.first.set(ready.indexKey, { ...ready, seenAtMs: nowMs })
+  }
+
+  /** Ends the turn of the run's lane. Returns whether the run was known. */
+  #remove({ indexKey, lanePrefix }: ReadyKey): boolean {
+    const lane = this.lanes.get(lanePrefix)
+    this.first.delete(indexKey)
+    if (lane?.remove(indexKey) !== true) return false
+    this.lanes.delete(lanePrefix)
+    if (!lane.isEmpty) this.lanes.set(lanePrefix, lane)
+    return true
+  }
+
+  #forgetUncovered(): void {
+    for (const { indexKey, key, isReferred } of this.first.values())
+      if (isReferred !== true && this.limits?.covers(key) !== true) this.first.delete(indexKey)
+  }
+
+  #laneOf(ready: ReadyKey, start: 'empty' | 'unread'): Lane {
+    const lane = this.lanes.get(ready.lanePrefix) ?? new Lane(ready, start)
+    this.lanes.set(lane.prefix, lane)
+    return lane
+  }
+
+  /** Pauses for a random time, which grows with each failure in a row. */
+  #rest(pauseMsMax: number): void {
+    const { clock, random } = this.#parts.member
+    this.#restsUntilMs = clock.now() + random.below(backoffMs(this.#failures++, retryMsMin, pauseMsMax))
+  }
+
+  #wakeAt(atMs: number): void {
+    const { member, deal } = this.#parts
+    if (atMs >= (this.#timer?.atMs ?? Infinity)) return
+    this.#timer?.cancel()
+    const onDue = (): void => {
+      this.#timer = undefined
+      deal()
+    }
+    const delayMs = Math.min(timerMsMax, Math.max(1, Math.ceil(atMs - member.clock.now())))
+    this.#timer = { atMs, cancel: member.clock.after(delayMs, onDue, { background: true }) }
+  }
+}
+
+/** Like `Promise.all`, but rejects only when all have settled. */
+async function allEnded(promises: readonly Promise<void>[]): Promise<void> {
+  for (const result of await Promise.allSettled(promises)) if (result.status === 'rejected') throw result.reason
+}

@@ -1,0 +1,143 @@
+/**
+ * Stores the runs that a program starts, each in a transaction of its own. The engine lets those share a commit.
+ *
+ * The jobs of one queue are sent in the order of their starts, also if the program does not await each.
+ */
+import type { Operation, TransactionResult } from '../../../../platform/engine.ts'
+import { type Request, request, type WriteGuard } from '../../../../store/request.ts'
+import { type Runners, whileWorker } from '../code/runners.ts'
+import { type RunChange, startOf, together } from '../state/changes.ts'
+import { runBehind, runKeyOf, type StoredRun } from '../state/rows.ts'
+import {
+  type Destination,
+  type PlannedStart,
+  type RunTemplate,
+  type Started,
+  type StartParts,
+  type Starts,
+  templateFor,
+} from './starts.ts'
+
+/** Further starts wait here, since the engine refuses writes when too many are unanswered. */
+const startsAtOnce = 4_096
+const bytesAtOnce = 32 * 1_048_576
+
+type Parts = StartParts & { readonly runners: Runners; readonly starts: Starts }
+
+export class Starter {
+  readonly #parts: Parts
+  /** Each queue's promise resolves when its latest start has been sent or has failed. */
+  readonly #sent = new Map<unknown, Promise<void>>()
+  readonly #waiting = new Map<number, { readonly sizeBytes: number; admit(): void }>()
+  #arrivedCount = 0
+  #admittedCount = 0
+  #openCount = 0
+  #openBytes = 0
+  /** The starts of one turn of the event loop share their check of module and queue. */
+  #shared: { readonly plan: PlannedStart; readonly destination: Promise<Destination> } | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  async start(plan: PlannedStart, asked: Request): Promise<Started> {
+    const { member } = this.#parts
+    const queue = plan.settings.job?.queue
+    // Starts without a queue need an order only if they have the same key.
+    const line = queue ?? plan.key
+    const earlier = this.#sent.get(line)
+    const { promise: sent, resolve: onSent } = Promise.withResolvers<void>()
+    this.#sent.set(line, sent)
+    const startedAtMs = member.clock.wallMs()
+    const admitted = this.#enter(plan.input.length)
+    try {
+      // The default time limit is for the engine, and not for the program's own backlog.
+      if ((asked.signal ?? asked.timeoutMs) === undefined) await admitted
+      return await request(member, asked, async (guard) => {
+        const [destination] = await Promise.all([this.#destinationOf(plan), earlier, admitted])
+        return await this.#store(plan, templateFor(plan, destination), startedAtMs, guard, onSent)
+      })
+    } finally {
+      void admitted.then(() => this.#leave(plan.input.length))
+      void Promise.resolve(earlier).then(() => {
+        onSent()
+        if (this.#sent.get(line) === sent) this.#sent.delete(line)
+      })
+    }
+  }
+
+  /** The first attempt expects the key to be free, which saves a read. */
+  async #store(
+    plan: PlannedStart,
+    template: RunTemplate,
+    startedAtMs: number,
+    guard: WriteGuard,
+    onSent: () => void,
+  ): Promise<Started> {
+    const { member, contents, runners, starts } = this.#parts
+    const { key, startId } = plan
+    const otherwise: Operation[] = [{ kind: 'get', key: runKeyOf(key) }]
+    const send = (change: RunChange): Promise<TransactionResult> => {
+      const committed = guard.transact({ ...change, otherwise })
+      // Of several starts that replace each other, the last must win.
+      if (plan.replace === undefined) onSent()
+      return committed
+    }
+    for (let existing: StoredRun | undefined; ; ) {
+      const spec = starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs, startId)
+      const decision = await starts.decide(existing, spec, plan)
+      if (decision.kind === 'existing') return decision
+      existing = undefined
+      if (decision.kind === 'again') continue
+      const { succeeded, reads } = await runners.withClaims(async (claim) => {
+        if (decision.kind === 'replace') return await send(decision.change)
+        const claimed = decision.row.state.kind === 'ready' ? await claim?.(key, decision.row) : undefined
+        return await send(
+          claimed ? together(whileWorker(member.address), startOf(key, claimed)) : startOf(key, decision.row),
+        )
+      })
+      if (succeeded) return { isNew: true, runId: startId }
+      existing = reads[0] && (await runBehind(member.engine, reads[0]))
+    }
+  }
+
+  #destinationOf(plan: PlannedStart): Promise<Destination> {
+    if (this.#shared !== undefined && goTogether(this.#shared.plan, plan)) return this.#shared.destination
+    const destination = this.#parts.starts.destinationOf(plan)
+    this.#shared = { plan, destination }
+    void Promise.resolve().then(() => (this.#shared = undefined))
+    return destination
+  }
+
+  #enter(sizeBytes: number): Promise<void> {
+    const admitted = new Promise<void>((admit) => this.#waiting.set(this.#arrivedCount++, { sizeBytes, admit }))
+    this.#admitWaiting()
+    return admitted
+  }
+
+  #leave(sizeBytes: number): void {
+    this.#openCount--
+    this.#openBytes -= sizeBytes
+    this.#admitWaiting()
+  }
+
+  #admitWaiting(): void {
+    while (this.#openCount < startsAtOnce && this.#openBytes < bytesAtOnce) {
+      const next = this.#waiting.get(this.#admittedCount)
+      if (next === undefined) return
+      this.#waiting.delete(this.#admittedCount++)
+      this.#openCount++
+      this.#openBytes += next.sizeBytes
+      next.admit()
+    }
+  }
+}
+
+function goTogether(first: PlannedStart, plan: PlannedStart): boolean {
+  return (
+    plan.url === first.url &&
+    plan.settings.job?.queue === first.settings.job?.queue &&
+    plan.signal === first.signal &&
+    plan.timeoutMs === first.timeoutMs
+  )
+}
