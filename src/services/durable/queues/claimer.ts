@@ -6,11 +6,12 @@
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
+import { revision } from '../../../base/identifiers.ts'
 import { anyOutage, engineOutage, unreadableCodes } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { timerMsMax } from '../../../kernel/sleep.ts'
 import type { Cancel } from '../../../platform/clock.ts'
-import type { WatchBatch } from '../../../platform/engine.ts'
+import type { Change, WatchBatch } from '../../../platform/engine.ts'
 import {
   isSegmentKey,
   noChange,
@@ -87,7 +88,7 @@ export class Claimer implements QueueFacts {
   }
 
   get isIdle(): boolean {
-    return this.lanes.size + this.first.size === 0 && this.#held === undefined
+    return this.lanes.size + this.first.size + this.#stale.size === 0 && this.#held === undefined
   }
 
   /** Takes a row that existed before the watch began. One of each lane is enough. */
@@ -142,8 +143,8 @@ export class Claimer implements QueueFacts {
     if (module === undefined || this.limits?.isStopped === true || this.limits?.isBehind === true) return
     if (nowMs < this.#restsUntilMs) return this.#wakeAt(this.#restsUntilMs)
     const id = this.#id
-    if (id !== undefined && this.limits === undefined) return this.#read(module, [() => this.#readLimits(id)])
-    if (id !== undefined && this.#unsearched.length > 0) return this.#read(module, [() => this.#findKeptRuns(id)])
+    if (id !== undefined && this.limits !== undefined && this.#unsearched.length > 0)
+      return this.#read(module, [() => this.#findKeptRuns(id)])
 
     const choice = new Choice(this, this.#room, nowMs)
     const chosenMax = this.limits?.isLimited === true ? limitedClaimsAtOnce : claimsAtOnce
@@ -151,6 +152,8 @@ export class Claimer implements QueueFacts {
     const reads: (() => Promise<void>)[] = []
     let lookedAhead = 0
     for (const next of choice.runs()) {
+      // A worker that leaves all jobs of a queue to others never reads its limits.
+      if (id !== undefined && this.limits === undefined) return this.#read(module, [() => this.#readLimits(id)])
       const read = this.#readFor(next)
       if (read !== undefined) reads.push(read)
       else if (reads.length === 0 && !('onPage' in next)) {
@@ -310,16 +313,25 @@ export class Claimer implements QueueFacts {
   }
 
   /** Usually another worker has the run, and the watch is about to say so. */
-  #onStale(ready: ReadyRun): void {
-    const { engine, clock } = this.#parts.member
+  #onStale(ready: ReadyKey): void {
+    const { clock } = this.#parts.member
     this.#remove(ready)
     this.rivalAtMs = clock.now()
     this.#stale.add(ready.indexKey)
-    const check = (): void => {
-      if (!this.#stale.delete(ready.indexKey)) return
-      repairIndexRows(engine, [ready.key], [ready.indexKey]).catch(reportAs(engine, 'repair an index', engineOutage))
-    }
-    clock.after(staleMs, check, { background: true })
+    clock.after(staleMs, () => void this.#checkStale(ready), { background: true })
+  }
+
+  /** Takes a damaged row out of the index. Any other row that is still there goes back into its lane. */
+  async #checkStale({ key, indexKey }: ReadyKey): Promise<void> {
+    if (!this.#stale.has(indexKey)) return
+    const { engine } = this.#parts.member
+    const isGone = await repairIndexRows(engine, [key], [indexKey])
+      .then(async () => (await engine.get(indexKey)) === undefined)
+      .catch(reportAs(engine, 'repair an index', engineOutage))
+    if (!this.#stale.delete(indexKey) || isGone === true) return
+    const change: Change = { kind: 'put', key: indexKey, value: new Uint8Array(0), lease: undefined }
+    this.onChanges({ revision: revision(0), changes: [change] })
+    this.#parts.deal()
   }
 
   #add(ready: ReadyKey, nowMs: number): void {

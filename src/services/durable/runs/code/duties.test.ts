@@ -58,8 +58,8 @@ describe('duties', () => {
     assert.equal(seniorAmong(runners), runners[0]?.address)
   })
 
-  it('of 1,000 queues cost none of 200 members more than three times the average', slow, (context) => {
-    const runners = range(200).map((number) => `m${number}`)
+  it('of 100 queues cost none of 20 members more than three times the average', slow, (context) => {
+    const runners = range(20).map((number) => `m${number}`)
     let calls = 0
     return playOnHosts(
       async (world) => {

@@ -151,7 +151,7 @@ for (const options of [{}, { queue: '/queues/q' }])
 
 for (const runners of [['m1'], ['m1', 'm3']])
   play(
-    `a long run that waits is replayed once on each of ${runners.length} members`,
+    `a long run that waits is replayed once, with ${runners.length} members to take it`,
     async ({ world, work, log }) => {
       const numbers = [1, 2, 3, 4, 5, 6, 7, 8]
       const run = await work.poll.start(numbers.length)
@@ -161,7 +161,7 @@ for (const runners of [['m1'], ['m1', 'm3']])
         await run.send('number', number)
       }
       assert.deepEqual(await run.result(), numbers)
-      assert.equal(log.length, runners.length)
+      assert.equal(log.length, 1)
     },
     runners,
   )

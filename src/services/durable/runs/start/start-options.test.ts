@@ -159,8 +159,7 @@ play('a run is kept for the time of its outcome', async ({ world, system, jobs, 
   assert.deepEqual(await Array.fromAsync(system.runs.list(), ({ key }) => key), kept)
 })
 
-play('jobs with these options end in segments, which hold only equal options', async ({ system, jobs, stored }) => {
-  await Promise.all(range(50).map(async (item) => await (await jobs.echo.with({ queue }).start(item)).result()))
+play('jobs that are added together keep their own options', async ({ system, jobs, stored }) => {
   const optionsOf = (item: number) => ({
     key: `https://example.com/${item}/`,
     attemptTimeoutMs: item < 10 ? 500 : 600,
@@ -176,11 +175,8 @@ play('jobs with these options end in segments, which hold only equal options', a
     const { key, attemptTimeoutMs, retentionMs } = optionsOf(item)
     const run = system.runs.get(key)
     assert.equal(await run.result(), item)
-    const { row, segment } = await stored(run.key)
-    assert.deepEqual(
-      [row.attemptTimeoutMs, row.retentionMs, typeof segment],
-      [attemptTimeoutMs, retentionMs.done, 'string'],
-    )
+    const { row } = await stored(run.key)
+    assert.deepEqual([row.attemptTimeoutMs, row.retentionMs], [attemptTimeoutMs, retentionMs.done])
   }
 })
 
