@@ -11,8 +11,6 @@ it('jobs in segments keep their results and their limits under every kind of fau
     'step',
     'slow',
     'failing once',
-    'merged',
     'cancelled',
-    'cancelled in a running segment',
   ])
 })

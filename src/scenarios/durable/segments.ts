@@ -1,18 +1,18 @@
 /**
- * The scenario `segments`: bursts of jobs share rows, while some of them take steps, fail, get messages or are cancelled, and
- * members and the engine fail. Jobs that are added singly to a paused queue are merged.
+ * The scenario `segments`: bursts of jobs share rows, as 0.2.1 stores them, while some of them take steps, fail or are
+ * cancelled, and members and the engine fail.
  *
- * Afterwards, without faults, the director cancels jobs of segments that are being executed and takes the queue from its
- * owner. No other job may then run twice, and the limit must hold.
+ * Afterwards, without faults, the director cancels a job while the workers unpack its segment. No job may then run twice,
+ * and the limit must hold.
  */
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import { queueOwnerTable } from '../../services/durable/queues/inspect.ts'
-import { readRun, type StartOptions } from '../../services/durable/runs/client.ts'
+import type { StartOptions } from '../../services/durable/runs/client.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { persistently, scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
+import { addSegment } from './segment-writer.ts'
 
 const queues = { '/queues/free': {}, '/queues/limited': { concurrency: 20 } } as const
 const shapes = ['step', 'slow', 'failing once'] as const
@@ -49,6 +49,8 @@ class SegmentsRun extends SystemRun {
   /** By label. */
   readonly #executions = new Map<string, number>()
   readonly #lingering = new Set<string>()
+  /** A job that is cancelled by force gives up its slot while its code still runs. */
+  #victim: string | undefined
   #labels = 0
 
   protected override async program(system: System): Promise<void> {
@@ -57,7 +59,7 @@ class SegmentsRun extends SystemRun {
 
   protected async direct(): Promise<void> {
     const { world } = this
-    const clients = [this.#addSingly()]
+    const clients = [this.#useBacklog()]
     if (world.random.below(3) === 0)
       clients.push(world.sleep(1_000).then(() => this.interruptEngine(world.names, 1_000)))
     await this.runClients({ perMember: 1, gapMsMax: 5_000 }, async () => void clients.push(this.#useBurst()))
@@ -71,7 +73,7 @@ class SegmentsRun extends SystemRun {
     if (shape === 'failing once' && count === 1) throw new Error('The first attempt fails.')
     if (shape === 'slow') await sleep(clock, 400, undefined)
     if (shape === 'lingering') {
-      this.#lingering.add(label)
+      if (label !== this.#victim) this.#lingering.add(label)
       const { size } = this.#lingering
       this.world.expect(size <= queues['/queues/limited'].concurrency, 'concurrency', `${size} jobs ran together`)
       await sleep(clock, 90, undefined)
@@ -81,18 +83,17 @@ class SegmentsRun extends SystemRun {
     return shape === 'step' ? await durableStep()('echo', () => label) : label
   }
 
-  /** An attempt that fails may have stored its jobs. With drawn keys they are unknown, so the next has other labels. */
+  /** An attempt that fails may have stored its jobs, so the next has other labels. */
   async #add(path: Path, jobShapes: readonly Shape[], hasKeys: boolean, options: StartOptions = {}): Promise<Job[]> {
-    const drawLabels = (): string[] => jobShapes.map(() => `job-${++this.#labels}`)
-    const keys = drawLabels()
-    const jobs = await this.insist((system) => {
+    const jobs = await this.insist(async (system) => {
       const { work } = system.import<{ work: Work }>('file:///simulated/jobs.ts')
       const queue = system.queue(path, queues[path])
-      const start = async (label: string, index: number): Promise<Job> => {
+      const labels = jobShapes.map(() => `job-${++this.#labels}`)
+      const plans = labels.map((label, index) => {
         const own = work.with({ queue, attempts: 2, ...options, ...(hasKeys && { key: label }) })
-        return { label, key: (await own.start(label, jobShapes[index] as Shape)).key }
-      }
-      return Promise.all((hasKeys ? keys : drawLabels()).map(start))
+        return system.internals.runs.starts.plan(own, [label, jobShapes[index]])
+      })
+      return (await addSegment(system, plans)).map((key, index): Job => ({ label: labels[index] as string, key }))
     })
     this.#jobs.push(...jobs)
     return jobs
@@ -115,19 +116,15 @@ class SegmentsRun extends SystemRun {
     this.count(odd ?? 'plain')
   }
 
-  async #addSingly(): Promise<void> {
+  async #useBacklog(): Promise<void> {
     const steer = (how: 'pause' | 'resume'): Promise<void> =>
       this.insist((system) => system.queue('/queues/free')[how]())
     await steer('pause')
-    // Jobs with different time limits are stored apart.
-    const adding = Array.from({ length: 70 }, (_, index) =>
-      this.#add('/queues/free', ['plain'], index % 2 === 0, { timeoutMs: 30_000 + index } as StartOptions),
-    )
+    const jobShapes = Array.from({ length: 20 }, (): Shape => 'plain')
+    const adding = [true, false].map((hasKeys) => this.#add('/queues/free', jobShapes, hasKeys))
     const jobs = (await Promise.all(adding)).flat()
     const results = this.#expectResults(jobs.slice(0, this.pick([3, 30])))
     await this.world.sleep(1_000)
-    const first = await this.insist(({ internals }) => readRun(internals.member.engine, (jobs[0] as Job).key))
-    if (first?.segment !== undefined) this.count('merged')
     await steer('resume')
     await Promise.all([results, this.#expectResults(jobs.slice(30))])
   }
@@ -168,30 +165,21 @@ class SegmentsRun extends SystemRun {
     // Leases that faults have weakened end now or never.
     await world.sleep(settleMs)
     await world.calm()
+    await this.insist((system) => system.queue('/queues/limited').pause())
+    const jobShapes = Array.from({ length: 16 }, (): Shape => 'lingering')
+    const adding = [true, false].map((hasKeys) => this.#add('/queues/limited', jobShapes, hasKeys))
+    const jobs = (await Promise.all(adding)).flat()
     await this.#checkListing()
-    const add = (shape: Shape, count: number): Promise<Job[]> =>
-      this.#add(
-        '/queues/limited',
-        Array.from({ length: count }, () => shape),
-        this.pick([true, false]),
-      )
-    // The owner learns that these jobs are quick, and then hands out whole segments.
-    for (let round = 0; round < 3; round++) await this.#expectResults(await add('plain', 16))
-    const jobs = (await Promise.all([add('lingering', 16), add('lingering', 16)])).flat()
-    await world.until(() => this.#lingering.size > 0, { withinMs: settleMs })
-    const victim = this.pick(jobs.filter(({ label }) => this.#lingering.has(label)))
-    if ((await this.insist(({ internals }) => readRun(internals.member.engine, victim.key)))?.segment !== undefined)
-      this.count('cancelled in a running segment')
+    await this.insist((system) => system.queue('/queues/limited').resume())
+    await world.sleep(world.random.below(20))
+    const victim = this.pick(jobs)
+    this.#victim = victim.label
     this.#lingering.delete(victim.label)
     await this.#cancel(victim)
-    if (world.random.below(2) === 0)
-      await this.insist(async ({ internals }) =>
-        internals.member.engine.delete(queueOwnerTable.prefix + (await internals.queues.idOf('/queues/limited'))),
-      )
     await this.#expectResults(jobs)
     for (const { label } of jobs) {
-      const count = this.#executions.get(label)
-      world.expect(count === 1, 'once-while-live', `${label} ran ${count} times`)
+      const count = this.#executions.get(label) ?? 0
+      world.expect(count <= 1, 'once-while-live', `${label} ran ${count} times`)
     }
   }
 

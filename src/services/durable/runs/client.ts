@@ -72,7 +72,7 @@ import { Starter } from './start/starter.ts'
 import { unpack } from './state/segments.ts'
 import { isSegmentKey, segmentOfDrawnKey } from './state/segment-keys.ts'
 
-export { delayedState, noChange, type RunChange, together, updateOf } from './state/changes.ts'
+export { delayedState, firstRow, noChange, type RunChange, together, updateOf, writesOf } from './state/changes.ts'
 export { enter } from './state/transitions.ts'
 export { repairIndexRows } from './state/index-repair.ts'
 export { dutySetter, lagMsOf, shareOf } from './code/duties.ts'

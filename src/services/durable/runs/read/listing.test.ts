@@ -8,6 +8,7 @@ import { toUtf8 } from '../../../../base/text.ts'
 import { drawIncarnation } from '../../../../kernel/membership.ts'
 import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
+import { packingOf, segmentKeyOf } from '../../../../scenarios/durable/segment-writer.ts'
 import type { World } from '../../../../simulator/members/world.ts'
 import type { System } from '../../../system.ts'
 import { type RunFilter, type RunState, runStates, type RunSummary } from '../../types.ts'
@@ -24,8 +25,8 @@ import {
   statePrefix,
   type StoredState,
 } from '../state/rows.ts'
-import { segmentJobsMax, segmentKeyOf } from '../state/segment-keys.ts'
-import { packingOf, unpack } from '../state/segments.ts'
+import { segmentJobsMax } from '../state/segment-keys.ts'
+import { unpack } from '../state/segments.ts'
 import { isStateIndexComplete } from '../state/state-index.ts'
 import { enter } from '../state/transitions.ts'
 
@@ -73,7 +74,7 @@ function rowOf(kind: RunState, fields: Partial<RunRow> = {}, wakeAtMs?: number):
 function segmentOf(id: string, row: RunRow, count: number, hasDrawnKeys: boolean): [string, Operation[]] {
   const key = segmentKeyOf(`${id}-0`, count, hasDrawnKeys)
   const jobs = Array.from({ length: count }, (_, at) => ({ key: `${at}.${id}`, input: value }))
-  return [key, packingOf(key, { ...row, job }, jobs, hasDrawnKeys)]
+  return [key, packingOf(key, { ...row, job }, jobs)]
 }
 
 async function store(engine: Engine, prefix: string, count: number, row: RunRow): Promise<void> {

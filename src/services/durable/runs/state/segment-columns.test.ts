@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { fc } from '../../../../../test/support/seeded-properties.ts'
 import { decode, encode } from '../../../../base/codec/codec.ts'
+import { segmentKeyOf } from '../../../../scenarios/durable/segment-writer.ts'
 import { segmentJobsOf, storedJobsOf } from './segment-columns.ts'
-import { segmentJobsMax, segmentKeyOf } from './segment-keys.ts'
+import { segmentJobsMax } from './segment-keys.ts'
 
 const jobs = fc.array(fc.tuple(fc.uint8Array({ maxLength: 9 }), fc.uint8Array({ maxLength: 9 })), {
   minLength: 2,
