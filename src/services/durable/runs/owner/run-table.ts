@@ -45,6 +45,7 @@ const placesPerFreePlace = 7
 /** The times after which a worker looks at a run again that it could not execute. */
 const obstacleRetryMs = 200
 const referralRetryMs = 1_000
+const earlyRetryMsMax = 1_000
 
 interface Claimed extends ClaimedRun {
   readonly code: OfferedCode
@@ -159,6 +160,9 @@ export class RunTable implements OwnRuns {
       refer(member, run, others).catch(reportAs(member, 'refer a run to other code', anyOutage))
       return { retryMs: referralRetryMs }
     }
+    const { state } = run.row
+    const earlyMs = state.kind === 'ready' && state.isTimed === true ? state.sinceMs - member.clock.wallMs() : 0
+    if (earlyMs > 0) return { retryMs: Math.min(earlyMs, earlyRetryMsMax) }
     if (isSuspect(run.row)) {
       place.trial = this.#trials.begin(run.row)
       if (place.trial === undefined) return { retryMs: obstacleRetryMs }

@@ -22,6 +22,7 @@ import { removeExpiredRuns } from '../state/retention.ts'
 import {
   cancelItem,
   deadlinePrefix,
+  hasRecords,
   inboxPrefixOf,
   livePrefix,
   livePrefixOf,
@@ -169,7 +170,8 @@ export async function wakeRuns({ engine, clock }: Member, keys: readonly string[
   const wakes = runs.map(async (run) => {
     const sinceMs = run.row.state.kind === 'waiting' ? run.row.state.wakeAtMs : undefined
     if (sinceMs === undefined || sinceMs > clock.wallMs()) return false
-    return (await engine.transact(updateOf(run, { state: enter.ready('wake', sinceMs) }))).succeeded
+    const state = enter.ready('wake', sinceMs, hasRecords(run.row) ? { isTimed: true } : {})
+    return (await engine.transact(updateOf(run, { state }))).succeeded
   })
   return await countTrue(wakes)
 }

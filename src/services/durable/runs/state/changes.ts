@@ -232,6 +232,8 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claim
   if (state.kind === 'running') return together({ conditions: [], then: [put] }, notificationOf(run.key, state.owner))
   if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
     return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
+  if (state.kind === 'ready' && state.isTimed === true)
+    return together({ conditions: [], then: [put] }, updateOf(run, { state: enter.ready('requeue', state.sinceMs) }))
   const wakes = item.kind === 'message' ? awaitsMessage(state, item.name) : state.kind === 'waiting'
   const waking = wakes ? updateOf(run, claimed ?? { state: enter.ready('wake', nowMs) }).then : []
   return { conditions: [unchanged(run)], then: [put, ...waking] }

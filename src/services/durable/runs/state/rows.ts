@@ -102,6 +102,8 @@ export type StoredState =
       readonly sinceMs: number
       /** It was running, and keeps its place and its slot in its queue. */
       readonly isInterrupted?: true
+      /** Only a timer has woken it, so it has nothing to do on a worker whose clock is before `sinceMs`. */
+      readonly isTimed?: true
     }
   | {
       readonly kind: 'waiting'
