@@ -110,8 +110,10 @@ export class Choice {
     let passed = 0
     for (const run of this.#admittedOf(lane)) {
       if ('onPage' in run) return yield run
-      run.reachedAtMs ??= this.#nowMs
-      if (this.#hasCome(run.reachedAtMs + patienceMs) || ++passed > passedMax) return
+      run.roomUntilMs ??= this.#nowMs + patienceMs
+      // Its workers had no slot then, but may have one now.
+      if (run.roomUntilMs + patienceMs <= this.#nowMs) run.roomUntilMs = this.#nowMs + graceMs
+      if (this.#hasCome(run.roomUntilMs) || ++passed > passedMax) return
       this.#budget.take(run.group, 'new')
     }
   }

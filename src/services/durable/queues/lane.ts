@@ -24,6 +24,8 @@ export interface ReadyRun extends ReadyKey {
   readonly seenAtMs: number
   /** The time at which it was first next in line at this worker. */
   reachedAtMs?: number
+  /** This worker cannot take it, and leaves room for it in the queue's limits until this time. */
+  roomUntilMs?: number
   /** This worker cannot execute it now, and looks again at this time. */
   notBeforeMs?: number
   /** Its own row, once that has been asked for. It may be out of date, which fails the claim. */
