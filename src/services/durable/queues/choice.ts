@@ -64,7 +64,11 @@ export class Choice {
     const budget = this.#budget
     for (const run of first.values()) {
       const kind = limits?.covers(run.key) === true ? 'kept' : 'new'
-      if (run.isReferred !== true && this.#queue.seatOf(run.module).index < 0) continue
+      const seat = this.#queue.seatOf(run.module)
+      if (run.isReferred !== true && seat.index < 0) {
+        if (seat.count === 0 && kind === 'kept') budget.lendSlot()
+        continue
+      }
       if (!budget.queueAdmits(kind) || !budget.groupAdmits(run.group, kind)) continue
       budget.take(run.group, kind)
       if (this.#room.hasRoomFor(run.module) && this.#isAvailable(run)) yield run

@@ -167,6 +167,7 @@ export class Budget {
   readonly #nowMs: number
   /** By group. The empty text stands for the whole queue, since a group has quotes. */
   readonly #taken = { new: new Counters(), kept: new Counters() }
+  #lentSlots = 0
 
   constructor(limits: QueueLimits | undefined, nowMs: number) {
     this.#limits = limits?.isLimited === true ? limits : undefined
@@ -176,7 +177,7 @@ export class Budget {
   queueAdmits(kind: JobKind): boolean {
     if (this.#limits === undefined) return true
     const { options, running, kept, starts } = this.#limits
-    const used = this.#slotsUsed('', kind, running.jobs.size, kept.jobs.size)
+    const used = this.#slotsUsed('', kind, running.jobs.size, kept.jobs.size - this.#lentSlots)
     return used < (options.concurrency ?? Infinity) && this.#isWithin('', options.rate, starts)
   }
 
@@ -191,6 +192,11 @@ export class Budget {
     if (this.#limits === undefined) return
     this.#taken[kind].add('', 1)
     this.#taken[kind].add(group, 1)
+  }
+
+  /** An interrupted job that no live worker can execute keeps the slot of its group, but must not stop the whole queue. */
+  lendSlot(): void {
+    if (this.#limits?.options.keepSlot !== true) this.#lentSlots++
   }
 
   #slotsUsed(scope: string, kind: JobKind, running: number, kept: number): number {
