@@ -63,6 +63,8 @@ export interface Place {
   run: OwnedRun | undefined
   /** A notification can come before the answer to the claim. */
   isInboxStale: boolean
+  /** So can a pause of its queue. */
+  wasPaused: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
@@ -127,6 +129,7 @@ export class RunTable implements OwnRuns {
       trial: undefined,
       run: undefined,
       isInboxStale: false,
+      wasPaused: false,
       outcome: undefined,
     }
     slots?.take()
@@ -296,6 +299,7 @@ export class RunTable implements OwnRuns {
       if (claimed === undefined) return undefined
       place.run = new OwnedRun(this.#context, claimed, place.trial, freeSlot)
       if (place.isInboxStale) place.run.notifyInboxChanged()
+      if (place.wasPaused) place.run.withdraw()
       if (this.#isDraining) place.run.drain()
       const { startId } = claimed.run.row
       const end = await place.run.execute(claimed.code, claimed.inbox)
@@ -340,7 +344,11 @@ export class RunTable implements OwnRuns {
 
   /** Gives back the jobs of the queue that still wait for a thread. */
   onPaused(queue: string): void {
-    for (const place of this.#places.values()) if (place.queue === queue) place.run?.withdraw()
+    for (const place of this.#places.values()) {
+      if (place.queue !== queue) continue
+      place.wasPaused = true
+      place.run?.withdraw()
+    }
   }
 
   /** Takes no more runs, and resolves when all are given up. */
