@@ -2,7 +2,7 @@
  * Finds the members whose release cannot work with this one (`../base/version.ts`).
  *
  * A program does not join beside such a member. Releases before 0.3.0 lack that check and can join later, so members also
- * warn of them. `durable/runs/state/stored-batches.ts` keeps queues safe meanwhile.
+ * warn of them. `durable/queues/gate.ts` keeps queues safe meanwhile.
  */
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import type { Address } from '../base/identifiers.ts'

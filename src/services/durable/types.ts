@@ -372,7 +372,7 @@ export interface QueueOptions {
    * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps, waits or backs off.
    * Jobs that its steps add to the same queue belong to its slot. Default false.
    *
-   * Jobs that had begun before it was set take a slot at their next hand-out. A declaration without it frees all kept slots.
+   * Jobs that had begun before it was set take a slot at their next claim. A declaration without it frees all kept slots.
    */
   readonly keepSlot?: boolean | undefined
 }
@@ -442,7 +442,7 @@ export interface QueueCleanOptions extends RunCallOptions {
 
 /** In methods that read many jobs, `timeoutMs` applies to each page. */
 export interface Queue {
-  /** Hands out no more jobs. Running jobs continue, and new ones can be added. It never shortens an earlier pause. */
+  /** Starts no more jobs. Running jobs continue, and new ones can be added. It never shortens an earlier pause. */
   pause(options?: QueuePauseOptions): Promise<void>
   resume(options?: RunCallOptions): Promise<void>
   /**

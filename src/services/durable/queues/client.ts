@@ -429,7 +429,6 @@ async function untilInForce(member: Member, id: string, wait: Parameters<typeof 
   if ((await runnersWithJobs(member.engine, id)).length > 0) await (await holdQueue(member, id, wait))?.release()
 }
 
-/** @param counts - of the index rows, in which the jobs of a batch are still ready. */
 export async function describeQueue(
   engine: Engine,
   { id, path }: ListedQueue,

@@ -39,7 +39,7 @@ import { runOfJobKey } from './rows.ts'
 const rowsPerPage = 256
 /** Each job may have a log or a journal to delete, also in a segment. */
 const jobsPerPurge = 1_000
-/** The owner ends a hold after 10 s, so a page does not begin under one that is older than this. */
+/** An owner of 0.2.1 ends a hold after 10 s, so a page does not begin under one that is older than this. */
 const holdAgeMsMax = 2_000
 
 interface Parts {
@@ -183,7 +183,7 @@ export class Removal {
     return cancelQueued({ engine: member.engine, contents }, runs, this.#hold ?? noChange, guard, member.clock.wallMs())
   }
 
-  /** The new hold overlaps the old one, or the owner would hand out jobs in between. */
+  /** The new hold overlaps the old one, or an owner of 0.2.1 would hand out jobs in between. */
   async #renewHold(guard: WriteGuard): Promise<void> {
     const { member } = this.#parts
     const { signal } = guard

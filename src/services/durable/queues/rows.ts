@@ -131,7 +131,7 @@ export async function runsOfJobKey(engine: Engine, jobKey: string): Promise<read
   return rows.flatMap((row) => (jobCountAt(row.key) === 1 ? runOfJobKey(row.key) : []))
 }
 
-/** The keys of the jobs in an index. Its pages overlap, since a merge can move a job before the end of the last one. */
+/** The keys of the jobs in an index. Its pages overlap, since a merge by 0.2.1 can move a job before the end of the last one. */
 export async function* runsUnder(engine: Engine, prefix: string, entriesMax = 1_000): AsyncGenerator<string> {
   let seen = new Set<string>()
   for (let after: string | undefined = prefix; after !== undefined; ) {

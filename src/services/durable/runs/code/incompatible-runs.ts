@@ -1,5 +1,5 @@
 /**
- * Makes runs ready again that did not fit the code, as soon as code is alive that they have not tried. The dispatcher
+ * Makes runs ready again that did not fit the code, as soon as code is alive that they have not tried. The senior
  * does this, so a deployment that mends or undoes a change needs no retry.
  */
 import { reportAs } from '../../../../base/background-errors.ts'

@@ -109,7 +109,7 @@ export async function startOfChild(
   if (hasEnded(state))
     return retryOf({ ...child, row: { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs } }, atMs)
   if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
-  // Rewriting the row fences an owner, so the child must be handed out again.
+  // Rewriting the row fences an owner, so the child must be claimed again.
   return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
 }
 

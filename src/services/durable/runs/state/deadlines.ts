@@ -1,7 +1,7 @@
 /**
  * Acts on the deadline of a run that has no owner, and may not get one soon: it waits in a queue, it is stopped, or no
- * member has its code or room for it. The dispatcher does this by the index of deadlines. So does a caller that waits for
- * the result, since there may be no dispatcher, and earlier releases wrote no such index.
+ * member has its code or room for it. The senior does this by the index of deadlines. So does a caller that waits for
+ * the result, since there may be no worker, and earlier releases wrote no such index.
  */
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import { readyToCleanUp, together, updateOf } from './changes.ts'

@@ -94,7 +94,7 @@ export function jobKeyOf(key: string, run: IndexedRun): string | undefined {
   const { module, state } = run
   const job = run.job ?? run.formerJob
   if (job === undefined || state.kind === 'done' || state.kind === 'cancelled') return undefined
-  // The queue does not hand out a job that has left it to clean up, but still counts it as unfinished.
+  // A job that has left its queue to clean up is not claimed from it, but still counts as unfinished.
   if (run.job === undefined && state.kind !== 'failed' && state.kind !== 'stopped')
     return `${queuePrefixOf(job.queue, 'waiting')}${sortableNumber(Infinity)}/${key}`
   if (state.kind === 'ready')
