@@ -269,7 +269,7 @@ describe('the operations of the view Work', slow, () => {
     )
     const queue = await ask('workQueue', { path: '/mail/out' })
     assert.ok(queue !== null)
-    assert.partialDeepStrictEqual(queue, { isPaused: true, ready: 2, running: 0, concurrency: 1 })
+    assert.partialDeepStrictEqual(queue, { isPaused: true, ready: 2, running: 0, concurrency: 1, hasWorkers: true })
     await until(async () => {
       const { oldestWaitMs = 0 } = (await ask('workQueue', { path: '/mail/out' })) ?? {}
       return oldestWaitMs > (queue.oldestWaitMs ?? Infinity) && oldestWaitMs < 86_400_000
@@ -279,7 +279,7 @@ describe('the operations of the view Work', slow, () => {
     await assert.rejects(ask('workPause', { ...resume, path: '/mail/in' }), /names another queue/)
     await ask('workPause', { ...resume, path: '/mail/out' })
     await runsOf({ queue: queue.id }, { done: 2 })
-    await until(async () => (await ask('workQueues', { member: 'm1', prefix: '/mail' })).total === 2, 'm1 owns them')
+    await until(async () => (await ask('workQueues', { member: 'm1', prefix: '/mail' })).total === 2, 'm1 takes them')
     assert.equal((await ask('workQueues', { member: 'm2' })).total, 0)
   })
 

@@ -6,6 +6,7 @@ import { counted, parseDuration } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { EmptiedJob } from '../../services/durable/queues/client.ts'
+import { isAnyWorkerAlive } from '../../services/durable/runs/client.ts'
 import type { EndedJob, FailedJob, Queue, QueueDescription } from '../../services/durable/types.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, chosenAction, defineCommand, option, repeated } from '../shell/command.ts'
@@ -76,7 +77,8 @@ export const queuesCommand = defineCommand({
     if (path !== undefined) checkedPath(path)
     if (action === 'clean') await announceSystem(options)
     await using system = await joinExisting(options)
-    if (path === undefined) return await list(await system.internals.queues.all(), isJson)
+    const hasWorkers = await isAnyWorkerAlive(system.internals.member.engine)
+    if (path === undefined) return await list(await system.internals.queues.all(), hasWorkers, isJson)
     const { capability } = await system.internals.resources.existing(path, ['queue'])
     const queue = system.queue(capability)
     if (isBulk && (options.dryRun ?? mayAsk(options))) {
@@ -94,7 +96,7 @@ export const queuesCommand = defineCommand({
     switch (action) {
       case undefined:
       case 'countDone':
-        return show(await queue.describe({ countDone: options.countDone }), isJson)
+        return show(await queue.describe({ countDone: options.countDone }), hasWorkers, isJson)
       case 'failed':
         return await listFailed(queue.failed(), isJson)
       case 'follow':
@@ -152,25 +154,24 @@ async function follow(jobs: AsyncIterable<EndedJob>, isJson: boolean): Promise<v
   }
 }
 
-async function list(queues: readonly Queue[], isJson: boolean): Promise<void> {
+async function list(queues: readonly Queue[], hasWorkers: boolean, isJson: boolean): Promise<void> {
   const rows: QueueDescription[] = []
   {
     using progress = new ProgressBar('Counting jobs', queues.length)
     for (const queue of queues) progress.advanceTo(rows.push(await queue.describe()))
   }
-  printByPath(columns, rows, { json: isJson, ifEmpty: 'There are no queues.' })
+  printByPath(columnsOf(hasWorkers), rows, { json: isJson, ifEmpty: 'There are no queues.' })
 }
 
-function show(queue: QueueDescription, isJson: boolean): void {
+function show(queue: QueueDescription, hasWorkers: boolean, isJson: boolean): void {
   if (isJson) return print(JSON.stringify(queue))
   printFacts([
-    ...columns.map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
+    ...columnsOf(hasWorkers).map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
     ['done', queue.done?.toString()],
     ['resumes', queue.pausedUntilMs === undefined ? undefined : timeText(queue.pausedUntilMs)],
-    ['owner', queue.owner],
     ['problem', queue.problem],
   ])
-  if (queue.owner === undefined) note('No member runs durable functions now; start one with "cardumen up".')
+  if (!hasWorkers) note('No member runs durable functions now; start one with "cardumen up".')
 }
 
 async function listFailed(jobs: AsyncIterable<FailedJob>, isJson: boolean): Promise<void> {
@@ -194,26 +195,28 @@ async function listFailed(jobs: AsyncIterable<FailedJob>, isJson: boolean): Prom
   if (isEmpty && !isJson) note('There are no failed jobs.')
 }
 
-const columns: readonly Column<QueueDescription>[] = [
-  { title: 'PATH', isWhole: true, cell: ({ path }) => path },
-  {
-    title: 'STATE',
-    cell: ({ isPaused, owner, problem }) =>
-      problem !== undefined ? 'damaged' : isPaused ? 'paused' : owner === undefined ? 'no owner' : 'active',
-  },
-  ...countedStates.map(countColumn),
-  {
-    title: 'LIMITS',
-    isProse: true,
-    cell: ({ concurrency, perGroup, rate, ratePerGroup, keepSlot }) =>
-      [
-        concurrency && `${concurrency} at once`,
-        perGroup && `${perGroup} per group`,
-        rate && `${rate.calls} per ${rate.perMs} ms`,
-        ratePerGroup && `${ratePerGroup.calls} per ${ratePerGroup.perMs} ms and group`,
-        keepSlot && 'waiting jobs keep their slots',
-      ]
-        .filter(Boolean)
-        .join(', ') || 'none',
-  },
-]
+function columnsOf(hasWorkers: boolean): readonly Column<QueueDescription>[] {
+  return [
+    { title: 'PATH', isWhole: true, cell: ({ path }) => path },
+    {
+      title: 'STATE',
+      cell: ({ isPaused, problem }) =>
+        problem !== undefined ? 'damaged' : isPaused ? 'paused' : hasWorkers ? 'active' : 'no workers',
+    },
+    ...countedStates.map(countColumn),
+    {
+      title: 'LIMITS',
+      isProse: true,
+      cell: ({ concurrency, perGroup, rate, ratePerGroup, keepSlot }) =>
+        [
+          concurrency && `${concurrency} at once`,
+          perGroup && `${perGroup} per group`,
+          rate && `${rate.calls} per ${rate.perMs} ms`,
+          ratePerGroup && `${ratePerGroup.calls} per ${ratePerGroup.perMs} ms and group`,
+          keepSlot && 'waiting jobs keep their slots',
+        ]
+          .filter(Boolean)
+          .join(', ') || 'none',
+    },
+  ]
+}

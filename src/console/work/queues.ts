@@ -1,8 +1,9 @@
 /** Queues for the view Work. */
 import { memberOf } from '../../base/identifiers.ts'
-import { queueOwnerTable, queueTable, surveyQueue } from '../../services/durable/queues/inspect.ts'
+import { queuesServedBy, queueTable, surveyQueue } from '../../services/durable/queues/inspect.ts'
+import { isAnyWorkerAlive } from '../../services/durable/runs/client.ts'
 import { type ConsoleContext, query } from '../operation.ts'
-import { described, pageOf, scan, type Scanned } from './listing.ts'
+import { described, pageOf, type Scanned } from './listing.ts'
 import { listInput, type Named, pathInput, type ResourceFinder } from './resources.ts'
 
 /** For each state, shared by the queues of a page. */
@@ -13,15 +14,21 @@ export function queueOperations(context: ConsoleContext, resources: ResourceFind
   return {
     workQueues: query(listInput, async (input) => {
       const page = pageOf(await matchingQueues(context, resources, input), input.page)
+      const hasWorkers = await isAnyWorkerAlive(member.engine)
       return await described(
         page,
-        (queue) => surveyQueue(member, queue, Math.floor(jobsCountedMax / page.rows.length)),
-        ({ failed, owner }) => failed > 0 || owner === undefined,
+        async (queue) => ({
+          ...(await surveyQueue(member, queue, Math.floor(jobsCountedMax / page.rows.length))),
+          hasWorkers,
+        }),
+        ({ failed }) => failed > 0,
       )
     }),
     workQueue: query(pathInput, async ({ path }) => {
       const resource = await resources.at(path, ['queue'])
-      return resource === undefined ? null : await surveyQueue(member, { id: resource.id, path }, jobsCountedMax)
+      if (resource === undefined) return null
+      const queue = await surveyQueue(member, { id: resource.id, path }, jobsCountedMax)
+      return { ...queue, hasWorkers: await isAnyWorkerAlive(member.engine) }
     }),
   }
 }
@@ -33,7 +40,8 @@ export async function matchingQueues(
 ): Promise<Scanned<Named>> {
   const queues = await resources.stored(queueTable, prefix)
   if (member === undefined) return queues
-  const owners = await scan(system.internals.member.engine, queueOwnerTable)
-  const owned = new Set(owners.rows.flatMap(({ id, owner }) => (memberOf(owner) === member ? [id] : [])))
-  return { rows: queues.rows.filter(({ id }) => owned.has(id)), isCut: queues.isCut || owners.isCut }
+  const worker = system.members().find(({ address }) => memberOf(address) === member)
+  if (worker === undefined) return { rows: [], isCut: false }
+  const isServed = await queuesServedBy(system.internals.member.engine, worker.address)
+  return { rows: queues.rows.filter(({ id }) => isServed(id)), isCut: queues.isCut }
 }

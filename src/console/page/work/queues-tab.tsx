@@ -4,17 +4,7 @@ import { parameter } from '../address.ts'
 import { type ResultOf, useQuery } from '../api.ts'
 import { duration, number, terms, words } from '../language.ts'
 import { Badge, type Column, Facts, Link } from '../parts.tsx'
-import {
-  atLeast,
-  Details,
-  listInput,
-  memberOr,
-  pathColumn,
-  PauseAll,
-  PauseButton,
-  ResourceList,
-  tabAt,
-} from './work-parts.tsx'
+import { atLeast, Details, listInput, pathColumn, PauseAll, PauseButton, ResourceList, tabAt } from './work-parts.tsx'
 
 type Queue = NonNullable<ResultOf<'workQueue'>>
 
@@ -22,7 +12,7 @@ const t = words(
   {
     queues: 'Queues',
     active: 'active',
-    noOwner: 'no owner',
+    noWorkers: 'no workers',
     ready: 'Ready',
     running: 'Running',
     waiting: 'Waiting',
@@ -41,7 +31,7 @@ const t = words(
   {
     queues: 'Colas',
     active: 'activa',
-    noOwner: 'sin propietario',
+    noWorkers: 'sin trabajadores',
     ready: 'Listas',
     running: 'En curso',
     waiting: 'En espera',
@@ -64,9 +54,9 @@ const pauseMs = 2_000
 const facts: readonly Column<Queue>[] = [
   {
     title: terms.state,
-    cell: ({ isPaused, owner }) => {
+    cell: ({ isPaused, hasWorkers }) => {
       if (isPaused) return <Badge tone="quiet">{terms.paused}</Badge>
-      return owner === undefined ? <Badge tone="warning">{t.noOwner}</Badge> : <Badge tone="good">{t.active}</Badge>
+      return hasWorkers ? <Badge tone="good">{t.active}</Badge> : <Badge tone="warning">{t.noWorkers}</Badge>
     },
   },
   ...(['ready', 'running', 'waiting', 'failed'] as const).map((state) => ({
@@ -83,7 +73,6 @@ const facts: readonly Column<Queue>[] = [
     cell: ({ oldestWaitMs, cutStates }) =>
       oldestWaitMs === undefined ? '–' : `${cutStates.includes('ready') ? '≥ ' : ''}${duration(oldestWaitMs)}`,
   },
-  { title: terms.owner, cell: ({ owner }) => memberOr(owner) },
 ]
 
 export function QueuesTab(): JSX.Element {

@@ -1,24 +1,16 @@
 /** What tools may read of queues. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
 import type { Address } from '../../../base/identifiers.ts'
 import { signalSource } from '../../../base/signal.ts'
-import { fromUtf8 } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
-import { decodeRow, type RowTable, tableById } from '../../../store/rows.ts'
+import { decodeRow, tableById } from '../../../store/rows.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
+import { readRunnerRow } from '../runs/client.ts'
 import { type JobPlacement, queuePrefixOf, quotedAt, readyPrefixOf } from '../runs/state/queue-rows.ts'
 import type { QueueCounts, QueueOptions } from '../types.ts'
 import { describeQueue, type ListedQueue } from './client.ts'
-import {
-  ownerKeyOf,
-  pagesOfQueues,
-  readySinceMs,
-  registryPrefix,
-  runsOfJobKey,
-  settingKeyOf,
-  unfinishedStates,
-} from './rows.ts'
+import { pagesOfQueues, readySinceMs, registryPrefix, runsOfJobKey, settingKeyOf, unfinishedStates } from './rows.ts'
 import { askForTally, countRow, noJobs } from './tally.ts'
 import { beyond } from '../../../kernel/engine-rows.ts'
 
@@ -142,7 +134,8 @@ function countsOf(listings: readonly Pick<Listing, 'entries'>[]): QueueCounts {
 
 export const queueTable = tableById(registryPrefix)
 
-export const queueOwnerTable: RowTable<{ readonly id: string; readonly owner: Address }> = {
-  prefix: ownerKeyOf(''),
-  read: ({ key, value }) => ({ id: key.slice(ownerKeyOf('').length), owner: fromUtf8(value) as Address }),
+/** Tells by a queue's id whether the member has code that is not limited to other queues. */
+export async function queuesServedBy(engine: Engine, member: Address): Promise<(id: string) => boolean> {
+  const { modules = [], limits = {} } = (await readRunnerRow(engine, member)) ?? {}
+  return (id) => modules.some((module) => limits[module]?.queues?.includes(id) !== false)
 }
