@@ -6,5 +6,5 @@ import { controlsScenario } from './controls.ts'
 
 it('messages of starts, tokens, triggers and the rates of groups hold under every kind of fault', slow, async () => {
   const counts = new Map<string, number>()
-  await assertHolds(controlsScenario('right', counts), 12, counts, ['messages', 'token', 'triggers', 'owner lost'])
+  await assertHolds(controlsScenario('right', counts), 12, counts, ['messages', 'token', 'triggers', 'worker replaced'])
 })

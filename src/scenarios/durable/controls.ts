@@ -2,7 +2,7 @@
  * The scenario `controls`: starts with messages, tokens and debounced starts, while members and the engine fail.
  *
  * The function that takes messages returns after each, so that many of them race with the end of its run. Afterwards the
- * director removes the owner of a queue with a rate for each group.
+ * director replaces a worker of a queue with a rate for each group.
  */
 import { assert } from '../../base/assert.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
@@ -17,7 +17,7 @@ const ratedQueue = '/queues/tenants'
 const ratePerGroup = { calls: 1, perMs: 80_000 }
 const finishMsMax = 120_000
 const settleMs = 15_000
-/** Between a hand-out and the beginning of its job, when nothing fails. */
+/** Between a claim and the beginning of its job, when nothing fails. */
 const latencyMsMax = 2_000
 const pollMs = 300
 
@@ -55,7 +55,7 @@ class ControlsRun extends SystemRun {
     await this.runClients({ perMember: 1, gapMsMax: 2_000 }, async () => void clients.push(this.pick(uses)()))
     await world.calm()
     await this.#within('progress', 'a client is still busy', Promise.all(clients), 2)
-    if (!this.#isGivenUp) await this.#removeOwner()
+    if (!this.#isGivenUp) await this.#replaceWorker()
   }
 
   #moduleOn({ clock, durableStep }: ModuleSurroundings): Work {
@@ -126,8 +126,8 @@ class ControlsRun extends SystemRun {
     this.count('triggers')
   }
 
-  /** A new owner reads the recent starts by its own wall clock. */
-  async #removeOwner(): Promise<void> {
+  /** A new worker reads the recent starts by its own wall clock. */
+  async #replaceWorker(): Promise<void> {
     const { world } = this
     if (world.names.length < 2 || world.faults.some(({ kind }) => kind.startsWith('clock-'))) return
     // Leases that faults have weakened end now or never.
@@ -140,8 +140,9 @@ class ControlsRun extends SystemRun {
           .start(''),
       )
     await this.#until('progress', 'the first job of a group has not begun', () => this.#notedAtMs.length > 0)
-    const { owner = 'm1' } = await this.insist((system) => system.queue(ratedQueue).describe())
-    world.crash(owner)
+    const victim = this.pick(world.names)
+    world.crash(victim)
+    await world.restart(victim)
     await this.#until('progress', 'the second job of a group has not begun', () => this.#notedAtMs.length > 1)
     const [firstMs = 0, secondMs = Infinity] = this.#notedAtMs
     const spanMs = secondMs - firstMs
@@ -150,7 +151,7 @@ class ControlsRun extends SystemRun {
       'group-rate',
       `two jobs of a group began within ${spanMs} ms`,
     )
-    this.count('owner lost')
+    this.count('worker replaced')
   }
 
   async #until(claim: string, otherwise: string, holds: () => boolean): Promise<void> {

@@ -70,7 +70,7 @@ class DurableRun extends SystemRun {
   protected async direct(): Promise<void> {
     const { world } = this
     const clients: Promise<void>[] = []
-    // Not with every seed, since such offers also rescue a run that the dispatcher has forgotten.
+    // Not with every seed, since such offers also rescue a run that the workers have overlooked.
     if (world.random.below(3) === 0) clients.push(world.on('m1', (system) => this.#offerToAll(system)).catch(tolerate))
     await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => void clients.push(this.#use(this.#drawTask())))
     await world.calm()
@@ -89,13 +89,14 @@ class DurableRun extends SystemRun {
     return { work }
   }
 
-  /** Plays a second dispatcher with an outdated view, which must be harmless. */
+  /** Refers runs to all workers, whatever their state, which must be harmless. */
   async #offerToAll(system: System): Promise<void> {
     const { runners } = system.internals
     await runners.start()
     while (this.world.nowMs < this.world.durationMs) {
-      for (const { client } of runners.all()) client.take([...this.#open.keys()], { timeoutMs: 1_000 }).catch(tolerate)
-      await system.sleep(system.random.below(retryDelayMs))
+      for (const { client } of runners.all())
+        for (const run of this.#open.keys()) client.takeOver(run, { timeoutMs: 1_000 }).catch(tolerate)
+      await system.sleep(system.random.below(2_000))
     }
   }
 
@@ -218,12 +219,21 @@ class DurableRun extends SystemRun {
     const second = await this.#expectEndless('began', (process) => process !== first)
     if (second === undefined) return
     this.count(`taken over after ${loss}`)
-    const wasAborted = this.#endless('aborted').includes(owner.internals.member.address)
-    if (loss === 'engine-unreachable' && owner.internals.member.engine.isRemote === true)
-      world.expect(wasAborted, 'one-owner', `${second} took over before the step on ${first} was aborted`)
     heal?.()
+    if (loss === 'engine-unreachable') await this.#expectStop(owner)
     if (await this.#expectEnd([...clients, this.#cancel('moved')]))
       await this.#expectEndless('aborted', (process) => process === second)
+  }
+
+  /** A worker that was cut off goes on until it hears of the loss. Its life may then end before its step sees the signal. */
+  async #expectStop({ name, internals: { member } }: System): Promise<void> {
+    await this.world.sleep(retryDelayMs)
+    const hasStopped = member.endError !== undefined || this.#endless('aborted').includes(member.address)
+    this.world.expect(
+      hasStopped,
+      'one-owner',
+      `${name} reaches the engine again, and goes on with a run that it has lost`,
+    )
   }
 
   async #lose(member: string, loss: (typeof losses)[number]): Promise<(() => void) | undefined> {

@@ -2,11 +2,10 @@
 import { it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
 import { assertHolds } from '../fixtures/swarm.ts'
-import { queuesScenario } from './queues.ts'
+import { losses, queuesScenario } from './queues.ts'
 
 it('queues keep their jobs and their limits under every kind of fault', slow, async () => {
   const counts = new Map<string, number>()
-  const losses = ['process', 'machine', 'close', 'pause'].map((loss) => `owner lost by ${loss}`)
   await assertHolds(queuesScenario('right', counts), 20, counts, [
     'plain',
     'steps',

@@ -2,7 +2,7 @@
  * The scenario `queues`: jobs are added, delayed and retried, and their queue is paused, while members and the engine fail.
  *
  * A member that has lost a job may still be executing it. So under faults, the limits are judged only on the executions
- * that gave a job its result. Afterwards the director removes the owner of two busy queues, and judges every execution.
+ * that gave a job its result. Afterwards the director replaces a busy worker or stops the engine, and judges every execution.
  *
  * A third queue has `keepSlot`. Its jobs count from the first time that they began to the first time that they ended.
  */
@@ -19,9 +19,11 @@ const queues = {
 } as const
 const keeping = { path: '/queues/keeping', concurrency: 2, perGroup: 1 } as const
 const shapes = ['plain', 'steps', 'failing once'] as const
+export const losses = ['process', 'machine', 'close', 'pause', 'outage'] as const
+const outageMs = 120_000
 const settleMs = 15_000
 const finishMsMax = 120_000
-/** Between a hand-out and the beginning of its job, when nothing fails. */
+/** Between a claim and the beginning of its job, when nothing fails. */
 const latencyMsMax = 2_000
 
 interface Job {
@@ -46,7 +48,7 @@ type Linger = (key: string, group: string | undefined, role: 'sleeper' | 'parent
 
 export const queuesScenario = scenarioFactory(() => QueuesRun, {
   name: 'queues',
-  about: 'no acknowledged job is lost, limits hold across owners, and no job of a live member runs again',
+  about: 'no acknowledged job is lost, limits hold across workers, and no job of a live member runs again',
   members: 3,
   durationMs: 12_000,
 })
@@ -83,7 +85,7 @@ class QueuesRun extends SystemRun {
         clients.push(this.#use(this.#drawJob(), { priority: this.pick([0, 1, 1]), delayMs: this.pick([0, 0, 700]) }))
     })
     await world.calm()
-    if (await this.#expectEnd(clients)) await this.#removeOwner()
+    if (await this.#expectEnd(clients)) await this.#disturb()
     this.#checkSlots()
   }
 
@@ -192,7 +194,7 @@ class QueuesRun extends SystemRun {
     return hasEnded
   }
 
-  async #removeOwner(): Promise<void> {
+  async #disturb(): Promise<void> {
     const { world } = this
     if (world.names.length < 2) return
     // Leases that faults have weakened end now or never.
@@ -210,28 +212,39 @@ class QueuesRun extends SystemRun {
     await world.sleep(latencyMsMax)
     const begun = (path: Job['path']): Execution[] => this.#executions.slice(first).filter((each) => each.path === path)
     world.expect(begun('/queues/limited').length === 0, 'paused', 'a job began while its queue was paused')
-    const { owner = 'm1' } = await this.insist((system) => system.queue('/queues/limited').describe())
     await this.#steer('resume')
     await world.sleep(world.random.below(300))
-    const loss = this.pick(['process', 'machine', 'close', 'pause'])
-    // Half of the pauses report the member as blocked, which takes its queues away while it lives.
-    if (loss === 'pause') world.inject({ kind: loss, member: owner, atMs: 0, untilMs: 0.75 * latencyMsMax })
-    else if (loss === 'close') await world.on(owner, (system) => system.close({ timeoutMs: 100 }))
-    else world.crash(owner, loss)
+    const loss = this.pick(losses)
+    const victim = this.pick(world.names)
+    await this.#lose(victim, loss)
     if (!(await this.#expectEnd(clients))) return
-    this.count(`owner lost by ${loss}`)
+    this.count(loss)
     for (const [key, executions] of Map.groupBy(begun('/queues/limited'), (each) => each.key)) {
       const members = executions.map(({ member }) => member)
       world.expect(
-        members.slice(0, -1).every((member) => member === owner && loss !== 'pause'),
+        members.slice(0, -1).every((member) => member === victim && loss !== 'pause' && loss !== 'outage'),
         'once-while-live',
-        `${key} ran on ${members.join(', ')}, and ${owner} was lost by ${loss}`,
+        `${key} ran on ${members.join(', ')}, and ${victim} met this: ${loss}`,
       )
     }
     this.#checkRate(begun('/queues/rated').map(({ fromMs }) => fromMs))
   }
 
-  /** A new owner reads the recent starts by its own wall clock. */
+  /** The worker that takes the place of a lost one knows only what is stored. */
+  async #lose(member: string, loss: (typeof losses)[number]): Promise<void> {
+    const { world } = this
+    if (loss === 'pause') world.inject({ kind: loss, member, atMs: 0, untilMs: 0.75 * latencyMsMax })
+    else if (loss === 'outage') {
+      world.inject({ kind: 'engine-crash', atMs: 0, untilMs: outageMs })
+      await world.sleep(outageMs)
+    } else {
+      if (loss === 'close') await world.on(member, (system) => system.close({ timeoutMs: 100 }))
+      world.crash(member, loss === 'close' ? 'process' : loss)
+      await world.restart(member)
+    }
+  }
+
+  /** A new worker reads the recent starts by its own wall clock. */
   #checkRate(timesMs: readonly number[]): void {
     const { world } = this
     if (world.faults.some(({ kind }) => kind.startsWith('clock-'))) return

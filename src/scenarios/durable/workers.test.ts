@@ -2,10 +2,11 @@
 import { it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
 import { assertHolds } from '../fixtures/swarm.ts'
+import { incidents } from './fleet.ts'
 import { workersScenario } from './workers.ts'
 
 it('pauses, cancellations and limits are exact on workers with a concurrency', slow, async () => {
   const counts = new Map<string, number>()
-  const expected = ['kill', 'close', 'cut', 'paused', 'cancelled', 'cancelled too late', 'debounced']
+  const expected = ['kill', 'close', 'cut', 'paused', 'cancelled', 'cancelled too late', 'debounced', ...incidents]
   await assertHolds(workersScenario('right', counts), 20, counts, expected)
 })

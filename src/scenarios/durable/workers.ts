@@ -3,13 +3,15 @@
  * debounced starts and changes of concurrency. Each beginning of a job is checked against a model of what has resolved.
  *
  * Under the script's faults a member may go on with a job that it has lost, so the first round only checks that nothing is
- * lost. The second is judged exactly, while the director cuts the network and removes an owner. The third checks the order.
+ * lost. The second is judged exactly, while the director cuts the network and removes a worker. The third checks the order,
+ * and the fourth is in `fleet.ts`.
  */
 import { recoverWith } from '../../base/cardumen-error.ts'
 import type { StartOptions } from '../../services/durable/runs/client.ts'
 import { defineWork, type ServedWork } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
+import { Fleet, incidents } from './fleet.ts'
 
 const queues = {
   '/queues/plain': {},
@@ -36,6 +38,8 @@ export const workersScenario = scenarioFactory(() => WorkersRun, {
   name: 'workers',
   about: 'pauses, cancellations, limits, priorities and debounce are exact on workers with a concurrency',
   members: 3,
+  // Only a remote engine leaves a worker in doubt about its lease.
+  hosts: 2,
   durationMs: 3_000,
 })
 
@@ -70,7 +74,21 @@ class WorkersRun extends SystemRun {
     this.#executions.length = 0
     this.#isExact = true
     await this.#race()
+    for (let count = 0; count < 3; count++) await this.#pauseBesideFrozen()
     await this.#checkOrder()
+    if (world.names.length > 1) await this.#playFleet()
+  }
+
+  async #playFleet(): Promise<void> {
+    const { world } = this
+    for (const name of world.names) {
+      if (this.#liveSystems().some((system) => system.name === name)) continue
+      world.crash(name)
+      await world.restart(name)
+    }
+    const incident = this.pick(incidents)
+    await new Fleet(world).play(incident)
+    this.count(incident)
   }
 
   async #execute(system: System, job: Job): Promise<void> {
@@ -117,15 +135,15 @@ class WorkersRun extends SystemRun {
 
   async #disturb(event: 'kill' | 'close' | 'cut'): Promise<void> {
     const { world } = this
-    const { owner = 'm1' } = await this.insist((system) => system.queue('/queues/limited').describe())
-    const others = world.names.filter((name) => name !== owner)
+    const victim = this.pick(world.names)
+    const others = world.names.filter((name) => name !== victim)
     this.count(event)
-    if (event === 'close') return await world.on(owner, (system) => system.close()).catch(tolerate)
+    if (event === 'close') return await world.on(victim, (system) => system.close()).catch(tolerate)
     if (event === 'kill') {
-      this.#killed = world.system(owner)
-      return world.crash(owner)
+      this.#killed = world.system(victim)
+      return world.crash(victim)
     }
-    const heal = world.partition([owner], others)
+    const heal = world.partition([victim], others)
     await world.sleep(3_000)
     heal()
   }
@@ -217,6 +235,25 @@ class WorkersRun extends SystemRun {
     this.count('paused')
   }
 
+  /** The other workers freeze while their claims may be on the way, and thaw before or after the pause stops waiting for them. */
+  async #pauseBesideFrozen(): Promise<void> {
+    const { world } = this
+    const path = '/queues/plain'
+    const [caller, ...others] = this.#liveSystems()
+    if (caller === undefined) return
+    const jobs = Array.from({ length: 6 }, () => this.#drawJob(path, 3))
+    await world.on(caller.name, (system) => Promise.all(jobs.map((job) => this.#start(system, 'quick', job))))
+    const untilMs = this.pick([300, 1_500])
+    for (const { name } of others) world.inject({ kind: 'pause', member: name, atMs: 5 * world.random.next(), untilMs })
+    await world.sleep(5)
+    await world.on(caller.name, (system) => system.queue(path).pause())
+    this.#paused.add(path)
+    await world.sleep(untilMs)
+    this.#paused.delete(path)
+    await this.insist((system) => system.queue(path).resume())
+    await this.#expectEnd(jobs.map(({ key }) => this.#isDone(key)))
+  }
+
   /** A start that is repeated after an error counts as another, so each try has its own arguments. */
   async #debounce(path: Path): Promise<void> {
     const debounce = { key: `page-${++this.#jobs}`, periodMs: this.pick([0, 10]) }
@@ -237,7 +274,7 @@ class WorkersRun extends SystemRun {
   async #checkOrder(): Promise<void> {
     const { world } = this
     await world.sleep(settleMs)
-    const [worker, ...others] = this.systems().filter((system) => system.internals.member.endError === undefined)
+    const [worker, ...others] = this.#liveSystems()
     if (worker === undefined) return
     for (const other of others) await world.on(other.name, () => this.#servings.get(other)?.close())
     await world.on(worker.name, () => this.#servings.get(worker)?.setConcurrency(1))
@@ -269,6 +306,10 @@ class WorkersRun extends SystemRun {
       'turns',
       text,
     )
+  }
+
+  #liveSystems(): System[] {
+    return this.systems().filter((system) => system.internals.member.endError === undefined)
   }
 
   async #expectEnd(clients: readonly Promise<unknown>[]): Promise<boolean> {

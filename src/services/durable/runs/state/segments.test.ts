@@ -16,7 +16,7 @@ import { queuePrefixOf } from './queue-rows.ts'
 import { unfinishedJobs } from '../../queues/client.ts'
 import { writesOf } from './changes.ts'
 import { segmentJobsMax } from './segment-keys.ts'
-import { removalOf } from './segments.ts'
+import { removalOf, unpackingOf } from './segments.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 const keyOf = (item: number): string => `job-${String(item).padStart(3, '0')}`
@@ -186,6 +186,15 @@ describe('a segment', notQuick, () => {
       const later = await start(50)
       await queue.resume()
       assert.equal(await later.result({ timeoutMs: 10_000 }), 100)
+    }))
+
+  it('is not unpacked again over a job that was cancelled since it was read', () =>
+    play({}, async ({ engine, add }) => {
+      const [first] = await add(range(10), keyings.given)
+      const segment = await existingRun(engine, (await existingRun(engine, keyOf(0))).segment ?? '')
+      await first?.cancel()
+      await engine.transact(unpackingOf(segment))
+      assert.equal((await first?.describe())?.state, 'cancelled')
     }))
 
   it('waits for its delay as one row', () =>
