@@ -10,6 +10,7 @@ import type { Violation } from '../../src/simulator/scenario.ts'
 import { type Body, items } from './trials.ts'
 
 export interface Act extends Body {
+  readonly isOnSpare?: boolean
   /** Statements that must not take effect from now on, in this attempt of the job. */
   readonly undoes?: readonly string[]
   /** Statements that have lost a race, and must not begin from now on. */
@@ -21,7 +22,7 @@ export interface Entry extends Act {
   readonly run: number
   readonly label: string
   readonly key: string
-  /** The life of the worker. */
+  /** The life of the worker, or 0 on the spare one. */
   readonly life: number
   readonly jobAttempt: number
   readonly attempt: number
@@ -46,7 +47,8 @@ export class Ledger {
     const { key, attempt, signal } = context
     // A child counts its own attempts, so it takes the number from its parent's entries.
     const jobAttempt = Math.max(step.run.attempt, this.entries.findLast((each) => each.run === run)?.jobAttempt ?? 1)
-    const entry: Entry = { ...act, run, label, key, life: this.life, jobAttempt, attempt }
+    const life = act.isOnSpare === true ? 0 : this.life
+    const entry: Entry = { ...act, run, label, key, life, jobAttempt, attempt }
     const isFailing = failsNow(entry, step.run.attempt)
     this.#onBegin(entry)
     if (act.durationMs !== undefined) await wait(act.durationMs, act.ignoresSignal === true ? undefined : signal)

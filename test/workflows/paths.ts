@@ -1,6 +1,6 @@
 /**
  * Plays a trial on each path by which a function can be executed, and reports how its runs have ended. The paths of
- * production use a simulated world, with a worker that crashes and a client that does not.
+ * production use a simulated world, with a worker that crashes and a client that does not. The client may be a spare worker.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
@@ -16,7 +16,7 @@ import type { World } from '../../src/simulator/members/world.ts'
 import { nodeSurroundings } from '../../src/simulator/node/surroundings.ts'
 import { testRun } from '../../src/testing/test-run.ts'
 import { Ledger, type Wait } from './ledger.ts'
-import { compile, type Functions, type Launch, type Release } from './source.ts'
+import { compile, type Functions, type Launch, type Outside, type Release } from './source.ts'
 import { editedIn, flat, type Incident, isBreaking, type Trial } from './trials.ts'
 
 export const paths = ['by name', 'in a module', 'as a job', 'under testRun'] as const
@@ -45,8 +45,9 @@ const url = 'file:///simulated/flows.ts'
 const pollMs = 1_000
 /** Longer than a commit and the messages that follow it. */
 const closeCallMs = 100
-/** Longer than any program takes. */
-const hangMs = 300_000
+const outageMs = 120_000
+/** Longer than any program takes, with its outages. */
+const hangMs = 300_000 + 2 * outageMs
 /** Longer than a body that ignores its signal. */
 const afterwardsMs = 3_500
 const endedStates: readonly RunState[] = ['done', 'failed', 'cancelled', 'stopped']
@@ -64,9 +65,9 @@ function messagesOf({ program }: Trial): string[] {
   return receivers.map(({ name }) => name)
 }
 
-function functionsOf({ program }: Trial, release: Release, ledger: Ledger, wait: Wait, launch: Launch): Functions {
+function functionsOf({ program }: Trial, release: Release, act: Outside['act'], launch: Launch): Functions {
   let draws = 0
-  return compile(program, release, { act: (...args) => ledger.act(wait, ...args), launch, random: () => ++draws })
+  return compile(program, release, { act, launch, random: () => ++draws })
 }
 
 class Simulation implements Played {
@@ -88,7 +89,9 @@ class Simulation implements Played {
       {
         name: 'workflow',
         members: ['client', 'worker'],
-        program: (system) => (system.name === 'worker' ? this.#serve(system) : undefined),
+        // Only a remote engine leaves a worker in doubt about its lease.
+        hosts: this.#trial.incidents.some(({ kind }) => kind === 'outage') ? 1 : undefined,
+        program: (system) => (system.name === 'worker' || this.#hasSpare ? this.#serve(system) : undefined),
         modules: { 'flows.ts': ({ clock }) => ({ ...this.#functions(clock) }) },
       },
       (world) => world.on('client', (system) => this.#direct(world, system)),
@@ -102,19 +105,27 @@ class Simulation implements Played {
     return this.#trial.isPinned === true && this.#path !== 'in a module'
   }
 
+  get #hasSpare(): boolean {
+    return this.#trial.hasSpare === true && this.#path !== 'in a module'
+  }
+
   async #serve(system: System): Promise<void> {
     if (this.#hasRelease2 || this.#trial.statesRelease === true)
       system.internals.versions.release = String(this.#release)
     if (this.#path === 'in a module') return void (await system.offerRun({ threads: 1 }))
-    const functions = this.#functions(system.clock)
+    const isSpare = system.name === 'client'
+    const functions = this.#functions(system.clock, isSpare)
     if (this.#isPinned) pinned(functions.main)
-    await system.serve(defineWork('flows', functions))
+    const options = isSpare ? { concurrency: 3, queues: ['/queues/other'] } : { concurrency: this.#trial.concurrency }
+    await system.serve(defineWork('flows', functions), options)
   }
 
-  #functions(clock: Clock): Functions {
+  #functions(clock: Clock, isOnSpare = false): Functions {
     const wait: Wait = (durationMs, signal) => sleep(clock, durationMs, signal)
     const launch: Launch = ({ system, key }) => this.#open(system).neighbour.with({ key })()
-    return functionsOf(this.#trial, this.#release, this.ledger, wait, launch)
+    const act: Outside['act'] = (context, run, label, body) =>
+      this.ledger.act(wait, context, run, label, { ...body, isOnSpare })
+    return functionsOf(this.#trial, this.#release, act, launch)
   }
 
   #open(system: System): WorkClient<Functions> {
@@ -145,6 +156,7 @@ class Simulation implements Played {
     for (const { kind, afterMs } of incidents) {
       await world.sleep(afterMs)
       if (kind === 'cancel') await this.#cancel(world, run, ending)
+      else if (kind === 'outage') await this.#stopEngine(world)
       else await this.#restart(world, kind, run, ending)
     }
     if (this.#isPinned && ending.deployment !== undefined) await this.#cancel(world, run, ending)
@@ -158,8 +170,9 @@ class Simulation implements Played {
 
   async #start(system: System, count: number): Promise<void> {
     const { main, neighbour } = this.#open(system)
-    const queue = this.#path === 'as a job' ? system.queue('/queues/flows') : undefined
-    const { attempts, hasNeighbour } = this.#trial
+    const { attempts, hasNeighbour, concurrency } = this.#trial
+    const limits = concurrency === undefined ? {} : { concurrency }
+    const queue = this.#path === 'as a job' ? system.queue('/queues/flows', limits) : undefined
     const options = { key, ...(attempts > 1 && { attempts }), ...(count > 1 && { replace: 'ended' as const }) }
     await queue?.pause()
     await Promise.all([
@@ -175,6 +188,13 @@ class Simulation implements Played {
     // The run may end by itself before the request reaches its function.
     await world.sleep(closeCallMs)
     if (!['done', 'failed'].includes((await run.describe()).state)) ending.isCancelled = true
+  }
+
+  /** The worker keeps its life, so no body may begin again. */
+  async #stopEngine(world: World): Promise<void> {
+    this.ledger.history.push('the engine has an outage')
+    world.inject({ kind: 'engine-crash', atMs: 0, untilMs: outageMs })
+    await world.sleep(outageMs + pollMs)
   }
 
   async #restart(world: World, kind: Incident['kind'], run: RunHandle, ending: Ending): Promise<void> {
@@ -209,7 +229,10 @@ async function playUnderTest(trial: Trial): Promise<Played> {
     ledger.expect(false, 'program', `unhandled rejection: ${messageOf(error)}`),
   )
   const pause = (): Promise<void> => nextTurn()
-  const { main } = defineWork('flows', functionsOf(trial, 1, ledger, pause, pause))
+  const { main } = defineWork(
+    'flows',
+    functionsOf(trial, 1, (...args) => ledger.act(pause, ...args), pause),
+  )
   const system = {
     runs: { get: (to: string) => ({ send: (name: string, value: unknown) => run.send(name, value, { to }) }) },
   }

@@ -35,8 +35,8 @@ export interface Statement extends Body {
 }
 
 export interface Incident {
-  /** The first `crash` or `shutdown` deploys release 2, if the program has one. */
-  readonly kind: 'crash' | 'shutdown' | 'cancel'
+  /** The first `crash` or `shutdown` deploys release 2, if the program has one. An `outage` stops the engine. */
+  readonly kind: 'crash' | 'shutdown' | 'cancel' | 'outage'
   /** The time since the start, or since the incident before. */
   readonly afterMs: number
 }
@@ -46,6 +46,10 @@ export interface Trial {
   readonly incidents: readonly Incident[]
   /** The attempts of the job. */
   readonly attempts: number
+  /** The slots of a worker that serves the functions by name, and those of the queue. */
+  readonly concurrency?: number | undefined
+  /** A second worker, which never fails, has three slots and takes no jobs from the queue. */
+  readonly hasSpare?: boolean
   /** A second run follows under the same key, without incidents. */
   readonly reusesKey?: boolean
   /** A job that calls `Promise.race` begins in the same turn. */
@@ -127,12 +131,14 @@ export const trials: fc.Arbitrary<Trial> = fc
   .record({
     program: some(mixOf([6, simple], [3, guarded(simple)], [1, guarded(guarded(simple))]), 1, 4),
     deployment: incidentOf('crash', 'crash', 'shutdown'),
-    incidents: fc.array(incidentOf('crash', 'shutdown', 'cancel'), { maxLength: 2 }),
+    incidents: fc.array(incidentOf('crash', 'shutdown', 'cancel', 'outage'), { maxLength: 2 }),
     attempts: fc.constantFrom(1, 2),
     reusesKey: oneIn(6),
     hasNeighbour: oneIn(3),
     statesRelease: oneIn(2),
     isPinned: oneIn(10),
+    concurrency: fc.constantFrom(undefined, 1, 1, 2),
+    hasSpare: oneIn(3),
   })
   .map(({ deployment, ...trial }) => {
     const isEdited = editedIn(trial.program) !== undefined
@@ -150,6 +156,10 @@ function normalised(drawn: Trial): Trial {
     edit: each === first ? each.edit : undefined,
   })
   const trial = { ...drawn, program: drawn.program.map(named) }
+  // A body that awaits another run keeps its slot meanwhile.
+  if (trial.concurrency === 1 && flat(trial.program).some(({ kind }) => kind === 'launch')) trial.concurrency = 2
+  // The spare worker would keep release 1 alive.
+  if (first !== undefined) trial.hasSpare = false
   // A further attempt drops the record of a failed step, which can then be removed or renamed.
   const mayLoseRecord = first?.timeoutMs !== undefined || (first?.kind === 'step' && first.fails !== undefined)
   if (isBreaking(first) && mayLoseRecord) return { ...trial, attempts: 1 }
@@ -159,11 +169,14 @@ function normalised(drawn: Trial): Trial {
 
 /** The trials that are one step simpler. fast-check's own shrinking cannot replace a statement with its block. */
 export function simplerThan(trial: Trial): Trial[] {
-  const flags = (['reusesKey', 'hasNeighbour', 'statesRelease', 'isPinned'] as const).filter((flag) => trial[flag])
+  const flags = (['reusesKey', 'hasNeighbour', 'statesRelease', 'isPinned', 'hasSpare'] as const).filter(
+    (flag) => trial[flag],
+  )
   return [
     ...simplerBlocks(trial.program).map((program) => ({ program })),
     ...trial.incidents.map((_, index) => ({ incidents: trial.incidents.toSpliced(index, 1) })),
     ...(trial.attempts > 1 ? [{ attempts: 1 }] : []),
+    ...(trial.concurrency === undefined ? [] : [{ concurrency: undefined }]),
     ...flags.map((flag) => ({ [flag]: false })),
   ].map((change) => normalised({ ...trial, ...change }))
 }
