@@ -25,9 +25,9 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   },
   {
     name: 'controls-group-rate-forgotten',
-    breaks: 'A new owner gives every group its full rate.',
+    breaks: 'A new worker gives every group its full rate.',
     file: 'src/services/durable/queues/group-rates.ts',
-    find: '(await this.#read(group))',
+    find: 'startsIn(entry, this.#member.clock)',
     replace: '[]',
   },
 ]

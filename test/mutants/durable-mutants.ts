@@ -3,18 +3,11 @@ import type { Mutant } from './mutant.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
-    name: 'durable-start-told-before-written',
-    breaks: 'A start is acknowledged before it is committed.',
-    file: 'src/services/durable/runs/owner/run-table.ts',
-    find: 'return (await claiming) !== undefined',
-    replace: 'return isNew || (await claiming) !== undefined',
-  },
-  {
     name: 'durable-start-in-doubt-acknowledged',
-    breaks: 'A start whose owner did not answer is acknowledged.',
-    file: 'src/services/durable/runs/client.ts',
-    find: "reportAs(member, 'ask a worker to start a run', anyOutage)",
-    replace: '() => true',
+    breaks: 'A start that the engine did not answer is acknowledged.',
+    file: 'src/services/durable/runs/start/starter.ts',
+    find: 'return committed',
+    replace: 'return committed.catch(() => ({ succeeded: true, wasInDoubt: true, reads: [] }))',
   },
   {
     name: 'durable-start-overwrites',
@@ -34,15 +27,15 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-claim-in-doubt-dropped',
     breaks: 'A member owns a run without knowing it, because the answer to its claim was lost.',
     file: 'src/services/durable/runs/owner/run-table.ts',
-    find: "if (!isCardumenError(error) || error.executed === 'no') throw error",
-    replace: 'throw error',
+    find: 'if (!this.#isOwn(run)) continue',
+    replace: 'if (!succeeded) continue',
   },
   {
     name: 'durable-taken-from-the-living',
     breaks: 'A run is taken from an owner whose lease has not ended.',
-    file: 'src/services/durable/runs/owner/run-table.ts',
-    find: "[{ kind: 'absent', key: runnerKeyOf(state.owner) }]",
-    replace: '[]',
+    file: 'src/services/durable/runs/owner/upkeep.ts',
+    find: 'runners.known(owner) !== undefined || (await engine.get(runnerKeyOf(owner))) !== undefined',
+    replace: 'owner === this.#context.member.address',
   },
   {
     name: 'durable-write-unfenced',
@@ -52,11 +45,11 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     replace: 'this.context.member.ownership.transact(\n      { conditions',
   },
   {
-    name: 'durable-orphans-offered-once',
-    breaks: 'A run whose take-over failed is not offered again.',
-    file: 'src/services/durable/runs/owner/dispatcher.ts',
-    find: 'if (found === 0) return',
-    replace: 'return',
+    name: 'durable-orphans-sought-once',
+    breaks: 'Only a new senior looks for the runs of lost workers.',
+    file: 'src/services/durable/runs/owner/upkeep.ts',
+    find: 'if (this.#senior === undefined) this.#becomeSenior()',
+    replace: 'if (this.#senior !== undefined) return\n    this.#becomeSenior()',
   },
   {
     name: 'durable-recorded-before-written',
@@ -133,7 +126,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-cancel-not-passed-on',
     breaks: 'A cancellation does not reach a running step.',
     file: 'src/services/durable/runs/owner/relay.ts',
-    find: "if (record.isCancelAsked) execution.cancel('cancelled')",
+    find: "if (this.#record.isCancelAsked) execution.cancel('cancelled')",
     replace: '',
   },
   {

@@ -11,10 +11,10 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   },
   {
     name: 'standstill-damaged-job-stays-first',
-    breaks: 'A damaged job returns to the head of its queue.',
-    file: 'src/services/durable/queues/owner.ts',
-    find: 'refused.length > 0',
-    replace: 'false',
+    breaks: 'A damaged job stays at the head of its queue.',
+    file: 'src/services/durable/queues/claimer.ts',
+    find: 'this.#onStale(ready)',
+    replace: 'ready.notBeforeMs = Infinity',
   },
   {
     name: 'standstill-restored-run-forgotten',
@@ -27,8 +27,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'standstill-deadline-not-indexed',
     breaks: 'A job in a paused queue outlives its deadline.',
     file: 'src/services/durable/runs/state/changes.ts',
-    find: '[deadlineKeyOf, incompatibleKeyOf]',
-    replace: '[incompatibleKeyOf]',
+    find: '[deadlineKeyOf, incompatibleKeyOf,',
+    replace: '[incompatibleKeyOf,',
   },
   {
     name: 'standstill-cleanup-waits-in-queue',
