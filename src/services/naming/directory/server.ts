@@ -106,7 +106,9 @@ export class DirectoryServer {
       await store.write([], [rootWrite(served.capabilityFor(rootObject))])
     } catch (error) {
       const again = (): void =>
-        void this.#storeRoot().catch(reportAs(this.#member, 'store the capability of the root', ['engine-failed']))
+        void this.#storeRoot().catch(
+          reportAs(this.#member, 'store the capability of the root', ['engine-failed', 'address-unknown']),
+        )
       if (isCardumenError(error, 'engine-failed') && this.#member.endError === undefined)
         this.#member.clock.after(storeRetryDelayMs, again, { background: true })
       throw error
