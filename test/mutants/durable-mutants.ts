@@ -3,11 +3,11 @@ import type { Mutant } from './mutant.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
-    name: 'durable-start-in-doubt-acknowledged',
-    breaks: 'A start that the engine did not answer is acknowledged.',
+    name: 'durable-start-told-before-written',
+    breaks: 'A start is acknowledged before it is committed.',
     file: 'src/services/durable/runs/start/starter.ts',
     find: 'return committed',
-    replace: 'return committed.catch(() => ({ succeeded: true, wasInDoubt: true, reads: [] }))',
+    replace: 'committed.catch(() => undefined)\n      return { succeeded: true, wasInDoubt: true, reads: [] }',
   },
   {
     name: 'durable-start-overwrites',

@@ -14,6 +14,8 @@ const backlogs = { open: 20, none: 14, narrow: 5, grouped: 8 } as const
 const sources = Object.keys(backlogs) as Source[]
 const slotsMax = 3
 const outageMs = 120_000
+/** One body outlasts a lease. */
+const longJobMs = 15_000
 /** Shorter than a lease. */
 const freezeMs = 4_000
 /** Workers may reorder jobs by half a second, and a claim takes a moment. */
@@ -83,7 +85,8 @@ export class Fleet {
   }
 
   async #add(system: System, source: Source, group: string | undefined, priority: 0 | 1): Promise<void> {
-    const durationMs = 600 + this.#world.random.below(1_400)
+    const isLong = source === 'narrow' && this.#jobs.every((job) => job.source !== source)
+    const durationMs = isLong ? longJobMs : 600 + this.#world.random.below(1_400)
     const job: Job = { number: this.#jobs.length, source, group, priority, durationMs }
     this.#jobs.push(job)
     const options = source === 'none' ? {} : { queue: system.queue(pathOf(source), queues[source]), group, priority }
