@@ -1,16 +1,17 @@
 /** What an ordinary program or operator can do to an open SQLite file, after https://sqlite.org/howtocorrupt.html. */
 import assert from 'node:assert/strict'
-import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { copyFileSync, existsSync, linkSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
-import { lockState } from '../../src/engines/sqlite/backup.ts'
+import { backUpState, lockState, restoreState } from '../../src/engines/sqlite/backup.ts'
 import { compactionMs } from '../../src/engines/sqlite/bounds.ts'
 import { Compaction } from '../../src/engines/sqlite/compaction.ts'
 import { Connection } from '../../src/engines/sqlite/connection.ts'
+import { removeAbandonedLocks } from '../../src/engines/sqlite/outer-locks.ts'
 import { Room } from '../../src/engines/sqlite/room.ts'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
-import { stateFiles } from '../../src/engines/sqlite/state-folder.ts'
+import { identityOf, stateFiles } from '../../src/engines/sqlite/state-folder.ts'
 import { bytes, failsWith, textOf } from '../conformance/engine-assertions.ts'
 import { slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -88,6 +89,53 @@ describe('the state file', () => {
     await (await openSqliteEngine({ folder: folder.path })).close()
     assert.equal(readFileSync(join(folder.path, '.gitignore'), 'utf8'), '*\n')
     assert.equal(existsSync(join(folder.path, 'state.db-wal')), false)
+  })
+
+  it('is refused by a hard link while it is open', { skip: process.platform === 'win32' }, async () => {
+    using folder = temporaryFolder()
+    using other = temporaryFolder()
+    await using engine = await openSqliteEngine({ folder: folder.path })
+    linkSync(join(folder.path, 'state.db'), join(other.path, 'state.db'))
+    await failsWith(openSqliteEngine({ folder: other.path }), 'state-in-use')
+    await (await openSqliteEngine({ folder: folder.path })).close()
+    await engine.put('key', bytes('kept'))
+    await engine.close()
+    await using next = await openSqliteEngine({ folder: other.path })
+    assert.equal(await textOf(next, 'key'), 'kept')
+  })
+
+  it('is refused once a backup is copied over it, unless it was closed', async () => {
+    using folder = temporaryFolder()
+    const backup = join(folder.path, 'old.db')
+    await using engine = await openSqliteEngine({ folder: folder.path })
+    await engine.put('key', bytes('old'))
+    await backUpState(folder.path, backup)
+    await engine.put('key', bytes('new'))
+    copyFileSync(backup, join(folder.path, 'state.db'))
+    await failsWith(engine.put('key', bytes('lost')), 'state-damaged')
+    await engine.close()
+    await failsWith(openSqliteEngine({ folder: folder.path }), 'state-damaged')
+    await restoreState(backup, folder.path)
+    copyFileSync(backup, join(folder.path, 'state.db'))
+    await using holder = await EngineProcess.start(folder.path)
+    await holder.order({ kind: 'put', key: 'other', text: 'later' })
+    await holder[Symbol.asyncDispose]()
+    await using next = await openSqliteEngine({ folder: folder.path })
+    assert.deepEqual([await textOf(next, 'key'), await textOf(next, 'other')], ['old', 'later'])
+  })
+
+  it('leaves no locks of a killed process once it is gone', { skip: !existsSync('/dev/shm') }, async () => {
+    using folder = temporaryFolder()
+    const path = join(folder.path, 'state.db')
+    await using holder = await EngineProcess.start(folder.path)
+    const lock = `/dev/shm/cardumen-locks-${process.geteuid?.()}/${identityOf(path)}.presence`
+    await holder[Symbol.asyncDispose]()
+    assert.ok(existsSync(lock))
+    renameSync(path, `${path}.gone`)
+    await until(() => {
+      removeAbandonedLocks()
+      return !existsSync(lock)
+    })
   })
 
   it('loses a deleted value when its change is old enough', async () => {

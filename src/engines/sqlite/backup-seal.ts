@@ -14,6 +14,10 @@ const sealBytes = mark.length + 32
 const pageBytesMin = 512
 const pieceBytes = 1_048_576
 
+export function isSealedSize(sizeBytes: number): boolean {
+  return sizeBytes % pageBytesMin === sealBytes
+}
+
 /** The file must be closed, and have no log beside it. */
 export async function seal(path: string, options: CopyOptions = {}): Promise<void> {
   await using file = await open(path, 'r+')
@@ -32,7 +36,7 @@ export async function seal(path: string, options: CopyOptions = {}): Promise<voi
 export async function unseal(path: string): Promise<void> {
   await using file = await open(path, 'r+')
   const { size } = await file.stat()
-  if (size % pageBytesMin === sealBytes) await file.truncate(size - sealBytes)
+  if (isSealedSize(size)) await file.truncate(size - sealBytes)
 }
 
 /**
@@ -43,7 +47,7 @@ export async function checkSeal(path: string, options: CopyOptions = {}): Promis
   await using file = await open(path, 'r')
   const { size } = await file.stat()
   if (size % pageBytesMin === 0) return false
-  if (size % pageBytesMin !== sealBytes) throw new CardumenError('state-damaged', 'it was cut off, or is not a backup')
+  if (!isSealedSize(size)) throw new CardumenError('state-damaged', 'it was cut off, or is not a backup')
   const { buffer: found } = await file.read(Buffer.alloc(sealBytes), 0, sealBytes, size - sealBytes)
   if (found.equals(await sealOf(file, size - sealBytes, options))) return true
   throw new CardumenError('state-damaged', 'it does not match its SHA-256')

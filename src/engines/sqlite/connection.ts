@@ -10,10 +10,11 @@ import { errorOf, type Failure } from '../engine-thread.ts'
 import { openingTurnMsMax } from './bounds.ts'
 import { closeWithoutCopying, isFailedSyncMarked, recoverFromFailedSync } from './failed-sync.ts'
 import { currentPath, generationOf, removeSuperseded, vetoCopiesBefore } from './generations.ts'
-import { OuterLocks } from './outer-locks.ts'
+import { OuterLocks, removeAbandonedLocks } from './outer-locks.ts'
+import { checkLogBelongsTo, isOverwritten } from './overwriting.ts'
 import { isRecognised, lastRevisionOf, openForReading, openForWriting, readSystemId } from './schema.ts'
 import { isBusy } from './sqlite-failure.ts'
-import { identityOf, type StateFiles, syncFolder } from './state-folder.ts'
+import { identityOf, sizeOf, type StateFiles, syncFolder } from './state-folder.ts'
 
 type Access = 'read' | 'write'
 
@@ -22,6 +23,7 @@ interface OpenFile {
   readonly path: string
   readonly identity: string | undefined
   readonly logIdentity: string
+  readonly openedBytes: number
   readonly locks: OuterLocks
 }
 
@@ -140,11 +142,12 @@ export class Connection implements Disposable {
    */
   isLost(): boolean {
     try {
-      const modifiedMs = modifiedMsOf(this.path)
+      const found = statSync(this.path, { throwIfNoEntry: false })
       // Checked first, since a switch to a copy removes the log too.
       const hasLog = hasOwnLog(this.#file)
       if (this.#isReplaced()) return !this.#hasSuccessor()
-      if (hasLog) this.#modifiedMs = modifiedMs
+      if (found !== undefined && isOverwritten(this.#file.openedBytes, found.size)) return true
+      if (hasLog) this.#modifiedMs = found?.mtimeMs
       return !hasLog || !this.#isAlarmInPlace()
     } catch {
       return false
@@ -207,12 +210,13 @@ function openCurrent(files: StateFiles, access: Access): OpenFile {
     let database: DatabaseSync | undefined
     let file: OpenFile | undefined
     try {
+      locks.claimPath(path)
       database = access === 'write' ? openForWriting(path) : openForReading(path)
       // The first read opens the log, by its name.
       isRecognised(database, path)
       if (isInPlace()) {
         if (access === 'write' && generationOf(path) > 0) completeSwitch(files, path)
-        file = { database, path, identity, logIdentity: logIdentityOf(path), locks }
+        file = { database, path, identity, logIdentity: logIdentityOf(path), openedBytes: sizeOf(path), locks }
         return file
       }
     } catch (error) {
@@ -232,7 +236,8 @@ function closeFile(file: OpenFile, access: Access): void {
   using locks = file.locks
   attempt(() => {
     if (access === 'read' || !database.isOpen || identityOf(path) !== identity) return
-    if (!locks.leave() || !hasOwnLog(file)) closeWithoutCopying(database, path)
+    if (!locks.leave() || !hasOwnLog(file) || isOverwritten(file.openedBytes, sizeOf(path)))
+      closeWithoutCopying(database, path)
   })
   if (database.isOpen) database.close()
 }
@@ -265,10 +270,12 @@ export interface OpenState {
  * @throws SQLite's errors (busy only after `waitMs`); CardumenError `state-newer`, `state-damaged`, `state-unwritable`.
  */
 export async function openState(files: StateFiles, waitMs: number): Promise<OpenState> {
+  removeAbandonedLocks()
   const deadline = performance.now() + waitMs
   for (;;) {
     let connection: Connection | undefined
     try {
+      checkLogBelongsTo(currentPath(files) ?? files.database)
       if (isFailedSyncMarked(files)) recoverFromFailedSync(files)
       connection = await connectBetweenCommits(files)
       return { connection, systemId: readSystemId(connection.database) }

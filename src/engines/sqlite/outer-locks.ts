@@ -7,8 +7,18 @@
  *
  * They only add to SQLite's own locks. So they are left out where they cannot be created, and earlier releases still fit in.
  */
-import { lstatSync, mkdirSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import {
+  accessSync,
+  constants,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
 import { isBusy, unlessBusy } from './sqlite-failure.ts'
@@ -18,6 +28,8 @@ import { identityOf } from './state-folder.ts'
 const lockNames = ['write', 'checkpoint', 'presence'] as const
 type LockName = (typeof lockNames)[number]
 export type ExclusiveLock = Exclude<LockName, 'presence'>
+/** A symbolic link beside the locks, to the path by which the state file is in use. */
+const pathLink = 'path'
 
 export class OuterLocks implements Disposable {
   readonly #stateIdentity: string | undefined
@@ -29,6 +41,21 @@ export class OuterLocks implements Disposable {
   constructor(stateIdentity: string | undefined) {
     this.#stateIdentity = stateIdentity
     this.#open()
+  }
+
+  /** @throws CardumenError `state-in-use` if the file is in use by a hard link in another folder, which has its own log. */
+  claimPath(path: string): void {
+    if (this.#identity === undefined) return
+    const link = this.#stem + pathLink
+    if (isStale(link, this.#stateIdentity)) attempt(() => unlinkSync(link))
+    attempt(() => symlinkSync(path, link))
+    const claimed = attempt(() => readlinkSync(link))
+    if (claimed === undefined || isStale(link, this.#stateIdentity)) return
+    // One folder may be mounted in two places.
+    if (identityOf(dirname(claimed)) === identityOf(dirname(path))) return
+    throw new CardumenError('state-in-use', `${path} is a hard link of ${claimed}, which is open or was not closed.`, {
+      hint: 'Use that folder. To copy a system, use "cardumen backup" and "cardumen restore".',
+    })
   }
 
   tryTake(name: ExclusiveLock): boolean {
@@ -63,7 +90,8 @@ export class OuterLocks implements Disposable {
   }
 
   close(): void {
-    if (this.leave() && this.#isInPlace()) for (const name of lockNames) attempt(() => rmSync(this.#stem + name))
+    if (this.leave() && this.#isInPlace())
+      for (const name of [pathLink, ...lockNames]) attempt(() => unlinkSync(this.#stem + name))
     this.#closeFiles()
   }
 
@@ -117,6 +145,22 @@ export class OuterLocks implements Disposable {
   }
 }
 
+/** Removes what killed processes have left for state files that are gone. The next user of a file takes over its locks. */
+export function removeAbandonedLocks(): void {
+  const folder = lockFolder()
+  if (folder === undefined) return
+  for (const name of attempt(() => readdirSync(folder)) ?? []) {
+    const [identity, ending] = name.split('.')
+    if (ending === pathLink && isStale(join(folder, name), identity)) attempt(() => new OuterLocks(identity).close())
+  }
+}
+
+/** Whether the link exists, but no longer leads to that file. */
+function isStale(link: string, identity: string | undefined): boolean {
+  const path = attempt(() => readlinkSync(link))
+  return path !== undefined && attempt(() => identityOf(path)) !== identity
+}
+
 /** It ignores TMPDIR, on which processes may disagree. Windows needs none, since its locks belong to a handle. */
 function lockFolder(): string | undefined {
   const user = process.geteuid?.()
@@ -125,7 +169,10 @@ function lockFolder(): string | undefined {
     .map((parent) => join(parent, `cardumen-locks-${user}`))
     .find((folder) => {
       attempt(() => mkdirSync(folder, { mode: 0o700 }))
-      const found = attempt(() => lstatSync(folder))
+      const found = attempt(() => {
+        accessSync(folder, constants.W_OK)
+        return lstatSync(folder)
+      })
       return found?.isDirectory() === true && found.uid === user && (found.mode & 0o077) === 0
     })
 }

@@ -67,6 +67,11 @@ export function identityOf(file: string | number): string | undefined {
   return found && `${found.dev}:${found.ino}`
 }
 
+/** 0 if the file does not exist. */
+export function sizeOf(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.size ?? 0
+}
+
 function syncFoldersUpTo(folder: string, last: string): void {
   for (let at = folder; ; at = dirname(at)) {
     syncFolder(at)
