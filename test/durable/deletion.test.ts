@@ -9,6 +9,7 @@ import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.t
 import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { backUpState } from '../../src/engines/sqlite/backup.ts'
 import { backUpWithContents } from '../../src/node/hosts/moving/backup-contents.ts'
+import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -39,7 +40,8 @@ async function eraseOneOfTwo(system: System): Promise<void> {
       .open(shop)
       .order.with({ key: name, tags: [name] })
       .start(name, true)
-    await run.send('paid', name)
+    await run.send('unread', name.repeat(11_000))
+    await run.send('paid', name.repeat(12_000))
     await run.result()
   }
   assert.deepEqual(await system.runs.delete({ tag: 'erased-marker' }), { deleted: 6, kept: [] })
@@ -78,6 +80,19 @@ describe('runs.delete', () => {
     assert.equal(await (await system.open(mail).send.start('later')).result(), 'later')
   })
 
+  it('counts children in a dry run, and reports a fork', async () => {
+    await using box = new Sandbox()
+    await using system = await join({ home: box.home })
+    await system.serve(mail)
+    await system.serve(billing)
+    const run = await system.open(billing).bill.with({ key: 'source' }).start('all')
+    await run.result()
+    await (await run.fork('receipt', { key: 'copy' })).result()
+    const { stderr } = await box.run(['work', 'runs', 'source', '--purge', '--dry-run'])
+    assert.match(stderr, /would purge 2 runs, including 1 child run\./)
+    assert.deepEqual(await system.runs.delete('source'), { deleted: 2, kept: [{ key: 'copy', reason: 'fork' }] })
+  })
+
   it('says what it has kept, and refuses a filter that would select everything', async () => {
     using home = temporaryFolder()
     await using system = await join({ home: home.path })
@@ -85,7 +100,16 @@ describe('runs.delete', () => {
     await system.serve(shop)
     await (await system.open(mail).send.with({ key: 'common' }).start('all')).result()
     await (await system.open(shop).leave.with({ key: 'parent' }).start()).result()
-    for (const filter of [undefined, [], {}, { tag: undefined }, { tags: 'a' }, { prefix: '' }, { timeoutMs: 9_000 }])
+    for (const filter of [
+      undefined,
+      [],
+      {},
+      { tag: undefined },
+      { tags: 'a' },
+      { prefix: '' },
+      { prefix: [] },
+      { timeoutMs: 9_000 },
+    ])
       await assert.rejects(system.runs.delete(filter as RunFilter), { code: 'option-invalid' })
     const kept = [
       { key: 'common', reason: 'shared' },

@@ -6,7 +6,7 @@ import type { HostFile } from '../../node/hosts/host-file.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
 import { stateFolderOf } from '../../node/state-folder.ts'
 import { hostOf } from '../../node/join.ts'
-import { Deletion, describeRun, listRuns } from '../../services/durable/runs/read/inspect.ts'
+import { Deletion, type DeletionRules, describeRun, listRuns } from '../../services/durable/runs/read/inspect.ts'
 import type { KeptRun, RunFilter, RunSummary } from '../../services/durable/types.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -39,6 +39,11 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   }
   const scope = key === undefined ? filter : { prefix: key }
   const listed = options.dryRun === true || mayAsk(options) ? new Set<string>() : undefined
+  const mayDelete: DeletionRules['mayDelete'] = ({ key: each, row: { state } }, isChild) =>
+    isChosen({ key: each, state: state.kind, endedAtMs: 'atMs' in state ? state.atMs : 0 }) &&
+    (isChild || listed?.has(each) !== false)
+  const execute = (deletion: Deletion): Promise<void> =>
+    key === undefined ? deletion.deleteMatching(filter) : deletion.deleteKey(key)
   if (listed !== undefined) {
     for await (const run of listRuns(engine, scope)) {
       if ((key ?? run.key) !== run.key || run.endedAtMs === undefined || !isChosen(run)) continue
@@ -46,12 +51,15 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
       if (options.dryRun === true) print(options.json === true ? JSON.stringify(run) : oneLine(run.key))
       await outputDrained()
     }
+    const all = new Set(listed)
+    await execute(new Deletion(engine, { mayDelete, onWouldDelete: (each) => all.add(each) }))
+    const children = all.size > listed.size ? `, including ${counted(all.size - listed.size, 'child run')}` : ''
+    const amount = counted(all.size, 'run') + children
     if (options.dryRun === true) {
-      note(`This would purge ${counted(listed.size, 'run')}. Nothing was changed.`)
-      if (listed.size > 0) note('A purge also removes their ended children.')
+      note(`This would purge ${amount}. Nothing was changed.`)
       return exitCode.ok
     }
-    await confirmMany(`Purge ${counted(listed.size, 'run')}?`, listed.size)
+    await confirmMany(`Purge ${amount}?`, all.size)
   }
   let purged: number
   let kept: readonly KeptRun[]
@@ -59,13 +67,11 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     // Ctrl-C must not leave a run with half of its rows.
     using interruption = new Interruption()
     const deletion = new Deletion(engine, {
-      mayDelete: ({ key: each, row: { state } }, isChild) =>
-        isChosen({ key: each, state: state.kind, endedAtMs: 'atMs' in state ? state.atMs : 0 }) &&
-        (isChild || listed?.has(each) !== false),
+      mayDelete,
       isStopped: () => interruption.signal.aborted,
     })
     using _progress = setInterval(() => note(`Purged ${counted(deletion.result.deleted, 'run')} so far…`), noteEveryMs)
-    await (key === undefined ? deletion.deleteMatching(filter) : deletion.deleteKey(key))
+    await execute(deletion)
     purged = deletion.result.deleted
     kept = deletion.result.kept
     if (options.json === true) print(JSON.stringify({ purged }))
@@ -78,8 +84,12 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   }
   if (failed.size > 0) note(`Kept ${counted(failed.size, 'failed run')}; --state failed purges those.`)
   for (const [reason, runs] of Map.groupBy(kept, (run) => run.reason)) {
-    // A purge that only makes room is expected to leave unfinished runs.
-    if (reason === 'not-ended' && (key ?? filter.tag ?? filter.prefix ?? filter.text) === undefined) continue
+    // A purge that only makes room is expected to leave unfinished runs and forks.
+    if (
+      (reason === 'not-ended' || reason === 'fork') &&
+      (key ?? filter.tag ?? filter.prefix ?? filter.text) === undefined
+    )
+      continue
     const keys = runs.slice(0, keptShownMax).map((run) => oneLine(run.key))
     if (runs.length > keptShownMax) keys.push('…')
     note(`Kept ${counted(runs.length, 'run')} (${reason}): ${keys.join(', ')}`)

@@ -221,11 +221,11 @@ export interface RunDeletion {
   readonly kept: readonly KeptRun[]
 }
 
-/** A run that was selected for deletion, or is a child of one, and still exists. */
+/** A run that was selected for deletion, or is a child or fork of one, and still exists. */
 export interface KeptRun {
   readonly key: string
   /** `shared`: a child that another run or a program has started. `changed`: it kept changing during the deletion. */
-  readonly reason: 'not-ended' | 'shared' | 'unreadable' | 'changed'
+  readonly reason: 'not-ended' | 'shared' | 'fork' | 'unreadable' | 'changed'
 }
 
 /** Selects the runs that `runs.list` yields. */

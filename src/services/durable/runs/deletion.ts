@@ -6,6 +6,7 @@
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { checkOptionNames } from '../../../base/options.ts'
+import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import { type Engine, operationsPerTransactionMax, type Transaction } from '../../../platform/engine.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
 import type { Participant } from '../../../store/participant.ts'
@@ -16,6 +17,7 @@ import { isInRange, keyOfRun, pagesOfRuns } from './read/listing.ts'
 import { criteriaOf, matches } from './read/run-filter.ts'
 import { withStoredKey } from './read/short-keys.ts'
 import { readableJournal } from './state/children.ts'
+import { notedForks } from './state/fork-notes.ts'
 import { purgeRuns } from './state/retention.ts'
 import {
   countOfRuns,
@@ -23,15 +25,18 @@ import {
   generationOf,
   hasEnded,
   holderKeyOf,
+  inboxPrefixOf,
   isUnreadable,
   isUntouched,
   jobsOf,
   keysOfJobs,
   readableRunOf,
+  readInbox,
   readRun,
   runKeyOf,
   type StoredEntry,
   type StoredRun,
+  unlessUnreadable,
 } from './state/rows.ts'
 import { unpack } from './state/segments.ts'
 
@@ -41,11 +46,13 @@ const notCriteria: readonly string[] = ['signal', 'timeoutMs', 'redact']
 
 type RunTest = (run: StoredRun) => boolean
 
-interface DeletionRules {
+export interface DeletionRules {
   /** Spares the ended runs that it refuses. */
   readonly mayDelete?: (run: StoredRun, isChild: boolean) => boolean
   /** Ends the deletion between two groups of runs. */
   readonly isStopped?: () => boolean
+  /** Makes it a dry run, which deletes nothing. It may be called twice for one run. */
+  readonly onWouldDelete?: (key: string) => void
 }
 
 export class Deletion {
@@ -92,16 +99,23 @@ export class Deletion {
   async #delete(runs: readonly StoredRun[], isMeant: RunTest, ancestors: readonly string[]): Promise<void> {
     const isChosen: RunTest = (run) => isMeant(run) && this.#admit(run, ancestors.length > 0)
     let left = runs.filter(isChosen)
+    const { onWouldDelete } = this.#rules
     // Runs are removed in groups, and one that has changed holds back its group.
     for (let attempt = 0; left.length > 0 && attempt < attemptsMax; attempt++) {
       const releases = await Promise.all(
         left.map(async (run) => {
           const journal = await readableJournal(this.#engine, run)
           await this.#deleteChildren(run, journal, [...ancestors, run.key])
-          return releasesOf(run, journal)
+          if (onWouldDelete !== undefined) return []
+          if (journal.length > 0 || run.row.continuation !== undefined) await this.#reportForks(run)
+          return await releasesOf(this.#engine, run, journal)
         }),
       )
       if (this.#isStopped()) return
+      if (onWouldDelete !== undefined) {
+        for (const { key } of left) onWouldDelete(key)
+        return
+      }
       const isComplete = await this.#remove(left, isChosen)
       // A full etcd refuses these, and leaves them to the collector.
       for (const release of releases.flat())
@@ -155,6 +169,12 @@ export class Deletion {
     }
   }
 
+  /** A fork is kept, since it often replaces the failed run that is deleted. */
+  async #reportForks(source: StoredRun): Promise<void> {
+    for (const { key, row } of await this.#read(await notedForks(this.#engine, source.key)))
+      if (row.forkedFrom?.key === source.key && !this.#kept.has(key)) this.#kept.set(key, 'fork')
+  }
+
   async #isOrphan({ row: { parent } }: StoredRun): Promise<boolean> {
     return parent !== undefined && (await this.#engine.get(runKeyOf(parent.key))) === undefined
   }
@@ -175,13 +195,19 @@ export class Deletion {
 }
 
 /** Lets go of a run's large values once it is gone. A new run with its key would otherwise keep them. */
-function releasesOf({ key, row }: StoredRun, journal: readonly StoredEntry[]): Transaction[] {
-  const recorded = [row.state, ...journal].map((each) => ('value' in each ? each.value : undefined))
+async function releasesOf(
+  engine: Engine,
+  { key, row, segment }: StoredRun,
+  journal: readonly StoredEntry[],
+): Promise<Transaction[]> {
+  const inbox = segment === undefined ? await readInbox(engine, key).catch(unlessUnreadable) : undefined
+  const recorded = [row.state, ...journal, ...(inbox ?? [])].map((each) => ('value' in each ? each.value : undefined))
   const holds = new Set<string>()
   for (const value of [row.input, row.continuation?.input, ...recorded]) {
     if (value === undefined || value instanceof Uint8Array) continue
     holds.add(holdKey(value.digest, runKeyOf(key)))
     holds.add(holdKey(value.digest, holderKeyOf(key, generationOf(row))))
+    for (const hold of await entriesBelow(engine, holdKey(value.digest, inboxPrefixOf(key)))) holds.add(hold.key)
   }
   return chunksOf([...holds], operationsPerTransactionMax / 2).map((keys) => ({
     conditions: [{ kind: 'absent', key: runKeyOf(key) }],
@@ -214,6 +240,9 @@ export function checkDeletionFilter(filter: RunFilter, names: readonly (keyof Ru
   const criteria = Object.entries(filter).filter(([name]) => !notCriteria.includes(name))
   for (const [name, value] of criteria)
     if ((value ?? '') === '') throw invalidOption(name, value, 'a value that selects runs')
+  // An empty list would be read as the empty text.
+  for (const name of ['prefix', 'after'] as const)
+    if (typeof (filter[name] ?? '') !== 'string') throw invalidOption(name, filter[name], 'a text')
   if (criteria.length === 0)
     throw new CardumenError('option-invalid', 'runs.delete needs a key, or a filter that is not empty.', {
       hint: 'To delete all ended runs, pass { untilMs: Date.now() }.',

@@ -48,7 +48,7 @@ import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunSummary } 
 import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 import { enter } from '../state/transitions.ts'
 
-export { Deletion } from '../deletion.ts'
+export { Deletion, type DeletionRules } from '../deletion.ts'
 export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, readRunEntries, runPrefix, unreadOf }
 export { criteriaOf, keyOfRun }
 export { type PageReader, pageOfRuns, readerOf, runEntriesOf } from './listing.ts'

@@ -13,6 +13,7 @@ import type { WriteGuard } from '../../../../store/request.ts'
 import { recordsInForce } from '../../replay/recorded-steps.ts'
 import { firstRow, type RunChange, startOf, unchanged, writesOf } from '../state/changes.ts'
 import { appended } from '../state/decisions.ts'
+import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../state/key-reuse.ts'
 import type { MessageParts } from '../state/messages.ts'
 import {
@@ -60,6 +61,7 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
     const entries = recordsBefore(journal, from, clock.wallMs())
     await guard.write(() => versions.adopt(source.row.module))
+    await guard.transact(noteOfFork(from.key, key, startId))
     if (await copy(parts, fork, source.row, entries, guard)) return { isNew: true, runId: startId }
   }
 }
