@@ -8,6 +8,7 @@ import { checkRelease } from '../base/name.ts'
 import { checkFlag, warnOfUnknownOptions } from '../base/options.ts'
 import { isPostgresAddress } from '../engines/engine-address.ts'
 import { type Password, type SharedPassword, sharePassword } from '../engines/shared-password.ts'
+import { sizeOf, stateFiles } from '../engines/sqlite/state-folder.ts'
 import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
 import { AsyncScope, outsideRequests, QuickStorage } from '../os/async-scope.ts'
 import { currentJob } from '../os/workers/current-job.ts'
@@ -150,7 +151,7 @@ export interface JoinOptions extends SystemLocation {
  */
 export async function join(options: JoinOptions = {}): Promise<System> {
   // The text is not repeated, since it may have a password.
-  if (typeof options === 'string')
+  if (typeof options === 'string' || options instanceof URL)
     throw new CardumenError('option-invalid', 'join takes an object with options: write join({ engine: url }).')
   warnOfUnknownOptions('join', options, optionNames)
   checkFlag('rejoin', options.rejoin)
@@ -455,7 +456,8 @@ export async function openEngine(
     throw new CardumenError('option-invalid', `${folder} belongs to a system in PostgreSQL, but there is no URL.`, {
       hint: `Give it in ${engineVariable}, or in the option engine.`,
     })
-  if (address === undefined && !creates && !hasState(folder))
+  // A copy that has failed leaves an empty file.
+  if (address === undefined && !creates && (!hasState(folder) || sizeOf(stateFiles(folder).database) === 0))
     throw new CardumenError('system-absent', `There is no system in ${folder}, and this process may not create one.`, {
       hint: `Check ${engineVariable} and CARDUMEN_HOME. To create it, join once without create: false and CARDUMEN_CREATE=no.`,
     })

@@ -12,6 +12,9 @@ it('a process that may not create a system joins only one that exists', async ()
   assert.match((await box.run(['up'], { env: { CARDUMEN_CREATE: 'no' } })).stderr, /may not create/)
   assert.match((await box.run(['up'], { env: { CARDUMEN_CREATE: 'never' } })).stderr, /yes or no/)
   assert.ok(!existsSync(box.home))
+  mkdirSync(resolve(box.home, 'main'), { recursive: true, mode: 0o700 })
+  writeFileSync(resolve(box.home, 'main', 'state.db'), '')
+  await assert.rejects(join({ home: box.home, create: false }), { code: 'system-absent' })
   box.use(await join({ home: box.home, engine: 'sqlite' }))
   box.use(await join({ home: box.home, create: false }))
 })
@@ -60,4 +63,16 @@ it('a .env that names the same system, or none, gets no warning', async () => {
     writeFileSync(resolve(box.folder, '.env.local'), text)
     assert.doesNotMatch((await box.run(['backup', 'a.db'])).stderr, /warning/, text)
   }
+})
+
+it('a misspelt variable gets a warning with the right name', async () => {
+  await using box = new Sandbox()
+  const { stderr } = await box.run(['work', 'runs'], { env: { CARDUMEN_ENIGNE: 'sqlite' } })
+  assert.match(stderr, /CARDUMEN_ENIGNE is ignored\. Did you mean CARDUMEN_ENGINE\?/)
+})
+
+it('join refuses a URL in place of its options', async () => {
+  const url = 'postgres://127.0.0.1/shop'
+  for (const given of [url, new URL(url)])
+    await assert.rejects(join(given as never), { code: 'option-invalid', message: /join\(\{ engine: url/ })
 })

@@ -7,6 +7,7 @@
 import { commandTag, membersOf } from '../../admin/members.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { warnOfMisspeltVariables } from '../../node/settings.ts'
 import { engineAddressOf, hasState, isPostgresFolder, locationOf, stateFolderOf } from '../../node/state-folder.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
@@ -48,6 +49,7 @@ export async function openExisting(options: StandardOptions): Promise<Engine> {
 }
 
 function existingFolderOf(options: StandardOptions): string {
+  warnOfMisspeltVariables()
   const folder = stateFolderOf(options)
   if (engineAddressOf(options) === undefined && !hasState(folder)) throw absent(folder)
   return folder
