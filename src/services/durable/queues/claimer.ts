@@ -68,7 +68,7 @@ export class Claimer implements QueueFacts {
   readonly #room: Room
   readonly #seats = new Map<string, Seat>()
   /** The jobs that keep a slot, and whose ready runs have not been looked for. */
-  #unsearched: string[] = []
+  #unsearched = new Set<string>()
   /** The index keys whose runs were found not to be ready. */
   readonly #stale = new Set<string>()
   /** Set while it reads or claims. */
@@ -110,8 +110,11 @@ export class Claimer implements QueueFacts {
         this.limits = undefined
         this.#restsUntilMs = -Infinity
       } else if (this.limits?.isLimited === true && key.startsWith(this.limits.kept.prefix)) {
-        if (kind === 'put') this.#unsearched.push(runOfJobKey(key))
-        else this.#forgetUncovered()
+        if (kind === 'put') this.#unsearched.add(runOfJobKey(key))
+        else {
+          this.#unsearched.delete(runOfJobKey(key))
+          this.#forgetUncovered()
+        }
       }
     }
   }
@@ -143,7 +146,7 @@ export class Claimer implements QueueFacts {
     if (module === undefined || this.limits?.isStopped === true || this.limits?.isBehind === true) return
     if (nowMs < this.#restsUntilMs) return this.#wakeAt(this.#restsUntilMs)
     const id = this.#id
-    if (id !== undefined && this.limits !== undefined && this.#unsearched.length > 0)
+    if (id !== undefined && this.limits !== undefined && this.#unsearched.size > 0)
       return this.#read(module, [() => this.#findKeptRuns(id)])
 
     const choice = new Choice(this, this.#room, nowMs)
@@ -210,7 +213,7 @@ export class Claimer implements QueueFacts {
     const { member } = this.#parts
     this.limits = await QueueLimits.read(member, id)
     if (this.limits === undefined) return this.#rest(retryMsMax)
-    this.#unsearched = [...this.limits.kept.jobs.keys()]
+    this.#unsearched = new Set(this.limits.kept.jobs.keys())
     this.#forgetUncovered()
     // After a pause, all workers begin at once.
     this.rivalAtMs = member.clock.now()
@@ -219,10 +222,11 @@ export class Claimer implements QueueFacts {
   /** Such a run may be far back in a lane, behind jobs for which there is no slot. */
   async #findKeptRuns(id: string): Promise<void> {
     const limits = this.limits as QueueLimits
-    const jobs = this.#unsearched.slice(0, claimsAtOnce).filter((job) => limits.kept.jobs.has(job))
+    const page = [...this.#unsearched].slice(0, claimsAtOnce)
+    const jobs = page.filter((job) => limits.kept.jobs.has(job))
     for (const indexKey of await reviewKeptSlots(this.#parts.member.engine, id, limits, jobs))
       if (!this.first.has(indexKey)) this.first.set(indexKey, { ...parseReadyKey(indexKey), seenAtMs: -Infinity })
-    this.#unsearched.splice(0, claimsAtOnce)
+    for (const job of page) this.#unsearched.delete(job)
   }
 
   async #claim(chosen: readonly Chosen[]): Promise<void> {

@@ -99,7 +99,12 @@ export class QueueLimits {
     this.groupRates = new GroupRates(member, id, this.options.ratePerGroup)
     this.startsKey = settingKeyOf(id, 'starts')
     this.#clock = member.clock
-    this.#settings = [gate, asRead(key, stored), { kind: 'absent', key: settingKeyOf(id, 'paused') }]
+    this.#settings = [
+      gate,
+      asRead(key, stored),
+      { kind: 'absent', key: settingKeyOf(id, 'paused') },
+      { kind: 'absent', key: settingKeyOf(id, 'emptying') },
+    ]
   }
 
   /** The watch has yet to report a claim, so the next one would fail. */
