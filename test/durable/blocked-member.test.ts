@@ -26,16 +26,13 @@ for (const [engine, options] of [
           return await job.result(longTimeout)
         }),
       )
-    const owners = async () => new Set(await Promise.all(queues.map(async (queue) => (await queue.describe()).owner)))
     await runJobs('first')
     await system.offerRun({ threads: 1 })
-    await until(async () => (await owners()).isSupersetOf(new Set(['m1', system.name])), 'both members to own queues')
 
     const unblock = shop.block('loop', member)
     member.tell(join(shop.folder, `loop-${member.pid}`))
     await member.line('blocked')
     assert.deepEqual(new Set(await runJobs('blocked')), new Set([process.pid]))
-    assert.deepEqual(await owners(), new Set([system.name]))
     assert.equal(await (await nap.start(shop.folder, 50)).result(longTimeout), process.pid)
     await system.semaphore('/locks/units', 2).holdAsync({ count: 2, ...longTimeout })
     const hold = await system.lock('/locks/released').holdAsync(longTimeout)

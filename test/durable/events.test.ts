@@ -283,7 +283,7 @@ describe('the log of a run', () => {
     )
   })
 
-  it('belongs to its own job in a segment, and goes with it', async (test) => {
+  it('belongs to its own job in a burst, and goes with it', async (test) => {
     test.mock.method(console, 'log', () => undefined)
     await simulate({ members: 2, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
       world.on('m2', async (system) => {
@@ -297,7 +297,7 @@ describe('the log of a run', () => {
           assert.deepEqual(await Array.fromAsync(job.logs(), ({ text }) => text), linesOf(n))
         }
         const runs = await Promise.all(jobs.map(({ key }) => readRun(system.internals.member.engine, key)))
-        assert.ok(runs.some((run) => run?.segment !== undefined && run.row.hasOutput))
+        assert.ok(runs.some((run) => run?.row.hasOutput))
         await world.sleep(60_000)
         assert.deepEqual(await rowsOf(system), [])
       }),

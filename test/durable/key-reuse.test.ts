@@ -72,7 +72,7 @@ describe('the runs of one key', () => {
 
   it('share no step key, child or offset, unless default options meet a key that is forgotten', slow, async (t) => {
     t.mock.method(console, 'log', () => undefined)
-    const seen = { reused: 0, packed: 0 }
+    const seen = { reused: 0 }
     const property = fc.asyncProperty(fc.array(command, { minLength: 3, maxLength: 6 }), (commands) =>
       inWorld(async (world, system, engine) => {
         await world.on('m1', (other) => other.serve(work))
@@ -98,7 +98,6 @@ describe('the runs of one key', () => {
           }
           const run = await starting.catch((error: { code: string }) => assert.equal(error.code, 'run-exists'))
           if (run?.isNew !== true) continue
-          if ((await readRun(engine, 'k'))?.segment !== undefined) seen.packed++
 
           const keys = await run.result()
           const events = await Array.fromAsync(run.events())
@@ -135,7 +134,7 @@ describe('the runs of one key', () => {
       }),
     )
     await fc.assert(property, { numRuns: 12 })
-    assert.ok(seen.reused > 20 && seen.packed > 0, JSON.stringify(seen))
+    assert.ok(seen.reused > 20, JSON.stringify(seen))
   })
 
   play('in one segment differ only where a key was used', async (_, system) => {

@@ -60,12 +60,12 @@ describe('runs', { ...slow, concurrency: true }, () => {
       await node?.kill()
       const late = caller.import<Orders>(ordersUrl).order.with({ key: 'late', timeoutMs: 60_000 })
       await assert.rejects(late.start(shop.folder), { code: 'timed-out' })
-      await shop.untilNoted('aborted o/pack')
       unblock()
       await node?.start()
       await results
       await (await late.start(shop.folder)).result(longTimeout)
-      for (const step of ['o/charge', 'o/ship', 'sleeper/wake', 'late/ship']) assert.equal(shop.pidsOf(step).length, 1)
+      for (const step of ['o/charge', 'o/pack', 'o/ship', 'sleeper/wake', 'late/ship'])
+        assert.equal(shop.pidsOf(step).length, 1)
     },
   )
 

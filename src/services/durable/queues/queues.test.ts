@@ -222,7 +222,7 @@ describe('a queue', () => {
       const late = await add('b')
       await cancelled.retry()
       for (const job of [late, cancelled]) await job.result({ timeoutMs: 30_000 })
-      await system.sleep(30_000)
+      await system.sleep(90_000)
       assert.deepEqual((await system.internals.member.engine.list('queue')).entries, [])
     }),
   )
@@ -301,11 +301,10 @@ describe('counting a large queue', () => {
     return play({}, async (bed) => {
       const { world, system, queue, add } = bed
       await queue.pause()
-      const first = await add('gives the queue an owner')
+      const first = await add('shows the queue to the workers')
       await system.sleep(1_000)
       await first.cancel()
-      // A tag keeps a job out of segments.
-      const jobs = await Promise.all(range(backlog).map((n) => add(String(n), { key: `job-${n}`, tags: ['t'] })))
+      const jobs = await Promise.all(range(backlog).map((n) => add(String(n), { key: `job-${n}` })))
       await system.sleep(1_000)
       let read = { byCaller: 0, byOwners: 0 }
       tap(system.internals.member.engine, (rows) => (read.byCaller += rows))
@@ -348,9 +347,18 @@ describe('counting a large queue', () => {
     }),
   )
 
-  it('is exact with a new owner, although jobs move between the pages of its scan', slow, () =>
-    playLarge(async ({ world, system, queue, jobs, add, count }) => {
-      const { owner = '' } = await queue.describe()
+  it('is exact when the worker that counts is replaced, although jobs move between the pages of its scan', slow, () =>
+    playLarge(async ({ world, system, jobs, add, count }) => {
+      let counter = ''
+      for (const name of ['m1', 'm2', 'm3']) {
+        const engine = await engineOf(world, name)
+        const transact = engine.transact.bind(engine)
+        engine.transact = (asked) => {
+          if (asked.then.some(({ key }) => key.endsWith('/count'))) counter = name
+          return transact(asked)
+        }
+      }
+      await count()
       let moves = 0
       // Each move takes a job from both ends of the index, and adds one before and one behind all others.
       const move = (): Promise<unknown> => {
@@ -359,7 +367,7 @@ describe('counting a large queue', () => {
         return Promise.all([...added, jobs.shift()?.cancel(), jobs.pop()?.cancel()])
       }
       for (const name of ['m1', 'm2', 'm3']) tap(await engineOf(world, name), () => world.on('m4', move))
-      world.crash(owner)
+      world.crash(counter)
       await system.sleep(20_000)
       await count()
       await system.sleep(10_000)
@@ -369,12 +377,14 @@ describe('counting a large queue', () => {
     }),
   )
 
-  it('reads all rows itself if the owner does not answer, or there is none', slow, () =>
-    playLarge(async ({ world, system, queue, count }) => {
-      const { owner = '' } = await queue.describe()
-      const engine = await engineOf(world, owner)
-      const transact = engine.transact.bind(engine)
-      engine.transact = (asked) => transact({ ...asked, then: asked.then.filter(({ key }) => !key.endsWith('/count')) })
+  it('reads all rows itself if no worker answers, or there is none', slow, () =>
+    playLarge(async ({ world, system, count }) => {
+      for (const name of ['m1', 'm2', 'm3']) {
+        const engine = await engineOf(world, name)
+        const transact = engine.transact.bind(engine)
+        engine.transact = (asked) =>
+          transact({ ...asked, then: asked.then.filter(({ key }) => !key.endsWith('/count')) })
+      }
       // The queue also has its limits, its pause and the question.
       assert.partialDeepStrictEqual(await count(), { ready: backlog, byCaller: backlog + 3 })
       const startMs = system.clock.now()

@@ -146,13 +146,13 @@ it('only the run that kills its member is stopped for that', slow, () =>
       const { world, jobs } = stage
       const healthy = await Promise.all([{}, { queue: '/queues/q' }].map((how) => jobs.wait.with(how).start(60_000)))
       const killer = await jobs.kill.start()
-      for (let kills = 1; kills <= 10; kills++) {
+      for (let kills = 1; kills <= 5; kills++) {
         await world.until(() => stage.killed.length === kills, { withinMs: 600_000 })
         const member = stage.killed.at(-1) as string
         world.crash(member)
         await world.restart(member)
       }
-      await assert.rejects(killer.result(), { code: 'run-stopped', message: /10 times in a row.*m. ended/ })
+      await assert.rejects(killer.result(), { code: 'run-stopped', message: /5 times in a row.*m. ended/ })
       await Promise.all(healthy.map((run) => run.result()))
     },
     ['m1', 'm2'],

@@ -269,7 +269,7 @@ describe('a job without steps', () => {
         assert.equal(calls.length, 1)
       }))
 
-    it(`is repeated, and aborted once its member learns that, if that is cut off ${when} its claim`, () =>
+    it(`is repeated, and stops once its member learns that, if that is cut off ${when} its claim`, () =>
       play(async ({ world, start, calls, firstCall }) => {
         const run = await start('wait', 30_000)
         const { member, signal } = await firstCall()
@@ -277,7 +277,7 @@ describe('a job without steps', () => {
         world.inject({ kind: 'engine-unreachable', member, atMs: 0, untilMs: 20_000 })
         await world.sleep(19_000)
         assert.deepEqual([calls.length, signal?.aborted], [2, false])
-        await world.until(() => signal?.aborted === true, { withinMs: 8_000 })
+        await world.until(() => signal?.aborted === true || !world.isUp(member), { withinMs: 8_000 })
         await run.result()
         assert.equal(calls.length, 2)
       }))

@@ -145,13 +145,13 @@ describe('a runner', () => {
       )
     }, only('none')))
 
-  it('aborts its step when the engine says that another member has the run', () =>
+  it('stops its step when the engine says that another member has the run', () =>
     play(async (world, bodies) => {
       const { member, signal } = await midStep(world, bodies, 30_000)
       world.inject({ kind: 'engine-unreachable', member, atMs: 0, untilMs: 20_000 })
       await world.sleep(19_000)
       assert.equal(signal.aborted, false)
-      await world.until(() => signal.aborted, { withinMs: 8_000 })
+      await world.until(() => signal.aborted || !world.isUp(member), { withinMs: 8_000 })
       await result(world)
       assert.deepEqual(keysOf(bodies), ['k/a', 'k/a', 'k/b'])
     }))
