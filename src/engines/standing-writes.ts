@@ -6,12 +6,10 @@
  */
 import type { ErrorCode } from '../base/error-codes.ts'
 import { engineOutage } from '../base/temporary-errors.ts'
-import { blockedMsMin, type StandingWrite, type Transaction, withLastValue } from '../platform/engine.ts'
+import { blockedMsMin, type StandingWrite, type Transaction } from '../platform/engine.ts'
 
 const ticksUntilBlocked = 4
 const [standing, suspended, made, cancelled] = [0, 1, 2, 3]
-/** The state is followed by the length of the value that was set, or -1, and by that value. */
-const valueAt = 2 * Int32Array.BYTES_PER_ELEMENT
 
 type OnError = (task: string, error: unknown, expected: readonly ErrorCode[]) => void
 
@@ -27,11 +25,10 @@ export interface StandingReport {
 
 /** The main thread's side of one write. */
 export class SharedStandingWrite implements StandingWrite {
-  readonly state: Int32Array
+  readonly state: Int32Array = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
   readonly #onCancelled: () => void
 
-  constructor(onCancelled: () => void, roomBytes: number) {
-    this.state = new Int32Array(new SharedArrayBuffer(valueAt + roomBytes), 0, 2).fill(-1, 1)
+  constructor(onCancelled: () => void) {
     this.#onCancelled = onCancelled
   }
 
@@ -45,14 +42,6 @@ export class SharedStandingWrite implements StandingWrite {
 
   resume(): void {
     Atomics.compareExchange(this.state, 0, suspended, standing)
-  }
-
-  setValue(value: Uint8Array): boolean {
-    if (!this.suspend()) return false
-    new Uint8Array(this.state.buffer, valueAt).set(value)
-    Atomics.store(this.state, 1, value.length)
-    this.resume()
-    return true
   }
 
   cancel(): boolean {
@@ -99,9 +88,7 @@ export class StandingWrites {
       this.#writes.delete(state)
       if (before === cancelled || !isBlocked) continue
       hasMade = true
-      const length = Atomics.load(state, 1)
-      const value = length < 0 ? undefined : new Uint8Array(state.buffer, valueAt, length).slice()
-      this.#write(value === undefined ? transaction : withLastValue(transaction, value)).catch((error: unknown) => {
+      this.#write(transaction).catch((error: unknown) => {
         this.#onError('write for a blocked event loop', error, engineOutage)
         this.onRequest({ kind: 'stand', state, transaction })
       })

@@ -104,8 +104,8 @@ export abstract class ThreadedEngine {
     if (!this.#isClosed) this.thread.tell({ kind: 'suspect', id: lease })
   }
 
-  whenBlocked(transaction: Transaction, onMade?: () => void, roomBytes = 0): StandingWrite {
-    const write: SharedStandingWrite = new SharedStandingWrite(() => this.#awaited.delete(write), roomBytes)
+  whenBlocked(transaction: Transaction, onMade?: () => void): StandingWrite {
+    const write: SharedStandingWrite = new SharedStandingWrite(() => this.#awaited.delete(write))
     if (this.#isClosed) return write
     if (onMade !== undefined) this.#awaited.set(write, onMade)
     // Cloning a view would copy the whole buffer behind it.

@@ -98,9 +98,8 @@ export interface Engine {
    * Has the thread that renews the leases send the transaction, if this thread's event loop gets blocked. It keeps no order with
    * other writes, and may be executed twice, late or not at all. The engine must have granted a lease.
    * @param onMade - called when the event loop runs again, if the write was made.
-   * @param roomBytes - lets `setValue` give the last put a value of up to this size.
    */
-  whenBlocked?(transaction: Transaction, onMade?: () => void, roomBytes?: number): StandingWrite
+  whenBlocked?(transaction: Transaction, onMade?: () => void): StandingWrite
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -112,16 +111,8 @@ export interface StandingWrite {
   /** Holds it back until `resume`. False if it was made. */
   suspend(): boolean
   resume(): void
-  /** Replaces the value of its last put, which costs far less than another standing write. False if it was made. */
-  setValue(value: Uint8Array): boolean
   /** False if it was made. */
   cancel(): boolean
-}
-
-/** For `StandingWrite.setValue`. */
-export function withLastValue(transaction: Transaction, value: Uint8Array): Transaction {
-  const last = transaction.then.at(-1)
-  return last?.kind === 'put' ? { ...transaction, then: transaction.then.with(-1, { ...last, value }) } : transaction
 }
 
 export type LeaseId = string

@@ -58,9 +58,3 @@ export function retentionFor(given: Times, least: RetentionByOutcome = {}): Rete
 export function shortestRetentionMs({ retentionMs, retentionByOutcome: times }: Retention): number {
   return times === undefined ? retentionMs : Math.min(times.done, times.failed, times.cancelled)
 }
-
-export function haveSameRetention(left: Retention, right: Retention): boolean {
-  const [one, other] = [left.retentionByOutcome, right.retentionByOutcome]
-  if (one === other) return left.retentionMs === right.retentionMs
-  return outcomes.every((outcome) => one?.[outcome] === other?.[outcome])
-}

@@ -24,7 +24,6 @@ import type {
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
-import { withLastValue } from '../../platform/engine.ts'
 import { Connection, type Reply } from './connection.ts'
 import { type EngineClient, LeaseRecord } from './lease-record.ts'
 import type { LeasedStore, LeaseTable } from './lease-table.ts'
@@ -155,8 +154,7 @@ export class VirtualEngine implements Engine {
       .catch(() => undefined) // A lost suspicion only delays the lease's end.
   }
 
-  whenBlocked(first: Transaction, onMade?: () => void): StandingWrite {
-    let transaction = first
+  whenBlocked(transaction: Transaction, onMade?: () => void): StandingWrite {
     let state: 'standing' | 'suspended' | 'made' = 'standing'
     const make = (): void => {
       if (state !== 'standing') return
@@ -175,10 +173,6 @@ export class VirtualEngine implements Engine {
         return state === 'made'
       },
       suspend,
-      setValue: (value) => {
-        transaction = withLastValue(first, value)
-        return state !== 'made'
-      },
       resume: () => void (state === 'suspended' && (state = 'standing')),
       cancel: () => {
         this.#standing.delete(make)

@@ -37,7 +37,7 @@ import {
   unpack,
 } from '../runs/client.ts'
 
-export { ownerKeyOf, quotedAt, runOfJobKey, settingKeyOf } from '../runs/state/queue-rows.ts'
+export { ownerKeyOf, runOfJobKey, settingKeyOf } from '../runs/state/queue-rows.ts'
 
 /** Members look for queues once this is marked as in use (`inUseMark`). */
 export const queuesFeature = 'queues'
