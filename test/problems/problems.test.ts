@@ -116,12 +116,13 @@ describe('the list of problems', () => {
     assert.deepEqual(
       found.map(({ summary }) => summary),
       [
-        'Stuck: 80 runs of nothing',
+        'Stuck: at least 4 runs of nothing',
         'Stuck: 1 run of wait',
         'The oldest job of /queues/mails is growing older',
         'The schedule /schedules/hourly is late',
       ],
     )
+    assert.equal(found[2]?.count, 80)
     assert.match(found[3]?.why ?? '', /none serves the work shop/)
     assert.ok(found.every(({ sinceMs, next, commands }) => sinceMs !== undefined && next !== '' && commands.length > 0))
   })
