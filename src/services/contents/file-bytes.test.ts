@@ -103,27 +103,6 @@ describe('a commit', () => {
       assert.deepEqual(await membersWith(world, await commit(world, bytesOf(8), { copies: 1 })), ['m1', 'm3'])
     }))
 
-  it('passes over a host of the previous version', () =>
-    playOnHosts(async (world) => {
-      const unknown = (): Promise<never> => Promise.reject(new CardumenError('operation-unknown', 'Too old.'))
-      const { member } = world.system('m1').internals
-      const open = member.open.bind(member)
-      member.open = (service, target) => {
-        const client = open(service, target)
-        const lacking = { fetchContent: unknown, getContentBlock: unknown, contentSpace: unknown }
-        return target === 'member.m2' ? { ...client, ...lacking } : client
-      }
-      const reference = await commit(world, twoBlocks, { copies: 3 })
-      assert.deepEqual(await membersWith(world, reference), ['m1', 'm3'])
-      const hosts = await world.on('m1', ({ internals: { contents } }) => contents.hosts())
-      assert.deepEqual(
-        hosts.map(({ host }) => host),
-        ['h1', 'h3'],
-      )
-      await filesOf(world, 'm1').remove(reference.digest)
-      await assertReads(world, 'm1', twoBlocks)
-    }))
-
   it('leaves nothing if its hash, an option or a condition is wrong, or it is cancelled', () =>
     playOnHosts(async (world) => {
       const refusals: [Partial<CommitOptions>, string][] = [

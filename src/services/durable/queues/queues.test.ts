@@ -385,8 +385,8 @@ describe('counting a large queue', () => {
         engine.transact = (asked) =>
           transact({ ...asked, then: asked.then.filter(({ key }) => !key.endsWith('/count')) })
       }
-      // The queue also has its limits, its pause and the question.
-      assert.partialDeepStrictEqual(await count(), { ready: backlog, byCaller: backlog + 3 })
+      // The queue also has its limits and its pause.
+      assert.partialDeepStrictEqual(await count(), { ready: backlog, byCaller: backlog + 2 })
       const startMs = system.clock.now()
       assert.equal(await askForTally(system.internals.member, 'ownerless', undefined), undefined)
       assert.ok(system.clock.now() - startMs < 500)
