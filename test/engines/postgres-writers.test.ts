@@ -69,7 +69,7 @@ async function brokenClaims(
   const work = async (engine: Engine, client: number) => {
     for (const round of range(rounds)) {
       if (client === 0) await disturb?.(round)
-      await change(engine, client, round).catch(recoverWith(undefined, ...engineOutage))
+      await change(engine, client, round).catch(recoverWith(undefined, 'option-invalid', ...engineOutage))
       // Puts of one key are rounds of one request.
       const puts = range(1 + (round % 3)).map(async (n) => {
         const value = `own ${client} ${round} ${n}`
