@@ -5,7 +5,7 @@
  * system should refuse work, not fall apart. If other programs have used the last byte, the ballast is deleted: a file
  * that only reserves space. It is created again when there is enough space.
  */
-import { rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { ballastBytes, freeBytesReserved, freeShareReserved } from './bounds.ts'
 
@@ -30,6 +30,8 @@ export class Room {
     const { free, total } = this.#space()
     const reserved = Math.min(freeBytesReserved, total * freeShareReserved)
     const ballast = Math.min(ballastBytes, total * freeShareReserved)
+    // Another process may have deleted it.
+    if (free < reserved + ballast) this.#hasBallast &&= existsSync(this.#ballast)
     if (this.#hasBallast) return free >= reserved
     if (free < reserved + ballast) return false
     this.#takeBallast(ballast)
