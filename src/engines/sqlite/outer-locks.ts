@@ -48,7 +48,7 @@ export class OuterLocks implements Disposable {
     if (this.#identity === undefined) return
     const link = this.#stem + pathLink
     if (isStale(link, this.#stateIdentity)) attempt(() => unlinkSync(link))
-    attempt(() => symlinkSync(path, link))
+    if (attempt(() => readlinkSync(link)) === undefined) attempt(() => symlinkSync(path, link))
     const claimed = attempt(() => readlinkSync(link))
     if (claimed === undefined || isStale(link, this.#stateIdentity)) return
     // One folder may be mounted in two places.
