@@ -10,11 +10,11 @@ import { Budget, type QueueLimits } from './limits.ts'
 /** A run is left to the workers before this one for this long, and as long again each time that their number doubles. */
 const graceMs = 50
 /** While those workers keep claiming, and this one has other runs, it passes over theirs for up to this long. */
-const patienceMs = 500
+const turnTimeoutMs = 500
 const passedMax = 2_048
 
 /** A worker's position among those that take a module's runs from a queue. */
-export interface Seat {
+export interface Position {
   /** -1 if it is not one of them. */
   readonly index: number
   readonly count: number
@@ -29,7 +29,7 @@ export interface QueueFacts {
   readonly first: ReadonlyMap<string, ReadyRun & { readonly isReferred?: true }>
   /** The time at which another worker was last seen to claim, or could first be expected to. */
   readonly rivalAtMs: number
-  seatOf(module: string): Seat
+  positionOf(module: string): Position
 }
 
 /** What a worker can take now. The answers may change after each run. */
@@ -64,9 +64,9 @@ export class Choice {
     const budget = this.#budget
     for (const run of first.values()) {
       const kind = limits?.covers(run.key) === true ? 'kept' : 'new'
-      const seat = this.#queue.seatOf(run.module)
-      if (run.isReferred !== true && seat.index < 0) {
-        if (seat.count === 0 && kind === 'kept') budget.lendSlot()
+      const position = this.#queue.positionOf(run.module)
+      if (run.isReferred !== true && position.index < 0) {
+        if (position.count === 0 && kind === 'kept') budget.lendSlot()
         continue
       }
       if (!budget.queueAdmits(kind) || !budget.groupAdmits(run.group, kind)) continue
@@ -82,7 +82,7 @@ export class Choice {
   }
 
   *#ownRunsOf(lane: Lane, hasLower: boolean): Generator<ReadyRun | PageRequest> {
-    const { index, count } = this.#queue.seatOf(lane.module)
+    const { index, count } = this.#queue.positionOf(lane.module)
     const passed: { readonly run: ReadyRun; readonly untilMs: number }[] = []
     for (const run of this.#admittedOf(lane)) {
       if (!this.#room.hasRoomFor(lane.module)) return
@@ -95,7 +95,7 @@ export class Choice {
       const waitMs = graceMs * Math.ceil(Math.log2(1 + ((run.number + index) % count)))
       const reachedAtMs = (run.reachedAtMs ??= this.#nowMs)
       const contestedUntilMs = Math.max(run.seenAtMs, this.#queue.rivalAtMs) + waitMs
-      if (Math.min(contestedUntilMs, reachedAtMs + patienceMs) <= this.#nowMs) yield run
+      if (Math.min(contestedUntilMs, reachedAtMs + turnTimeoutMs) <= this.#nowMs) yield run
       else passed.push({ run, untilMs: Math.min(contestedUntilMs, reachedAtMs + waitMs) })
       if (passed.length === passedMax) break
     }
@@ -109,14 +109,14 @@ export class Choice {
 
   /** The modules of a queue share its limits, so the workers of another module get a moment to take their turn. */
   *#leaveRoomFor(lane: Lane): Generator<PageRequest> {
-    const { index, count } = this.#queue.seatOf(lane.module)
+    const { index, count } = this.#queue.positionOf(lane.module)
     if (count === (index < 0 ? 0 : 1)) return
     let passed = 0
     for (const run of this.#admittedOf(lane)) {
       if ('onPage' in run) return yield run
-      run.roomUntilMs ??= this.#nowMs + patienceMs
+      run.roomUntilMs ??= this.#nowMs + turnTimeoutMs
       // Its workers had no slot then, but may have one now.
-      if (run.roomUntilMs + patienceMs <= this.#nowMs) run.roomUntilMs = this.#nowMs + graceMs
+      if (run.roomUntilMs + turnTimeoutMs <= this.#nowMs) run.roomUntilMs = this.#nowMs + graceMs
       if (this.#hasCome(run.roomUntilMs) || ++passed > passedMax) return
       this.#budget.take(run.group, 'new')
     }
@@ -132,7 +132,7 @@ export class Choice {
   }
 
   #canTake({ module }: Lane): boolean {
-    return this.#queue.seatOf(module).index >= 0 && this.#room.hasRoomFor(module)
+    return this.#queue.positionOf(module).index >= 0 && this.#room.hasRoomFor(module)
   }
 
   #isAvailable({ key, notBeforeMs = -Infinity }: ReadyRun): boolean {
@@ -146,7 +146,7 @@ export class Choice {
 }
 
 /** The runs that are likely to be chosen next, so that their rows can be read before a slot is free. */
-export function likelyRunsOf(lane: Lane, { index, count }: Seat, runsMax: number): ReadyRun[] {
+export function likelyRunsOf(lane: Lane, { index, count }: Position, runsMax: number): ReadyRun[] {
   const runs: ReadyRun[] = []
   let passed = 0
   for (const run of lane.inOrder(() => true)) {

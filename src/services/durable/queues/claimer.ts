@@ -15,7 +15,7 @@ import type { Change, WatchBatch } from '../../../platform/engine.ts'
 import {
   isSegmentKey,
   noChange,
-  type Place,
+  type Reservation,
   readableRunsAt,
   readyKeyOf,
   readyPrefix,
@@ -25,7 +25,7 @@ import {
   type RunTable,
 } from '../runs/client.ts'
 import { queuePrefixOf, runOfJobKey } from '../runs/state/queue-rows.ts'
-import { Choice, likelyRunsOf, type QueueFacts, type Room, type Seat } from './choice.ts'
+import { Choice, likelyRunsOf, type QueueFacts, type Room, type Position } from './choice.ts'
 import { reviewKeptSlots } from './kept-slots.ts'
 import { Lane, type PageRequest, type ReadyRun } from './lane.ts'
 import { QueueLimits, settingKeysOf } from './limits.ts'
@@ -53,7 +53,7 @@ export interface ClaimerParts {
 /** A run that was chosen, with the slot that it will get. */
 interface Chosen {
   readonly ready: ReadyRun
-  readonly place: Place
+  readonly place: Reservation
 }
 
 export class Claimer implements QueueFacts {
@@ -66,7 +66,7 @@ export class Claimer implements QueueFacts {
   readonly #readyPrefix: string
   readonly #settingKeys: readonly string[]
   readonly #room: Room
-  readonly #seats = new Map<string, Seat>()
+  readonly #positions = new Map<string, Position>()
   /** The jobs that keep a slot, and whose ready runs have not been looked for. */
   #unsearched = new Set<string>()
   /** The index keys whose runs were found not to be ready. */
@@ -125,17 +125,17 @@ export class Claimer implements QueueFacts {
   }
 
   onWorkersChanged(): void {
-    this.#seats.clear()
+    this.#positions.clear()
   }
 
   recallForgotten(): void {
     if (this.#held === undefined) for (const lane of this.lanes.values()) lane.recallForgotten()
   }
 
-  seatOf(module: string): Seat {
-    const seat = this.#seats.get(module) ?? this.#parts.runners.seatOf(module, this.#id)
-    this.#seats.set(module, seat)
-    return seat
+  positionOf(module: string): Position {
+    const position = this.#positions.get(module) ?? this.#parts.runners.positionOf(module, this.#id)
+    this.#positions.set(module, position)
+    return position
   }
 
   /** Takes one free slot at each step, so that queues can take turns. The caller must iterate to the end, where the claims are sent. */
@@ -172,7 +172,7 @@ export class Claimer implements QueueFacts {
 
   #moduleWithRoom(): string | undefined {
     for (const { module } of this.lanes.values())
-      if (this.seatOf(module).index >= 0 && this.#room.hasRoomFor(module)) return module
+      if (this.positionOf(module).index >= 0 && this.#room.hasRoomFor(module)) return module
     for (const { module, isReferred } of this.first.values())
       if (isReferred === true && this.#room.hasRoomFor(module)) return module
     return undefined
@@ -296,11 +296,11 @@ export class Claimer implements QueueFacts {
 
   #readAhead(chosen: readonly Chosen[]): void {
     const lane = this.lanes.get(chosen.at(-1)?.ready.lanePrefix ?? '')
-    const seat = lane && this.seatOf(lane.module)
-    if (lane === undefined || seat === undefined || seat.index < 0) return
+    const position = lane && this.positionOf(lane.module)
+    if (lane === undefined || position === undefined || position.index < 0) return
     // The chosen runs are still the first of their lane.
-    if (likelyRunsOf(lane, seat, 3 * chosen.length).every(({ stored }) => stored !== undefined)) return
-    this.#askForRows(likelyRunsOf(lane, seat, (3 + roundsAhead) * chosen.length))
+    if (likelyRunsOf(lane, position, 3 * chosen.length).every(({ stored }) => stored !== undefined)) return
+    this.#askForRows(likelyRunsOf(lane, position, (3 + roundsAhead) * chosen.length))
   }
 
   #askForRows(runs: readonly ReadyRun[]): void {

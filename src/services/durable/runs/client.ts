@@ -109,7 +109,7 @@ export { type Hold, holdQueue, runnersWithJobs } from './state/holds.ts'
 export { isAnyWorkerAlive, type KnownRunner, readRunnerRow, Runners } from './code/runners.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
-export type { Place, RunClaim, RunTable } from './owner/run-table.ts'
+export type { Reservation, RunClaim, RunTable } from './owner/run-table.ts'
 export { wakeRuns } from './owner/upkeep.ts'
 export { untilClaimsSettled } from './state/fresh-claims.ts'
 

@@ -245,6 +245,6 @@ export function checkDeletionFilter(filter: RunFilter, names: readonly (keyof Ru
     if (typeof (filter[name] ?? '') !== 'string') throw invalidOption(name, filter[name], 'a text')
   if (criteria.length === 0)
     throw new CardumenError('option-invalid', 'runs.delete needs a key, or a filter that is not empty.', {
-      hint: 'To delete all ended runs, pass { untilMs: Date.now() }.',
+      hint: 'To delete all ended runs, pass the current time as untilMs.',
     })
 }

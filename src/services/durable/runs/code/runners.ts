@@ -308,7 +308,7 @@ export class Runners {
   }
 
   /** This member's position among those that are claiming runs of the module, or -1, and their number. */
-  seatOf(module: string, queue: string | undefined): { readonly index: number; readonly count: number } {
+  positionOf(module: string, queue: string | undefined): { readonly index: number; readonly count: number } {
     const active = this.of(module, queue).filter(({ isBlocked, level }) => !isBlocked && level >= ownLevel)
     const addresses = active.map(({ address }) => address).sort(compareCodePoints)
     return { index: addresses.indexOf(this.#member.address), count: addresses.length }

@@ -54,7 +54,7 @@ interface Claimed extends ClaimedRun {
 }
 
 /** A place in the table, with a slot of the run's work. */
-export interface Place {
+export interface Reservation {
   readonly queue: string | undefined
   /** Executes the run, or without one frees the place. Only the first call counts. */
   fill(this: void, claimed: Claimed | undefined): void
@@ -70,7 +70,7 @@ export interface Place {
 
 /** A claim that is ready to be sent. `row` is what it writes. */
 export interface RunClaim {
-  readonly place: Place
+  readonly place: Reservation
   readonly run: StoredRun
   readonly row: RunRow
   readonly code: OfferedCode
@@ -91,7 +91,7 @@ export class RunTable implements OwnRuns {
   /** Called for a ready run that needs this member's code, although other code is newer. */
   onReferred: ((queue: string | undefined, indexKey: string) => void) | undefined
   readonly #context: RunContext
-  readonly #places = new Map<string, Place>()
+  readonly #places = new Map<string, Reservation>()
   /** By queue, the places that its runs fill. */
   readonly #filled = new Counters()
   readonly #trials: Trials
@@ -119,10 +119,10 @@ export class RunTable implements OwnRuns {
   }
 
   /** The caller must have checked `hasRoomFor` and `has`, and must fill the place. */
-  reserve(key: string, module: string, queue: string | undefined): Place {
+  reserve(key: string, module: string, queue: string | undefined): Reservation {
     const { promise, resolve: fill } = Promise.withResolvers<Claimed | undefined>()
     const slots = this.slotsOf(module, queue)
-    const place: Place = {
+    const place: Reservation = {
       queue,
       fill,
       slots,
@@ -151,7 +151,7 @@ export class RunTable implements OwnRuns {
 
   /** Prepares the claim of a ready run, or says when to ask again. A run that needs other code is referred to its workers. */
   async claimOf(
-    place: Place,
+    place: Reservation,
     run: StoredRun,
     code: OfferedCode | undefined,
     keepsSlot: boolean,
@@ -245,7 +245,7 @@ export class RunTable implements OwnRuns {
   #mayKeep(key: string, { module, parent }: RunRow, item: InboxItem | undefined): boolean {
     const otherRuns = this.#places.size - Number(parent !== undefined)
     if (item !== undefined || otherRuns <= 0) return true
-    const { index, count } = this.#context.runners.seatOf(module, undefined)
+    const { index, count } = this.#context.runners.positionOf(module, undefined)
     return count === 1 || (crc32(toUtf8(key)) + index) % count === 0
   }
 
@@ -267,7 +267,7 @@ export class RunTable implements OwnRuns {
     return this.#isOwn(run) ? { run, inbox: undefined } : undefined
   }
 
-  #asOwn(row: RunRow, by: 'start' | 'claim', code: OfferedCode, { trial }: Place): RunRow {
+  #asOwn(row: RunRow, by: 'start' | 'claim', code: OfferedCode, { trial }: Reservation): RunRow {
     const { member, memory } = this.#context
     const state = enter.running(by, member.address, {
       ...(row.state.kind === 'ready' && row.state.sinceMs !== row.startedAtMs && { sinceMs: row.state.sinceMs }),
@@ -287,7 +287,11 @@ export class RunTable implements OwnRuns {
     return whileWorker(this.#context.member.address)
   }
 
-  async #execute(key: string, place: Place, claiming: Promise<Claimed | undefined>): Promise<ToldOutcome | undefined> {
+  async #execute(
+    key: string,
+    place: Reservation,
+    claiming: Promise<Claimed | undefined>,
+  ): Promise<ToldOutcome | undefined> {
     const { member, meter } = this.#context
     const claimed = await claiming
     const freeSlot = (): void => {
