@@ -146,9 +146,11 @@ class Fleet {
         `${name} has ${kind} work of the load "${load}" after ${change}`,
         phaseMsMax,
       )
+    const current = [...this.#serving.keys()].filter((name) => name.startsWith('current'))
     for (const name of this.#serving.keys()) {
       for (const load of loads) await wait(name, 'confirmed', load)
-      await wait(name, 'ended', 'job')
+      // One release at a time executes a queue.
+      if (current.length === 0 || current.includes(name)) await wait(name, 'ended', 'job')
     }
   }
 }
