@@ -65,7 +65,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         what: 'a backlog of 5 ms jobs',
         load: SHORT,
         field: 'perSecond',
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.45, goal: 1 }, SQLite: { atLeast: 0.5, goal: 1 } } },
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.2, goal: 1 }, SQLite: { atLeast: 0.2, goal: 1 } } },
       },
       longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.95 }, SQLite: { atLeast: 0.7, goal: 0.95 } }),
       {

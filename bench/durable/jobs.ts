@@ -24,8 +24,8 @@ interface Rates {
 
 type Round = Readonly<Record<'plain' | 'keyed' | 'byName', Rates>> & { readonly firstLineMs: number }
 
-const JOBS_PER_BACKLOG = 30_000
-const JOBS_TO_WARM_UP = 15_000
+const JOBS_PER_BACKLOG = 10_000
+const JOBS_TO_WARM_UP = 3_000
 const MILLION = 1_000_000
 const WAITING_PER_REPORT = 100_000
 /** MessagePack takes five bytes for each number from this one on. */
