@@ -37,6 +37,22 @@ for (const [name, join] of Object.entries(joins))
       assert.equal((await system.runs.get('ship').describe()).state, isByUser ? 'cancelled' : 'done')
     }))
 
+it('a cancelled child stays cancelled if its parent has failed outside of a step', () =>
+  withJobs(async ({ system, work, queue, add, define }) => {
+    define('ship', () => step.sleep('pack', 5_000))
+    const check = async () => {
+      await step.sleep('check', 500)
+      throw new Error('Invalid.')
+    }
+    const ship = () => step.with({ key: 'ship' }).call('ship', work.job, 'ship')
+    const order = await add('order', { key: 'order' }, () => Promise.all([check(), ship()]))
+    await assert.rejects(order.result(), /Invalid/)
+    await system.runs.get('ship').cancel()
+    await assert.rejects(system.runs.get('ship').result(), { code: 'cancelled' })
+    assert.deepEqual(await leftOutOf(queue), ['order cancelled'])
+    assert.equal((await system.runs.get('ship').describe()).state, 'cancelled')
+  }))
+
 it('a fork that has failed to start does not keep its source from being retried', () =>
   withJobs(async ({ queue, add }) => {
     const charge = () => step('charge', throwing(new Error('Down.')))

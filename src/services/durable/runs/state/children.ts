@@ -13,6 +13,7 @@ import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { retentionFor, retentionTimesOf, type Retention } from '../../../../platform/run-retention.ts'
 import { encodeRow } from '../../../../store/rows.ts'
+import { isOverdue } from './cancelling.ts'
 import {
   type ClaimRun,
   deliveryOf,
@@ -245,8 +246,8 @@ export async function* childrenToRetry(engine: Engine, parent: StoredRun): Async
   if (parent.row.state.kind !== 'failed') return
   const journal = await readableJournal(engine, parent)
   if (journal.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried')?.kind === 'cancelled') return
-  // A failed step leaves the other children running, whereas a run that is ended without its code cancels them.
-  if (journal.at(-1)?.kind !== 'threw') return
+  // A run that misses its deadline without its code cancels its children, but has no entry that says so.
+  if (journal.at(-1)?.kind !== 'threw' && isOverdue(parent.row, parent.row.state.atMs)) return
   for await (const child of awaitedChildren(engine, parent, 'needed')) if (child.row.state.kind !== 'done') yield child
   const keys = new Map<string, string>()
   for (const entry of journal) {
