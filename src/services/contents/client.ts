@@ -1,5 +1,5 @@
 /**
- * Stores and reads contents, and looks after those of this host.
+ * Stores and reads contents, and runs the upkeep of the contents on this host.
  *
  * There are two ways in. `store` takes a value that is in memory, for a row that the caller writes later. `commit` takes
  * the bytes of a file, of any size, and writes the row itself. Both write to the system's shared store if it has one, and
@@ -69,7 +69,7 @@ export async function openSharedStore(parts: SharedStoreParts): Promise<SharedSt
   return new (await import('./shared-store.ts')).SharedStore(parts)
 }
 
-/** All that runs need of contents. */
+/** The methods of `Contents` that durable runs need. */
 export type Values = Pick<Contents, 'store' | 'load'>
 
 export class Contents {
@@ -110,7 +110,7 @@ export class Contents {
     member.onceInUse(sharedStoreFeature, () => (this.#isShared = true))
   }
 
-  /** Undefined if the system has never had one. */
+  /** The shared store. Undefined if the system has never had one. */
   get shared(): Promise<SharedStore> | undefined {
     return this.#isShared ? this.#shared.get() : undefined
   }
@@ -210,7 +210,7 @@ export class Contents {
           if (durability === 'synced' || this.#copies.isOnCacheHost())
             await this.#copies.make(isSentWhole ? source : reference, copies, signal)
         }
-        // Other hosts can read a pending file, so neither waits for the other.
+        // Other hosts can read a pending file, so the copying need not wait for the installation.
         await Promise.all([this.#install(staged, durability !== 'written'), copy()])
       })
       return reference
@@ -236,8 +236,8 @@ export class Contents {
   }
 
   /**
-   * Yields verified bytes in pieces of up to a block, which belong to the caller. What this host lacks comes from another
-   * one; a copy is kept only to repair a damaged one.
+   * Yields verified bytes in pieces of up to a block, which belong to the caller. Bytes that this host lacks come from
+   * another host. They are kept here only to repair a damaged copy.
    * @throws CardumenError `content-missing`, `disk-failed`, `store-failed`, `cancelled`, `option-invalid`, `state-damaged`.
    */
   async *read(reference: FileContents, options: ReadOptions = {}): AsyncGenerator<Uint8Array> {
@@ -301,7 +301,10 @@ export class Contents {
     await this.#reader.pull(reference, options).finally(() => this.startUpkeep())
   }
 
-  /** `HostContents.drop` for this host. As in `collect.ts`, the name comes first: a late removal hits no later copy. */
+  /**
+   * `HostContents.drop` for this host. As in `collect.ts`, the pending name is chosen before the fence is checked, so a
+   * late removal cannot hit a newer copy.
+   */
   async drop(digest: string, fence: readonly Condition[]): Promise<boolean> {
     const name = this.local.pendingName(digest)
     const holds = async (): Promise<boolean> =>
@@ -350,7 +353,7 @@ export class Contents {
     }
   }
 
-  /** Outside `commit`, write it only while the content has another hold. */
+  /** The operation that writes a file's hold. Outside `commit`, use it only while the content has another hold. */
   holdOfFile({ digest, sizeBytes }: ContentReference, holder: string): Extract<Operation, { kind: 'put' }> {
     const value = encodeHold({ sizeBytes, atMs: this.#member.clock.wallMs(), isStored: true, isFile: true })
     return { kind: 'put', key: holdKey(digest, holder), value }
@@ -411,7 +414,7 @@ export class Contents {
       .then(() => true, recoverWith(false, 'disk-full', 'disk-failed', 'state-unwritable', 'closed'))
   }
 
-  /** Undefined if the source belongs on the hosts' disks. */
+  /** Commits the source to the shared store. Returns undefined if it belongs on the hosts' disks. */
   async #addToShared(source: Uint8Array | OpenDraft, options: CommitOptions): Promise<ContentReference | undefined> {
     const shared = await this.#shared.get()
     const store = source instanceof Uint8Array || source instanceof Draft ? await shared.target() : source.store
@@ -421,7 +424,7 @@ export class Contents {
     if (source instanceof Uint8Array) reference = await shared.addBytes(store, source, options)
     else if (!(source instanceof Draft)) reference = await shared.add(source, [], options)
     else {
-      // After any other failure, the draft can be continued.
+      // Success or a wrong digest ends the draft. After any other failure, it can be continued.
       const upload = shared.openUpload(store, options.signal)
       const added = await shared.add(upload, source.pieces(), options).catch(asCardumenError)
       if (!isCardumenError(added) || added.code === 'digest-mismatch') await source.discard().catch(asCardumenError)
@@ -492,10 +495,11 @@ export class Contents {
     const mark = await this.#member.engine
       .get(inUseMark(sharedStoreFeature).key)
       .catch(reportAs(this.#member, 'look for a shared store', engineOutage))
-    return (this.#isShared ||= mark !== undefined)
+    if (mark !== undefined) this.#isShared = true
+    return this.#isShared
   }
 
-  /** A writer that came after the fence may count on this copy, and may want more copies than the dropper has kept. */
+  /** Whether a hold is newer than the fence. Its writer may rely on this copy, or want more copies than are left. */
   async #hasNewHolder(digest: string, fence: readonly Condition[]): Promise<boolean> {
     const since = Math.min(...fence.flatMap((condition) => (condition.kind === 'revision' ? condition.equals : [])))
     for await (const entries of new Scanner(this.#member).pages(holdKey(digest, '')))

@@ -65,7 +65,7 @@ export interface ContentHold extends ContentReference {
   readonly atMs: number
   /** False until the file and its copy are synced; no row refers to the file before that. */
   readonly isStored: boolean
-  /** True if `commit` wrote it. The file service then decides how many copies there are, and hosts add none. */
+  /** True for the hold of a file. The file service then decides how many copies there are, and hosts add none. */
   readonly isFile?: boolean
 }
 
@@ -113,7 +113,10 @@ export interface HostContents {
    * @throws CardumenError `content-missing`.
    */
   fetch(reference: ContentReference, bytesPerSecond?: number, signal?: Signal): Promise<void>
-  /** Removes the host's copy. Returns false, and keeps it, if one of the conditions does not hold, or a hold is newer than a revision in them. */
+  /**
+   * Removes the host's copy. Returns false and keeps the copy if a condition of the fence fails, or if the content has
+   * a hold that is newer than a revision in the fence.
+   */
   drop(digest: string, fence: readonly Condition[], signal?: Signal): Promise<boolean>
 }
 
@@ -169,7 +172,7 @@ export function holdKey(digest: string, holder: string): string {
   return `${holdPrefix}${digest}/${holder}`
 }
 
-/** The previous version ignores the fifth item, and so keeps the bytes of files too. */
+/** Releases without files ignore the fifth item, `isFile`, and so keep the bytes of files too. */
 export function encodeHold({ sizeBytes, atMs, isStored, isFile }: Omit<ContentHold, 'digest' | 'holder'>): Uint8Array {
   return encodeFields([sizeBytes, atMs, isStored, ...(isFile === true ? [true] : [])])
 }

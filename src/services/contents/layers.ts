@@ -1,9 +1,10 @@
 /**
  * Reads a version of a file that shares contents with earlier versions.
  *
- * Such a version is a stack of layers. A layer is an ordinary content with some ranges of the file, in the order of their
- * offsets. A byte comes from the newest layer that has it, and is zero if none does. A layer with several ranges ends with
- * their index, so a file's record does not grow with them: start and end of each, as big-endian doubles.
+ * Such a version is a stack of layers. A layer is an ordinary content with some ranges of the file, in the order of
+ * their offsets. A byte comes from the newest layer that has it, and is zero if none does. A layer with several ranges
+ * ends with an index: the start and end of each range, as big-endian doubles. So the file's record does not grow with
+ * the number of ranges.
  */
 import { firstNotBefore } from '../../base/binary-search.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'

@@ -22,7 +22,8 @@ export function ownEntry(member: Member): MemberEntry | undefined {
 }
 
 /**
- * Members that answer come first, and among them those of other sites, then of other hosts; equals are in random order, callers last.
+ * The other members, in the order in which to ask them. Members that answer come first; among them, members of other
+ * sites, then of other hosts. Within each of these groups callers come last, and the order is otherwise random.
  * Members of this host are included because, without enrolment, they may have other state folders.
  */
 export function peersOf(member: Member): Peer[] {

@@ -10,7 +10,7 @@
  *   3. A sweep (`collect-objects.ts`) reads a location, finds no hold, and makes the object loose on the condition of that
  *      revision. Only then does it ask the store.
  *
- * A copy of the database has the same rows. `object-origins.ts` says which objects are this one's to remove or to rely on.
+ * A copy of the database has the same rows. `object-origins.ts` says which objects a database may remove or rely on.
  */
 import { reportAs } from '../../base/background-errors.ts'
 import { equalBytes, toHex } from '../../base/bytes.ts'
@@ -68,7 +68,7 @@ interface AddOptions {
 export class SharedStore {
   readonly origins: OriginTable
   readonly #parts: SharedStoreParts
-  /** By address. */
+  /** The open buckets, by address. */
   readonly #buckets = new Map<string, Lazy<ObjectStore>>()
   readonly #cached = new BoundedMap<string, Uint8Array>(cachedBlocksMax)
   #choice: Choice | undefined
@@ -124,7 +124,7 @@ export class SharedStore {
     return this.#choiceIn(await this.#parts.engine.get(choiceKey)).current
   }
 
-  /** Undefined if new contents go to the hosts' disks. */
+  /** The store for new contents. Undefined if they go to the hosts' disks. */
   async target(): Promise<ObjectStore | undefined> {
     const current = await this.current()
     if (current === 'disks') return undefined
@@ -132,14 +132,14 @@ export class SharedStore {
     return await this.#storeNamed(current)
   }
 
-  /** The caller must pass it to `add`, or discard it. @param store - from `target`. */
+  /** The caller must pass the upload to `add`, or discard it. @param store - the result of `target`. */
   openUpload(store: ObjectStore, signal?: Signal, digest?: string): Upload {
     return new Upload(this.#parts, store, this.origins.latest?.own.at(-1)?.prefix ?? '', signal, digest)
   }
 
   /**
-   * Stores bytes, unless this database has them intact in the store, and commits the caller's rows. Undefined if a condition
-   * of those fails.
+   * Stores bytes, unless this database has them intact in the store, and commits the caller's rows. Returns undefined
+   * if a condition of the rows fails.
    * @throws CardumenError `digest-mismatch`.
    */
   async addBytes(store: ObjectStore, bytes: Uint8Array, options: AddOptions): Promise<ContentReference | undefined> {
@@ -182,7 +182,7 @@ export class SharedStore {
     return location !== undefined && this.#hasStore(location.store) ? location : undefined
   }
 
-  /** Like `locate`; by digest. */
+  /** Like `locate`, for many contents. The keys of the result are digests. */
   async locateAll(digests: readonly string[]): Promise<Map<string, Location>> {
     const keys = [...new Set(digests)].map((digest) => locationPrefix + digest)
     const locations = (await entriesAt(this.#parts.engine, keys)).map(decodeLocation)
@@ -237,8 +237,8 @@ export class SharedStore {
   }
 
   /**
-   * Removes an object that its row marks for removal, and then the row. Another database's object stays, and so does its row
-   * while this database may yet turn out to have replaced that one.
+   * Removes an object that its row marks for removal, and then the row. An object of another database is not removed.
+   * Its row also stays for as long as this database may turn out to be the replacement of the other.
    */
   async remove(loose: LooseObject, origins?: Origins): Promise<void> {
     const { store, object, upload } = loose
@@ -249,7 +249,8 @@ export class SharedStore {
   }
 
   /**
-   * The new object replaces the one that was there before, which may be damaged. One that has appeared meanwhile stays.
+   * Finishes the upload and makes it the content's location. It replaces the previous object, which may be damaged. If
+   * another writer has committed an object meanwhile, that object is used instead.
    * @param seen - the row of the location, as it was before the upload.
    */
   async #commit(
@@ -266,7 +267,8 @@ export class SharedStore {
       const put = putLocation(location)
       const looseKey = loosePrefix + upload.object
       const rows = options.rowsOf(reference)
-      for (let before = seen === 'unread' ? await engine.get(put.key) : seen; ; ) {
+      let before = seen === 'unread' ? await engine.get(put.key) : seen
+      for (;;) {
         throwIfCancelled(options.signal)
         const old = before && decodeLocation(before)
         const replaced = old === undefined ? [] : [{ store: old.store, object: old.object }]
@@ -311,7 +313,8 @@ export class SharedStore {
 
   /** Follows the content if another writer has replaced its object, and reads a damaged block twice. */
   async #block(source: { location: Location }, index: number, signal: Signal | undefined): Promise<Uint8Array> {
-    for (let isRepeated = false; ; ) {
+    let isRepeated = false
+    for (;;) {
       const { location } = source
       const { object, sums, digest } = location
       const sizeBytes = sizeOfBlock(location.sizeBytes, index)
@@ -336,7 +339,8 @@ export class SharedStore {
 
   #choiceIn(entry: Entry | undefined): Choice {
     const { current = 'database', buckets = [] } = entry === undefined ? {} : (decodeRow(entry) as Partial<Choice>)
-    return (this.#choice = { current: this.#hasStore(current) ? current : 'disks', buckets })
+    this.#choice = { current: this.#hasStore(current) ? current : 'disks', buckets }
+    return this.#choice
   }
 
   async #storeNamed(name: string): Promise<ObjectStore> {
@@ -358,7 +362,7 @@ export class SharedStore {
   }
 }
 
-/** Members whose variables lead to different servers would each store what the others cannot read. */
+/** Checks that this is the system's bucket. Members with different endpoints could not read each other's objects. */
 async function checkMarker(store: ObjectStore, marker: string): Promise<ObjectStore> {
   if ((await store.read(marker, 0, markerBytes.length)) !== undefined) return store
   throw new CardumenError('store-failed', `${store.name} lacks the object ${marker}, which this system put there.`, {

@@ -37,11 +37,11 @@ export class Upload {
   readonly object: string
   readonly #parts: UploadParts
   readonly #signal: Signal | undefined
-  /** The digest itself, if the caller knew it. */
+  /** The running hash, or the digest if the caller knew it. */
   readonly #hash: Hash | string
   readonly #sums: number[] = []
   readonly #receipts: Promise<string>[] = []
-  /** Its first `#tailBytes` have not been sent. */
+  /** The buffer for the next part. Its first `#tailBytes` bytes are filled. */
   #tail: Uint8Array = new Uint8Array(0)
   #tailBytes = 0
   #upload: string | undefined
@@ -49,7 +49,7 @@ export class Upload {
   /** True while a row may refer to the object. Only a sweep can remove it then. */
   mayBeInUse = false
 
-  /** @param prefix - of the object's name. */
+  /** @param prefix - the start of the object's name. */
   constructor(parts: UploadParts, store: ObjectStore, prefix: string, signal: Signal | undefined, digest?: string) {
     this.store = store
     this.object = prefix + toHex(parts.crypto.randomBytes(16)).slice(prefix.length)
@@ -62,7 +62,7 @@ export class Upload {
     return this.#receipts.length * this.store.partBytes + this.#tailBytes
   }
 
-  /** Holds as long as no sweep has begun to remove the object. */
+  /** A condition that holds as long as no sweep has begun to remove the object. */
   get isKept(): Condition {
     return unchanged(loosePrefix + this.object, this.#row)
   }
@@ -98,7 +98,7 @@ export class Upload {
     return { digest, sizeBytes, store: store.name, object, sums: new Uint8Array(sums.buffer) }
   }
 
-  /** Removes what was sent; a sweep does what fails here. Harmless at any time. */
+  /** Removes the bytes that were sent. If that fails, a sweep removes them later. A call is harmless at any time. */
   async discard(): Promise<void> {
     if (this.#row === undefined || this.mayBeInUse) return
     this.#row = undefined
@@ -109,7 +109,7 @@ export class Upload {
       .catch(reportAs(this.#parts.engine, 'discard an upload', anyOutage))
   }
 
-  /** It cannot be continued, so nothing is kept. */
+  /** Unlike a draft, an upload cannot be continued, so closing discards it. */
   close(): Promise<void> {
     return this.discard()
   }

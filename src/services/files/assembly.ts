@@ -5,7 +5,7 @@ import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Span } from '../contents/interface.ts'
 import { pieceBytesMax, type Pieces, type ReadFileOptions } from './interface.ts'
 
-/** A range of the original, a hole, or new bytes. Each of the `pieces` may overwrite the one before it. */
+/** A range of the original, a hole, or new bytes. `pieces` may reuse one buffer for all that it yields. */
 export type Part =
   | { readonly kind: 'kept'; readonly sizeBytes: number; readonly offset: number }
   | { readonly kind: 'zeros'; readonly sizeBytes: number }
@@ -38,7 +38,10 @@ export class Assembly implements AsyncIterable<Uint8Array> {
     return this.piecesIn([{ start: 0, end: this.sizeBytes }], (range) => (this.original as Original).stream(range))
   }
 
-  /** The version is the original, truncated at `keptEnd`, with `changed` written over it. A range that has moved is changed. */
+  /**
+   * Describes the version as the original, truncated at `keptEnd`, with the spans in `changed` written over it. A range
+   * that has moved counts as changed.
+   */
   differences(): { readonly keptEnd: number; readonly changed: readonly Span[] } {
     const inPlace = this.#placed.filter(({ part, start }) => part.kind === 'kept' && part.offset === start)
     const keptEnd = inPlace.at(-1)?.end ?? 0
@@ -70,7 +73,7 @@ export class Assembly implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** A part of another size would shift all later ranges of its layer. */
+/** Yields the pieces and checks their total size. A wrong size would shift all later ranges of the layer. */
 async function* exactly(sizeBytes: number, pieces: Pieces): AsyncGenerator<Uint8Array> {
   let givenBytes = 0
   for await (const piece of pieces) {

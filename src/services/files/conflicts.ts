@@ -1,6 +1,6 @@
 /**
- * A *conflict* is a file with the version of a writer that has lost to another. Programs ignore an error at `close`, so each
- * conflict has a row, and is a problem until someone removes or renames it.
+ * When two writers change a file at once, the loser's version is kept in a separate file, a *conflict*. Programs
+ * ignore an error at `close`, so each conflict has a row, and is reported until someone removes or renames it.
  *
  *     file-conflict/<end of its name>    the two paths, the folder, the time
  */

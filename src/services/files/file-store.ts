@@ -51,7 +51,7 @@ export class BasicFileStore {
   readonly records: Records
   /** What this member has done since it joined. */
   readonly counts = { reads: 0, readBytes: 0, writes: 0, writtenBytes: 0 }
-  /** Told why a pass in the background has failed. It is repeated in any case. */
+  /** Called when a background pass has failed. The pass is repeated in any case. */
   onUpkeepFailure: ((duty: string, error: Error) => void) | undefined
   readonly #parts: FileStoreParts
   readonly #reporter: CountReporter
@@ -99,7 +99,7 @@ export class BasicFileStore {
     return this.#parts.directories.directory(capability)
   }
 
-  /** Makes sure that a member answers calls with this capability. False if it is not that of a file of this system. */
+  /** Makes sure that a member answers calls with this capability. False if it does not name a file of this system. */
   async ensureServed(capability: Capability): Promise<boolean> {
     if (!(await this.records.isOwn(capability))) return false
     await (this.#serving ??= serveFiles(this, capability).finally(() => {
@@ -199,7 +199,10 @@ export class BasicFileStore {
     return { ...stat, digest: record && (await this.sha256Of(object, record, signal)) }
   }
 
-  /** Reads a file with layers the first time. Undefined if its bytes are lost, which must not hide the file or its neighbours. */
+  /**
+   * The SHA-256 of a file. If the file has layers, the first call reads all of it. Returns undefined if its bytes are
+   * lost, so that `stat` and listings still work.
+   */
   async sha256Of(object: number, record: FileRecord, signal?: Signal): Promise<string | undefined> {
     if (record.layers === undefined) return record.digest
     if (record.sha256 !== undefined) return record.sha256
@@ -224,7 +227,7 @@ export class BasicFileStore {
     return record === undefined ? [] : contentsOf(record)
   }
 
-  /** Takes files of this system. */
+  /** Like `stat`, for many files. All must belong to this system. */
   async statMany(capabilities: readonly Capability[]): Promise<Promise<FileStat>[]> {
     const records = capabilities.length === 0 ? [] : await this.records.openMany(capabilities)
     return records.map(async (record, at) => statOf(capabilities[at] as Capability, await record))
@@ -268,7 +271,7 @@ export class BasicFileStore {
       throw new CardumenError('output-refused', 'The original file has changed on its server; start again.')
   }
 
-  /** For a caller whose capability was checked. */
+  /** Reads a file's bytes. The caller must have checked the capability. */
   async *piecesOf(record: FileRecord, options: ReadFileOptions): AsyncGenerator<Uint8Array> {
     this.counts.reads++
     for await (const piece of this.#parts.contents.read(record, options)) {

@@ -16,7 +16,7 @@ import { type FileStoreParts, Uploads } from './uploads.ts'
 
 interface NewFile {
   readonly key: string
-  /** Committed with the record. */
+  /** Further operations that are committed with the record. */
   readonly also?: readonly Operation[]
   /** The file whose contents it may share. */
   readonly original?: KnownFile | undefined
@@ -95,13 +95,13 @@ export class FileWriter {
   async #plan(assembly: Assembly, original: FileRecord | undefined, options: CreateFileOptions): Promise<Layering> {
     const { contents, member } = this.#parts
     const { copies = copiesDefault } = options
-    // Shared bytes are only as safe as the original's put has made them.
+    // Do not share the bytes of an original that has fewer copies, or whose put did not sync them.
     const isWeaker = original !== undefined && (original.copies < copies || original.isUnsynced === true)
     if (isWeaker) return rewriting(assembly.sizeBytes)
     const layers = original === undefined ? [] : layersOf(original)
     const plan = await planLayers(assembly, layers, (layer) => contents.layers.spansOf(layer))
     if (isWhole(plan, assembly.sizeBytes)) return plan
-    // Fallback for level 4: it cannot read layers.
+    // Fallback for level 4: members of that level cannot read layers.
     const hasOlder = member.members().some(({ address }) => (member.levelOf(address) ?? Infinity) <= levels['0.2.1'])
     return hasOlder ? rewriting(assembly.sizeBytes) : plan
   }

@@ -3,8 +3,8 @@
  *
  *     folder-mode/<directory's number>    version, { mode, goneMs }
  *
- * The row is apart from the directory's own, which an older server would rewrite without it. It outlives its folder by the
- * time of grace, for `undelete`.
+ * The mode is not in the directory's own row, because an older server would drop it when it rewrites that row. The
+ * mode's row outlives its folder by the grace period, for `undelete`.
  */
 import { entriesAt } from '../../kernel/engine-rows.ts'
 import type { Engine, Operation } from '../../platform/engine.ts'
@@ -29,7 +29,7 @@ export function decodeFolderMode(row: Row): FolderMode {
   return { ...(decodeRow(row) as Omit<FolderMode, 'folder'>), folder: Number(row.key.slice(folderModePrefix.length)) }
 }
 
-/** By the folders' numbers. It leaves out those that have the default. */
+/** The modes by folder number. Folders with the default mode are left out. */
 export async function readFolderModes(engine: Engine, folders: readonly number[]): Promise<Map<number, number>> {
   const keys = folders.map((folder) => folderModePrefix + folder)
   return new Map((await entriesAt(engine, keys)).map(decodeFolderMode).map(({ folder, mode }) => [folder, mode]))

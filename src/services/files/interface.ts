@@ -24,7 +24,7 @@ export const copiesMax = 16
 export const pieceBytesMax = blockBytes
 /** Larger ranges must be streamed. */
 export const readBytesMax = 1_024 * 1_048_576
-/** What an uncommitted version may hold in memory. */
+/** The most bytes that an uncommitted version may hold in memory. */
 export const editBytesMax = 256 * 1_048_576
 
 /** Any server can offer files by implementing this; the object of the capability is the file. */
@@ -131,7 +131,7 @@ export interface CreateFileOptions extends FileAttributes, FileLineage {
   readonly durability?: Durability | undefined
   /** The file is refused unless it has this SHA-256, in hexadecimal. */
   readonly sha256?: string | undefined
-  /** Default: that of the file on disk, otherwise now. */
+  /** Default: the time of the source if it is a file on disk, otherwise now. */
   readonly modifiedMs?: number | undefined
   /** Names the upload, so that a later call on this host with the same name continues it. */
   readonly upload?: string | undefined
@@ -151,8 +151,8 @@ export interface LinkOptions {
 /** Limits the rights that a new name gives. */
 export interface CopyMasksOptions {
   /**
-   * The masks of the original that this is a copy of. The name then gives no column more than they do, except the owners
-   * of its folder and the caller's own column.
+   * The masks of the original, if the new name is for a copy. No column gets more rights than these masks give it,
+   * except the owners of the folder and the caller's own column.
    */
   readonly masksMax?: readonly number[] | undefined
 }
@@ -221,7 +221,7 @@ export interface DeletedFile {
 
 /** The options of `files.undelete`. */
 export interface UndeleteOptions {
-  /** Default: the one that went last. */
+  /** Default: the version that was removed or replaced last. */
   readonly version?: number | undefined
   /** Another name in the same folder. */
   readonly as?: string | undefined
@@ -248,7 +248,7 @@ export interface Files {
   /** The most rights that each column gets through a name. Undefined for the root, which has no name. */
   getMasks(path: string): Promise<readonly number[] | undefined>
   /**
-   * Takes from each column what these masks do not give it, except from the owners and from the caller's own column.
+   * Limits each column's rights to these masks. The owners and the caller's own column keep their rights.
    * @throws CardumenError `name-clash` if the row changes meanwhile.
    */
   narrow(path: string, masksMax: readonly number[]): Promise<void>
@@ -293,10 +293,10 @@ export interface Files {
   setModified(target: FileTarget, modifiedMs: number): Promise<void>
   /** Postpones the collection of a file that nothing in the system names. It does not change `modifiedMs`. */
   touch(target: FileTarget): Promise<void>
-  /** Yields what has gone from a path and from below it, in folders of which the caller has the column `owner`. */
+  /** Yields the deleted files and folders at and below a path, in folders where the caller has the column `owner`. */
   deleted(path?: string, options?: Pick<ListFilesOptions, 'signal'>): AsyncIterable<DeletedFile>
   /**
-   * Brings back what a path led to, with the masks that it had, during the time of grace.
+   * Brings back a deleted file or folder during its grace period, with the masks that it had.
    * @throws CardumenError `name-unknown`, `name-exists`, `wrong-kind`, `access-refused`.
    */
   undelete(path: string, options?: UndeleteOptions): Promise<DeletedFile>
@@ -318,8 +318,8 @@ export interface Files {
   /** The files below a directory, with only the rights of its capability. */
   at(directory: Capability | { readonly capability: Capability }): Files
   /**
-   * The same files, for code that needs no SHA-256. That of a partly changed file is otherwise computed when it is first
-   * reported, which reads the file. Here its `digest` is a shorter text, which no file with other bytes has.
+   * The same files, for code that needs no SHA-256. Normally a partly changed file is read in full to compute its
+   * SHA-256, the first time that is reported. Here its `digest` is a shorter text, which no file with other bytes has.
    */
   withoutHashing(): Files
 }

@@ -1,5 +1,5 @@
 /**
- * Decides which layers (`../contents/layers.ts`) a version shares with its original, and what goes into its new one.
+ * Decides which layers (`../contents/layers.ts`) a version shares with its original, and what its new layer contains.
  *
  * The new layer has the changed ranges. It also absorbs each older layer that has become small beside those above it, as in
  * a log-structured merge tree. So the number of layers, and how often a byte is stored again, grow with the logarithm of the

@@ -76,7 +76,7 @@ export function checkMasksMax({ masksMax }: CopyMasksOptions): void {
     throw invalidOption('masksMax', masksMax, 'a list of masks, as getMasks returns it')
 }
 
-/** In the terms of the directory. @throws CardumenError `option-invalid`. */
+/** Converts the option `expected` to the directory's options. @throws CardumenError `option-invalid`. */
 export function expectationOf(given: Exclude<ExpectedVersion, 'absent'>): {
   readonly expected: number
   readonly expectedObject?: number

@@ -56,12 +56,12 @@ export class Records {
     return this.#issuer.get()
   }
 
-  /** Whether it has the port of this system's files. It may still be forged. */
+  /** Whether the capability has the port of this system's files. It may still be forged. */
   async isOwn(capability: Capability): Promise<boolean> {
     return mayBeFile(capability) && Capability.portOf(capability) === (await this.issuer()).port
   }
 
-  /** @throws CardumenError `object-unknown`, `right-missing`, and what refuses a capability. */
+  /** @throws CardumenError `object-unknown`, `right-missing`, and the `capability-*` errors. */
   async open(capability: Capability, use: FileUse): Promise<KnownFile> {
     const { clock, endError } = this.#member
     if (endError !== undefined) throw refusalAfter(endError, 'files')
@@ -75,7 +75,7 @@ export class Records {
     return known
   }
 
-  /** For a listing, which would only displace what is remembered. Each promise fails as `open` does. */
+  /** Opens the files of a listing without caching them, which would evict others. Each promise fails as `open` does. */
   async openMany(capabilities: readonly Capability[]): Promise<Promise<FileRecord>[]> {
     const verify = await (await this.issuer()).verifier()
     return capabilities.map(async (capability) => {
@@ -103,7 +103,8 @@ export class Records {
   async change(object: number, changes: Partial<FileRecord>, also: readonly Operation[] = []): Promise<void> {
     const { engine } = this.#member
     const key = recordKeyOf(object)
-    for (let entry = await engine.get(key); entry !== undefined; ) {
+    let entry = await engine.get(key)
+    while (entry !== undefined) {
       const record = { ...decodeRecord(entry), ...changes }
       const { succeeded, reads } = await engine.transact({
         conditions: [{ kind: 'revision', key, equals: entry.revision }],

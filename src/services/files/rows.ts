@@ -20,7 +20,7 @@ export const recordPrefix = 'file/'
 
 /** Times are milliseconds since 1970. */
 export interface FileRecord extends FileAttributes, FileLineage, FileContents {
-  /** Only for a file with layers, once a program has asked for it. */
+  /** The SHA-256 of a file with layers, once a program has asked for it. */
   readonly sha256?: string | undefined
   /** True if its put did not wait for all copies to be synced. */
   readonly isUnsynced?: boolean | undefined
@@ -29,7 +29,7 @@ export interface FileRecord extends FileAttributes, FileLineage, FileContents {
   /** When it was last created, touched, or given another path. */
   readonly touchedMs: number
   readonly copies: number
-  /** For people: where it was put, from the root directory of the process that did so. It may have moved since. */
+  /** The path at which the file was put, from the writer's root. Only for display: the file may have moved since. */
   readonly path: string | undefined
   /** When a pass of the collector found that nothing names it. */
   readonly condemnedMs: number | undefined
@@ -49,7 +49,10 @@ export function contentsOf(file: FileContents): ContentReference[] {
   return Array.from(sizes, ([digest, sizeBytes]) => ({ digest, sizeBytes }))
 }
 
-/** Only the attributes that are set. Where `isExecutable` contradicts `mode`, it changes that as `chmod +x` or `-x` would. */
+/**
+ * Returns only the attributes that are set. If `isExecutable` contradicts `mode`, the mode is changed as by `chmod +x`
+ * or `chmod -x`.
+ */
 export function attributesOf(given: FileAttributes = {}): FileAttributes {
   let { mode = 0o644 } = given
   const hasBit = (mode & 0o100) !== 0

@@ -1,4 +1,7 @@
-/** Answers the standard operations of files, and reads for callers that have only calls. Members need no server. */
+/**
+ * Answers the standard operations of files, and reads for processes that can only make calls. Members read files
+ * directly, and need no server.
+ */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Member } from '../../kernel/member.ts'
 import { portKeyOf } from '../../kernel/ports/server-rows.ts'

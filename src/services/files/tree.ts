@@ -60,7 +60,7 @@ import { Undeleter } from './upkeep/undelete.ts'
 
 /** Rows of a listing that are examined at once. */
 const rowsInFlightMax = 256
-/** Look-ups of a file that another server keeps replacing. */
+/** How often a file is looked up while another server keeps replacing it. */
 const lookupsMax = 8
 const copyNames = [...linkNames, 'masksMax']
 const putNames = [...createNames, ...copyNames]
@@ -156,7 +156,9 @@ export class FileTree implements BasicFiles {
         const capability = capabilities?.[0]
         if (capability === undefined) continue
         const name = fileNameOf(rowName)
-        const kind = isDirectory ? 'folder' : Capability.portOf(capability) === port ? 'file' : undefined
+        let kind: Listed['kind']
+        if (isDirectory) kind = 'folder'
+        else if (Capability.portOf(capability) === port) kind = 'file'
         if (kind !== undefined && !stat && pending.length === 0) yield { name, kind, capability, version }
         else pending.push({ named: { name, capability, version }, kind, enteredMs })
         if (pending.length >= rowsInFlightMax) yield* await this.#examine(folder, pending.splice(0), options)
@@ -274,7 +276,10 @@ export class FileTree implements BasicFiles {
       )
         return
       try {
-        if (replaced === undefined) return void (await root.move(from.rowPath, to.rowPath))
+        if (replaced === undefined) {
+          await root.move(from.rowPath, to.rowPath)
+          return
+        }
         await Promise.all([this.#checkIsFile(source, capability), this.#checkIsFile(target, replaced.capability)])
         const masks = await masksOf(from)
         await root.install([
@@ -406,7 +411,8 @@ export class FileTree implements BasicFiles {
     if (this.#opened !== undefined) return this.#opened
     const root = this.#root()
     checkCapability(root)
-    return (this.#opened = new Slots(this.#store, this.#store.directoryAt(root)))
+    this.#opened = new Slots(this.#store, this.#store.directoryAt(root))
+    return this.#opened
   }
 
   async #resolve(target: FileTarget, options?: Pick<ReadFileOptions, 'signal'>): Promise<Named> {
@@ -469,7 +475,10 @@ export class FileTree implements BasicFiles {
     return this.#hashes ? this.#store.hashed(stat, options?.signal) : stat
   }
 
-  /** The capability of an exported file ends when the file changes, which must not look as if the name had gone. */
+  /**
+   * Like `#statOf`, but looks the name up again if the object is gone. The capability of an exported file ends when the
+   * file changes, which must not look as if the name had been removed.
+   */
   async #latestStatOf(first: Named, lookUp: () => Promise<Named>, enteredMs: () => Promise<number>): Promise<Stat> {
     for (let named = first, count = 0; count < lookupsMax; count++) {
       try {
@@ -492,12 +501,12 @@ export class FileTree implements BasicFiles {
     const modes = await readFolderModes(this.#store.member.engine, numbers)
     const own = stat ? rows.filter(({ kind }) => kind === 'file').map(({ named }) => named.capability) : []
     const ownStats = (await this.#store.statMany(own)).values()
-    const examine = async ({ named, kind: known, enteredMs: modifiedMs }: Listed): Promise<FileEntry> => {
+    const examine = async ({ named, kind: known, enteredMs: modifiedMs }: Listed): Promise<FileEntry | Stat> => {
       const ownStat = known === 'file' ? ownStats.next().value : undefined
       try {
         if (!stat) return { ...named, kind: known ?? (await this.#store.kindOf(named.capability)) }
         if (ownStat !== undefined) return { ...(await ownStat), ...named }
-        if (known === 'folder') return { ...named, kind: known, ...{ modifiedMs }, ...modeIn(modes, named) }
+        if (known === 'folder') return { ...named, kind: known, modifiedMs, ...modeIn(modes, named) }
         const lookUp = async () => namedBy(await this.#store.directoryAt(folder).lookup(rowNameOf(named.name)))
         return await this.#latestStatOf(named, lookUp, async () => modifiedMs)
       } catch (error) {
@@ -513,7 +522,7 @@ export class FileTree implements BasicFiles {
     return entries
   }
 
-  /** It then writes the folder's row again, unchanged, which recalls the name from the mounts that have cached it. */
+  /** Stores the mode, then rewrites the folder's row unchanged, so that mounts drop the name from their caches. */
   async #storeMode(rowPath: string, folder: Capability, mode: number): Promise<void> {
     const { root } = this.#slots
     await this.#store.member.engine.transact({ then: [putFolderMode({ folder: objectIn(folder), mode })] })
@@ -521,7 +530,7 @@ export class FileTree implements BasicFiles {
       const { version } = await root.lookup(rowPath)
       await root.chmod(rowPath, await root.getMasks(rowPath), { expected: version })
     } catch (error) {
-      // Another change of the row has recalled it already.
+      // Another change of the row has already invalidated the caches.
       if (!isCardumenError(error, 'name-clash') && !isCardumenError(error, 'name-unknown')) throw error
     }
   }
@@ -559,7 +568,7 @@ function namedBy({ name, capability, version }: Found): Named {
   return { name: fileNameOf(name), capability, version }
 }
 
-/** For a change that expects the row's version, so that it fails if the masks have changed since. */
+/** Reads a row's masks. The change that uses them must expect the row's version, in case they change meanwhile. */
 async function masksOf({ folder, name, path }: Slot): Promise<Masks> {
   const masks = await folder.getMasks(name).catch(unlessGone)
   if (masks === undefined) throw clashAt(path, undefined)

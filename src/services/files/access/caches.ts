@@ -8,9 +8,9 @@ import type { ContentFiles } from '../../../platform/content-files.ts'
 /** A cache that fails only costs a read from the file's server. */
 const diskErrors: readonly ErrorCode[] = ['disk-full', 'disk-failed', 'state-unwritable', 'closed']
 const mebibyte = 1_048_576
-/** About what an entry costs besides its bytes, so that tiny entries are bounded too. */
+/** The approximate overhead of an entry. Counting it also bounds the number of tiny entries. */
 const entryBytes = 256
-/** Together 960 MiB. */
+/** The slots of the disk cache, which add up to 960 MiB. */
 const slotClasses = [
   { bytesMax: 16_384, slots: 4_096 },
   { bytesMax: 262_144, slots: 512 },
@@ -24,7 +24,7 @@ export interface PieceName {
   readonly sizeBytes: number
 }
 
-/** Evicts the least recently used piece. Neither side may change an array that it has passed or got. */
+/** Evicts the least recently used piece. Callers must not change an array that they have passed in or got back. */
 export class MemoryCache {
   readonly #bytesMax: number
   readonly #entries = new Map<string, Uint8Array>()

@@ -18,12 +18,15 @@ export function sizeAfter(sizeBytes: number, change: Change): number {
   return Math.max(sizeBytes, change.offset + change.bytes.length)
 }
 
-/** How much of a version can still show after the changes. The rest need not be fetched. */
+/** The number of bytes at the start of a version that no truncation removes. The rest need not be fetched. */
 export function keptBytes(sizeBytes: number, changes: readonly Change[]): number {
   return changes.reduce((kept, each) => (each.kind === 'truncate' ? Math.min(kept, each.sizeBytes) : kept), sizeBytes)
 }
 
-/** Applies the changes to `window`, which holds the bytes from `start` on of a version of `baseBytes`. */
+/**
+ * Applies the changes to `window`, a range of the old version that begins at `start`.
+ * @param baseBytes - the size of the old version.
+ */
 export function applyChanges(window: Uint8Array, start: number, baseBytes: number, changes: readonly Change[]): void {
   let sizeBytes = baseBytes
   for (const change of changes) {
@@ -33,7 +36,7 @@ export function applyChanges(window: Uint8Array, start: number, baseBytes: numbe
   }
 }
 
-/** The version that the changes make of one with `baseBytes`. */
+/** The parts of the new version. @param baseBytes - the size of the old version. */
 export function partsAfter(baseBytes: number, changes: readonly Change[]): Part[] {
   const writes = writesIn(baseBytes, changes)
   const runs = unionOf(writes).map((span) => ({ ...span, bytes: new Uint8Array(span.end - span.start) }))

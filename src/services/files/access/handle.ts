@@ -45,7 +45,7 @@ export interface HandleParts {
   readonly pieces: Pieces
   readonly path: string
   readonly policy: Policy
-  /** Only with central control. The handle releases it. */
+  /** The file's lock, if it was opened with central control. The handle releases it. */
   readonly hold: Hold | undefined
 }
 
@@ -59,7 +59,7 @@ export class Handle implements FileHandle {
   #masks: readonly number[] | undefined
   #changes: Change[] = []
   #pendingBytes = 0
-  /** With whole transfer, the handle has its copy whatever the cache. */
+  /** The last piece that a whole transfer has fetched or stored. The handle keeps it even without a cache. */
   #copy: { readonly digest: string; readonly offset: number; readonly bytes: Uint8Array } | undefined
   #lastCall: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | undefined
@@ -204,7 +204,7 @@ export class Handle implements FileHandle {
     this.#askedMs = askedMs
   }
 
-  /** The result is the caller's own; pieces are shared with caches. */
+  /** Reads a range with the changes applied. It returns a new array, because pieces are shared with caches. */
   async #window(start: number, sizeBytes: number): Promise<Uint8Array> {
     const { policy } = this.#parts
     const version = this.#version
@@ -309,7 +309,7 @@ export class Handle implements FileHandle {
     const kept = keptFrom(this.#version)
     const source = isSmall && bytes !== undefined ? bytes : this.#assembly()
     const version = (await put(source, kept).catch((error: unknown) => {
-      // A session's copy outlasts the version that it opened.
+      // The opened version may have been collected. The handle's own copy is then stored whole.
       if (bytes === undefined || source === bytes || !leadsNowhere(error)) throw error
       return put(bytes, kept)
     })) as Version

@@ -1,6 +1,6 @@
 /**
- * One pass of collection: marks what is named (`marking.ts`), condemns the other records, and deletes those that were
- * condemned a time of grace ago. Each host then removes the bytes, as it does for any large value.
+ * One pass of collection: marks the files that are named (`marking.ts`), condemns the other records, and deletes the
+ * condemned records whose grace period is over. Each host then removes the bytes, as it does for any large value.
  *
  * Nothing is written before the marks are complete. Each write has the pass's fence and the revision of its row as
  * conditions, and comes directly after the watch has caught up. So a collector that was stopped, for however long,
@@ -49,7 +49,7 @@ export interface CollectOptions {
   readonly signal?: Signal | undefined
 }
 
-/** Bytes are the sizes of the files; those that share contents each count. */
+/** `bytes` adds up the sizes of the files, even if they share contents. */
 export type CollectReport = Readonly<Record<Fate, { files: number; bytes: number }>> & { readonly graceMs: number }
 
 /**
@@ -77,9 +77,9 @@ export async function collectAs(parts: UpkeepParts, owned: Owned, options: Colle
 }
 
 /**
- * The clock of the time of grace. Between two passes of one member it follows the monotonic clock. Between members it
- * follows the wall clocks, but by at most half the grace, in either direction. So a clock that jumps cannot end a grace
- * that has just begun, and the errors of alternating hosts cancel out.
+ * The clock that measures grace periods. Between two passes of one member it follows the monotonic clock. Between
+ * members it follows the wall clocks, but moves by at most half the grace, in either direction. So a clock that jumps
+ * cannot end a grace that has just begun, and the errors of alternating hosts cancel out.
  */
 function collectorMsOf(last: Collected | undefined, now: Omit<Collected, 'collectorMs'>, graceMs: number): number {
   if (last === undefined) return now.wallMs
@@ -120,7 +120,8 @@ class Pass {
     await this.#catchUp()
     if (this.#options.dryRun !== true) {
       await this.#commit([], [putRow('collected', this.#now)])
-      // Before the records: `undelete` either finds its row gone, or has rewritten it, which marks its files.
+      // Removed rows expire before records are swept. So a concurrent `undelete` either finds its row gone, or has
+      // rewritten the row, which marks its files.
       for await (const entries of this.#scanner.pages(removedPrefix)) await this.#ageRemovedRows(entries)
       for await (const entries of this.#scanner.pages(folderModePrefix)) await this.#ageFolderModes(entries)
     }

@@ -1,4 +1,4 @@
-/** Stores files whole that have layers, before a return to a release that cannot read those. */
+/** Stores each file with layers as one content, before a downgrade to a release that cannot read layers. */
 import { Scanner } from '../../../store/scanner.ts'
 import { holdKey } from '../../contents/interface.ts'
 import { objectIn } from '../../naming/file-objects.ts'

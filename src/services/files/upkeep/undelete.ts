@@ -96,8 +96,10 @@ export class Undeleter {
     let hasSuccessor = false
     for await (const each of this.#keptAs(number, name)) {
       const isChosen = (version ?? each.version) === each.version
-      if (isChosen) [kept, masks] = [each, each.row.masks]
-      else if (hasSuccessor) masks = commonMasks(masks, each.row.masks)
+      if (isChosen) {
+        kept = each
+        masks = each.row.masks
+      } else if (hasSuccessor) masks = commonMasks(masks, each.row.masks)
       hasSuccessor = (isChosen || hasSuccessor) && each.how === 'replaced'
     }
     if (kept === undefined) throw nothingKept(path, version)
@@ -115,8 +117,9 @@ export class Undeleter {
   }
 
   /**
-   * Fills a new directory with the rows of a destroyed one. Those stay kept, so that an interrupted call can be repeated.
-   * @param rebuilt - by their old numbers, for loops.
+   * Fills a new directory with the rows of a destroyed one. The removed rows stay, so an interrupted call can be
+   * repeated.
+   * @param rebuilt - the directories rebuilt so far, by their old numbers, so that a cycle ends.
    */
   async #rebuild(destroyed: number, directory: Directory, rebuilt: Map<number, Capability>): Promise<void> {
     rebuilt.set(destroyed, directory.capability)
@@ -165,7 +168,7 @@ export class Undeleter {
     }
   }
 
-  /** By name, then from the oldest version to the newest. */
+  /** Yields the rows that can be brought back, ordered by name and then from the oldest version to the newest. */
   async *#keptIn(directory: number, rowName?: string, signal?: Signal): AsyncGenerator<Kept> {
     for await (const entries of new Scanner(this.#member, signal).pages(removedPrefixOf(directory, rowName))) {
       const kept = await Promise.all(entries.map((entry) => this.#examine(decodeRemovedRow(entry))))
@@ -229,7 +232,7 @@ export class Undeleter {
 
 async function folderOf(directory: Directory, names: readonly string[]): Promise<Folder> {
   const { capability } = directory
-  // Has the server check that the capability is genuine, and may list.
+  // This listing makes the server check that the capability is genuine and has the right to list.
   await directory.list('/', { prefix: '..' }).next()
   return { directory, names, number: objectIn(capability), isOwned: hasRights(capability.rights, rights.owner) }
 }

@@ -16,7 +16,7 @@ const reportEveryMs = 60_000
 /** Statistics must not keep a member from leaving. */
 const closingMsMax = 2_000
 
-/** Each bucket has the files whose value is at least that of the one before, and less than `below`. */
+/** A histogram. Each bucket counts the values from the previous bucket's `below` up to, but not including, its own. */
 export type Distribution = readonly { readonly below: number; files: number; bytes: number }[]
 
 export interface Usage {
@@ -24,7 +24,7 @@ export interface Usage {
   readonly sizes: Distribution
   /** The ages of the same files, in milliseconds. */
   readonly ages: Distribution
-  /** From creation until a name was removed or replaced, for the names that are in their time of grace. */
+  /** The times from a file's creation until its name was removed or replaced, for names in their grace period. */
   readonly lifetimes: Distribution
   /** How many rows and values mention each named file. */
   readonly names: Distribution
@@ -97,7 +97,8 @@ async function countContents(scanner: Scanner, contents: Usage['contents']): Pro
         contents.count++
         contents.bytes += hold.sizeBytes
       }
-      if (++last.files === 2) contents.shared++
+      last.files++
+      if (last.files === 2) contents.shared++
     }
 }
 
@@ -152,7 +153,8 @@ export class CountReporter {
     const writes = this.#counts.writes - this.#reported.writes
     this.#reported = { ...this.#counts }
     try {
-      for (let isDone = reads + writes === 0; !isDone; ) {
+      let isDone = reads + writes === 0
+      while (!isDone) {
         const row = await readRow(engine, 'counts')
         const sums = { reads: reads + (row?.reads ?? 0), writes: writes + (row?.writes ?? 0) }
         const put = putRow('counts', { ...sums, sinceMs: row?.sinceMs ?? clock.wallMs() })
