@@ -1,4 +1,4 @@
-/** Ends a process in order when its platform asks, within the time that the platform gives. */
+/** Shuts a process down gracefully when its platform asks, within the time that the platform gives. */
 import { constants } from 'node:os'
 import process from 'node:process'
 import { invalidOption } from '../base/cardumen-error.ts'
@@ -8,7 +8,8 @@ import { drainMs } from './settings.ts'
 
 /**
  * On SIGTERM or Ctrl-C, lets running steps finish, closes the system and exits. Only a second Ctrl-C cuts that short.
- * `CARDUMEN_GRACE_MS` fits it to the time that the platform gives. If the system ends for good by itself, it exits with 1.
+ * Set `CARDUMEN_GRACE_MS` to the time that the platform gives. If the system ends by itself and does not join again,
+ * the process exits with 1.
  * @param server - is closed first, and its requests get up to half of the time.
  * @throws CardumenError `option-invalid`.
  */
@@ -22,7 +23,10 @@ export function exitOnSignal(system: System, server?: { close(onClosed: () => vo
   const timeoutMs = drainMs()
   let isStopping = false
   const stop = async (signal: NodeJS.Signals): Promise<void> => {
-    if (isStopping) return signal === 'SIGINT' ? process.exit(128 + constants.signals.SIGINT) : undefined
+    if (isStopping) {
+      if (signal === 'SIGINT') process.exit(128 + constants.signals.SIGINT)
+      return
+    }
     isStopping = true
     const { clock } = system
     const endMs = clock.now() + timeoutMs
@@ -32,5 +36,7 @@ export function exitOnSignal(system: System, server?: { close(onClosed: () => vo
     process.exit()
   }
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => void stop(signal))
-  void system.memberships.ended.then((how) => how !== 'left' && process.exit(1))
+  void system.memberships.ended.then((how) => {
+    if (how !== 'left') process.exit(1)
+  })
 }

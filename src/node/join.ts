@@ -104,7 +104,10 @@ if (jobThread !== undefined && threadMember !== undefined) jobThread.system ??= 
 
 /** The options of `join`. */
 export interface JoinOptions extends SystemLocation {
-  /** This member's name, unique among live members. By default that of its program or kept service, and a random part. */
+  /**
+   * This member's name, unique among live members. Default: the name of its program or kept service, plus a random
+   * part.
+   */
   readonly name?: string
   /**
    * Where all members store new files and large values: a bucket such as `s3://bucket/prefix`, `database` (PostgreSQL), or
@@ -160,7 +163,7 @@ export interface JoinOptions extends SystemLocation {
  * `engine-refused` and `option-invalid`; in a user process, `right-missing`.
  */
 export async function join(options: JoinOptions = {}): Promise<System> {
-  // The text is not repeated, since it may have a password.
+  // The error leaves out the argument, which may contain a password.
   if (typeof options === 'string' || options instanceof URL)
     throw new CardumenError('option-invalid', 'join takes an object with options: write join({ engine: url }).')
   warnOfUnknownOptions('join', options, optionNames)
@@ -229,7 +232,8 @@ export async function userSystem(): Promise<UserSystem> {
 
 /** Whether a member that has joined with the options `own`, in `folder`, is what `given` asks for. */
 function agree(given: JoinOptions, own: JoinOptions, folder: string): boolean {
-  // The folder's name tells systems in PostgreSQL apart, and all members of a system have one store of contents.
+  // These options are not compared. The folder's name tells systems in PostgreSQL apart, and all members of a system
+  // have one store of contents.
   const inFolder = [
     'home',
     'system',
@@ -278,13 +282,13 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
   const { release = process.env[releaseVariable] || undefined } = options
   if (release !== undefined) checkRelease(options.release === undefined ? releaseVariable : 'release', release)
-  // Only the first member of a copy speaks for it, and no process that it starts.
+  // Only the first member of a kept service's copy represents it. Later members and child processes must not.
   const copy = process.env[copyVariable]
   if (copy !== undefined) Reflect.deleteProperty(process.env, copyVariable)
   const enrolment = await hostOf(folder)
-  // A command prints its own errors, and a job thread's member has one beside it that tells the same.
+  // A command prints its own errors, and the owner of a job thread already prints the same warnings.
   const isQuiet = thread?.owner !== undefined || options.tags?.['command'] !== undefined
-  // The process that has started this member has chosen its system, and has had the warnings.
+  // If another process or thread has started this member, it has chosen the system and printed the warnings.
   const isStarted = thread?.owner !== undefined || text !== undefined || options.tags?.['daemon'] !== undefined
   if (!isStarted) warnOfMisspeltVariables()
   const takesWork = !isQuiet || options.tags?.['command'] === 'up'
@@ -400,7 +404,7 @@ async function engineOfThread(thread: JobThread, url: string, openOwn: () => Pro
   return (await borrowEngine(port, url).catch(recoverWith(undefined, 'closed'))) ?? (await openOwn())
 }
 
-/** Where a process joins. It is the same for all members that it becomes. */
+/** Where a process joins. This stays the same when it joins again as a new member. */
 interface MemberLocation {
   readonly folder: string
   /** Set with PostgreSQL. */
@@ -476,7 +480,7 @@ export async function hostOf(folder: string): Promise<HostFile | undefined> {
 }
 
 interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'> {
-  /** Gets a line when PostgreSQL begins to keep the engine from working, and when that has passed. */
+  /** Called when a problem with PostgreSQL stops the engine from working, and again when that is over. */
   readonly warn?: ((text: string) => void) | undefined
   readonly password?: Password | SharedPassword | undefined
 }
@@ -497,7 +501,7 @@ export async function openEngine(
     throw new CardumenError('option-invalid', `${folder} belongs to a system in PostgreSQL, but there is no URL.`, {
       hint: `Give it in ${engineVariable}, or in the option engine.`,
     })
-  // A copy that has failed leaves an empty file.
+  // An empty file counts as no system, since a failed copy leaves one.
   if (address === undefined && !creates && (!hasState(folder) || sizeOf(stateFiles(folder).database) === 0))
     throw new CardumenError('system-absent', `There is no system in ${folder}, and this process may not create one.`, {
       hint: `Check ${engineVariable} and CARDUMEN_HOME. To create it, join once without create: false and CARDUMEN_CREATE=no.`,
@@ -508,7 +512,7 @@ export async function openEngine(
   return await openHostEngine(folder, { ...host, engine: { ...host.engine, address } }, signal)
 }
 
-/** Returns the number of a user that has no entry in the user database. */
+/** The user's name, or the user id if the user database has no entry for it. */
 function userName(): string {
   try {
     return userInfo().username
@@ -561,8 +565,9 @@ function hostEnvironment(
 }
 
 /**
- * Programs join through this member's state folder and engine. A caller on one machine may choose another system, except for a copy
- * of a kept service. On a host, the caller's variables may come from another machine, so they never count.
+ * Starts programs so that they join through this member's state folder and engine. On one machine, the caller's
+ * variables may choose another system, except for a copy of a kept service. On a host they may come from another
+ * machine, so they are overridden.
  */
 function processesOf(
   stateFolder: string,
@@ -600,7 +605,7 @@ function processesOf(
   }
 }
 
-/** Those that are not set here are empty, so that a caller's do not count either. */
+/** The variables that describe this host. Unset ones are empty, so that they still override the caller's. */
 function hostVariables(name = ''): Record<string, string> {
   const inherited = hostVariableNames.map((variable) => [variable, process.env[variable] ?? ''] as const)
   return { ...Object.fromEntries(inherited), [hostNameVariable]: name }

@@ -32,7 +32,10 @@ export function warnOfMisspeltVariables(): void {
   }
 }
 
-/** Neither an empty address nor a state folder counts as a choice: a deployment that has lost its URL has those too. */
+/**
+ * Warns if production uses SQLite without having chosen it. An empty address or a state folder does not count as a
+ * choice, because a deployment that has lost its URL has those too.
+ */
 export function warnOfImplicitSqlite(options: SystemLocation, folder: string, { warn }: MemberLog): void {
   if (hasWarnedOfSqlite || process.env['NODE_ENV'] !== 'production' || choosesSqlite(options)) return
   hasWarnedOfSqlite = true
@@ -56,7 +59,7 @@ export function drainMs(): number {
   return statedDrainMs() ?? closeTimeoutMsDefault
 }
 
-/** Undefined unless the platform's time between SIGTERM and SIGKILL is stated. */
+/** Like `drainMs`, but undefined unless `CARDUMEN_GRACE_MS` gives the time between SIGTERM and SIGKILL. */
 export function statedDrainMs(): number | undefined {
   const text = process.env[graceVariable]?.trim()
   if (text === undefined || text === '') return undefined

@@ -6,8 +6,8 @@
  * without state of its own uses `~/.cardumen/` if that is enrolled as a host, and otherwise the root of its workspace.
  * In a mount of a system's files, that system takes the place of the project's.
  *
- * A system in PostgreSQL needs its folder only for the logs and records of daemons and for unpacked bundles, so it may never
- * be created. It is named after the URL, and is in the temporary folder if the project is read-only.
+ * A system in PostgreSQL needs its folder only for the logs and records of daemons and for unpacked bundles, so the
+ * folder need not exist. It is named after the URL, and is in the temporary folder if the project is read-only.
  */
 import * as nodeCrypto from 'node:crypto'
 import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
@@ -25,7 +25,7 @@ import { workspaceRootOf } from './workspaces.ts'
 
 export const engineVariable = 'CARDUMEN_ENGINE'
 export const hostNameVariable = 'CARDUMEN_HOST_NAME'
-/** They describe one host of a system in PostgreSQL, and must not travel to another. */
+/** The variables that describe one host of a system in PostgreSQL. They must not be passed to another host. */
 export const hostVariableNames = [hostNameVariable, 'CARDUMEN_SITE', 'CARDUMEN_ADDRESS', 'CARDUMEN_PORTS']
 export const defaultSystem = 'main'
 const postgresFolderName = /^postgres-[0-9a-f]{12}$/
@@ -73,7 +73,7 @@ export function engineAddressOf({ engine }: SystemLocation): string | undefined 
   const address: unknown = engine ?? process.env[engineVariable] ?? ''
   if (address === '' || address === 'sqlite') return undefined
   if (typeof address === 'string' && (isPostgresAddress(address) || /^etcd\b/.test(address))) return address
-  // The text is not repeated, since a password in a malformed URL cannot be recognised.
+  // The error leaves out the address, since a password in a malformed URL cannot be recognised.
   throw new CardumenError(
     'option-invalid',
     `${engine === undefined ? engineVariable : 'The option engine'} is not valid: it must begin with postgres://, postgresql:// or etcd://, or be "sqlite".`,
@@ -212,7 +212,10 @@ export function mountedLocation(): ReturnType<typeof locationAt> | undefined {
   return mount && locationAt(mount.stateFolder)
 }
 
-/** An empty `.cardumen` counts, as a new volume does. One with only the logs of systems in PostgreSQL does not. */
+/**
+ * Whether the project has its own `.cardumen`. An empty folder counts, since it may be a new volume. A folder with only
+ * the logs of systems in PostgreSQL does not.
+ */
 function hasOwnHome(project: string): boolean {
   const home = join(project, '.cardumen')
   const names = attempt(() => readdirSync(home))?.filter((name) => !name.startsWith('.')) ?? []
@@ -244,10 +247,15 @@ function postgresFolderOf(options: SystemLocation, url: string): string {
 }
 
 function isWritable(folder: string): boolean {
-  return attempt(() => (accessSync(folder, constants.W_OK), true)) === true
+  try {
+    accessSync(folder, constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
 }
 
-/** Every user can create folders in the temporary folder, and one who owned ours could replace the code in it. */
+/** Any user can create folders in the temporary folder. If another user owned ours, they could replace its code. */
 function isOwnOrAbsent(folder: string): boolean {
   const found = attempt(() => lstatSync(folder))
   if (found === undefined || process.getuid === undefined) return true

@@ -8,7 +8,7 @@ export interface BucketAddress {
   /** `s3://bucket/prefix` */
   readonly name: string
   readonly region: string
-  /** An object's URL is this and its name. */
+  /** The start of each object's URL, which the object's name follows. */
   readonly base: string
 }
 
@@ -49,7 +49,11 @@ export function parseBucketAddress(address: string, variables: NodeJS.ProcessEnv
   return { name: `s3://${[bucket, ...segments].join('/')}`, region, base }
 }
 
-/** For an address that is being chosen. One that a system has stored with these mistakes must still open. @throws CardumenError `option-invalid`. */
+/**
+ * Extra checks for a newly chosen address. They are not part of parsing, because a stored address with these mistakes
+ * must still open.
+ * @throws CardumenError `option-invalid`.
+ */
 export function checkBucketQuery(address: string): void {
   const given = new URLSearchParams(/\?.*/s.exec(address)?.[0])
   for (const name of parameters) {

@@ -1,7 +1,7 @@
 /**
  * The credentials for a bucket, from the variables that Amazon's tools read: keys, a web identity (Kubernetes), or the
- * endpoint of a container (ECS, EKS Pod Identity). Keys of the bucket's own come before these. No address is asked unless a
- * variable calls for it.
+ * endpoint of a container (ECS, EKS Pod Identity). Keys in `CARDUMEN_CONTENTS_*` have priority over all of these. No
+ * address is contacted unless a variable calls for it.
  */
 import { readFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -16,7 +16,7 @@ const renewalMs = 300_000
 /** A request that has valid credentials waits this long for newer ones. */
 const renewalWaitMs = 2_000
 const renewalPauseMs = 10_000
-/** For a bucket at another provider, in a program that needs the `AWS_*` variables for Amazon. */
+/** The prefix of the keys for a bucket at another provider, in a program that needs `AWS_*` for Amazon. */
 const ownPrefix = 'CARDUMEN_CONTENTS_'
 /** What `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` is relative to. */
 const containerOrigin = 'http://169.254.170.2'

@@ -1,4 +1,4 @@
-/** `connect`: the object of a thin client. It only forwards, so that the rest is loaded, and the database opened, at the first call. */
+/** `connect` returns a thin client that only forwards. Its first call loads the code and opens the database. */
 import { CardumenError, invalidOption, withLastError } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { functionsByName } from '../../base/logged.ts'
@@ -19,11 +19,14 @@ import type { ThinClient } from '../../services/thin-client.ts'
 export interface ConnectOptions {
   /** The URL of the system's PostgreSQL database, as for `join`. Default: `CARDUMEN_ENGINE`. */
   readonly engine?: string | undefined
-  /** In place of the URL's. A function is called for each new connection, so it can return short-lived tokens. */
+  /**
+   * Replaces the password in the URL. A function is called for each new connection, so it can return short-lived
+   * tokens.
+   */
   readonly password?: Password | undefined
   /** With false, calls fail with `system-absent` while there is no system. Default: true, unless `CARDUMEN_CREATE` is `no`. */
   readonly create?: boolean | undefined
-  /** As for `join`; it counts for modules. Default: `CARDUMEN_RELEASE`. */
+  /** As for `join`. It applies to runs of modules. Default: `CARDUMEN_RELEASE`. */
   readonly release?: string | undefined
 }
 
@@ -60,15 +63,17 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
   const opening = new Lazy(async () => {
     const address = checkedAddress(options.engine ?? process.env['CARDUMEN_ENGINE'])
     const { openClient } = await import('./open-client.ts')
-    return (current = await openClient(
-      { address, password, creates: options.create, onOpening: (given) => void (database = given) },
-      release,
-    ))
+    const onOpening = (given: typeof database): void => {
+      database = given
+    }
+    current = await openClient({ address, password, creates: options.create, onOpening }, release)
+    return current
   })
   let isClosed = false
   const opened: Opened = async (limits) => {
     if (isClosed) throw new CardumenError('closed', 'This client was closed.')
-    // A member would end, and be started again. A handler's process lives on, and holds nothing of the old state.
+    // A failed member would exit and be restarted. A client's process lives on, so it opens the database again. That is
+    // safe, because a client holds nothing in the old state.
     if (current?.hasFailed === true) {
       current = undefined
       opening.reset()
@@ -138,7 +143,7 @@ function handleOf(key: string, opened: Opened): RunHandle {
   }
 }
 
-/** A caller may stop waiting for the database to open. Calls that wait together go on in their order. */
+/** Waits for the database to open, within the caller's limits. Waiting calls continue in the order of their arrival. */
 function within(
   opening: Promise<ThinClient>,
   lastError: () => CardumenError | undefined,

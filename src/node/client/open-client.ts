@@ -26,7 +26,7 @@ export async function openClient(options: PostgresOptions, release: string | und
     tracer: tracerOf?.(memberId('client')),
     hashes: contentHashes,
     openBucket,
-    // It counts as a host of its own, so no member looks for a module at this machine's paths.
+    // The client counts as a host of its own, so no member looks for a module at this machine's paths.
     project: new ProjectFiles(projectFolder(currentFolder() ?? '/'), '(client)', process.argv[1]),
     release,
     warn: warnOnProcess,

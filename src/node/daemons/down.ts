@@ -74,7 +74,7 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
       if (record !== undefined || (await isMembershipProof(system, entry.id)))
         targets.set(entry.pid, { name: entry.id, pid: entry.pid, entry, record })
     }
-    // Awaited here, because the system must stay open until then.
+    // Awaited here, because the system must stay open until all daemons have ended.
     return await Promise.all([...targets.values()].map((target) => end(system, target, options)))
   } finally {
     await system?.close()
@@ -82,7 +82,7 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
   }
 }
 
-/** Only the records count here: the engine may be away, and a member's row may be from before the host restarted. */
+/** Finds daemons only by their records: the engine may be down, and a member's row may predate a reboot. */
 async function downHost(folder: string, options: DownOptions): Promise<readonly StoppedDaemon[]> {
   const records = runningDaemons(folder).filter((record) => record.pid !== process.pid)
   const members = records.filter((record) => record.name !== agentName)

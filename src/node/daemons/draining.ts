@@ -1,7 +1,8 @@
 /**
- * What a daemon does on a drained host: when its copies of kept services have moved and its files have their copies
- * elsewhere, it leaves as it would for `down`, but without a time limit. Its process then waits outside the system until the
- * mark is gone. The row alone decides, so `cardumen drain` may be interrupted.
+ * What a daemon does on a drained host. When its copies of kept services have moved and its files have copies
+ * elsewhere, it leaves as it would for `down`, but without a time limit. Its process then waits outside the system
+ * until the host is no longer drained. The daemon follows only the row that marks the host as drained, so `cardumen
+ * drain` may be interrupted.
  */
 import { addAbortListener } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -34,7 +35,9 @@ export async function leaveWhenDrained(system: System, onLeaving: () => void): P
     for (;;) {
       while (!drained.has(name)) await new Promise<void>((resolve) => (wake = resolve))
       const undone = new AbortController()
-      wake = () => void (drained.has(name) || undone.abort())
+      wake = () => {
+        if (!drained.has(name)) undone.abort()
+      }
       const isEmpty = !(await mayHaveCopies(system)) && (await hasEvacuated(system, name, undone.signal))
       if (system.internals.member.isClosing || system.internals.member.endError !== undefined) return
       if (isEmpty && drained.has(name)) return leave()
@@ -45,7 +48,7 @@ export async function leaveWhenDrained(system: System, onLeaving: () => void): P
   else void leaveLater()
 }
 
-/** A host that runs an ordinary daemon is no longer a workstation, which may be switched off. */
+/** Deletes the host's lending row: with an ordinary daemon, it is no longer a workstation that may be switched off. */
 export async function forgetLending({ stateFolder, internals: { member } }: System): Promise<void> {
   const key = lendingRows.key((await localHostOf(stateFolder)).name)
   if ((await member.engine.get(key)) !== undefined) await member.engine.delete(key)

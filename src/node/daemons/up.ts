@@ -60,7 +60,7 @@ export interface DaemonInfo {
   readonly isWaiting?: boolean
   /** True if the host is drained; the daemon joins after `cardumen drain --undo`. */
   readonly isDrained?: boolean
-  /** If it was already running with other variables or imports: what it has instead, without any value. */
+  /** How the variables or imports of a running daemon differ from the requested ones. It reveals no values. */
   readonly difference?: string
 }
 
@@ -69,7 +69,7 @@ const membersDefaultMax = 8
 const upTimeoutMs = 60_000
 /** How often one `up` starts a daemon of the same name, if it keeps dying during startup. */
 const startsMax = 3
-/** For a daemon that was already running, and may be stopped. A new one may take as long as `timeoutMs` allows. */
+/** How long a daemon that was already running has to answer; it may be stopped. A new daemon has `timeoutMs`. */
 const answerTimeoutMs = 2_000
 
 export function membersDefault(): number {
@@ -132,14 +132,14 @@ async function startMissing(options: UpOptions, environment: MemberEnvironment):
   }
   const { timeoutMs = upTimeoutMs } = options
   await using system = await join({ ...locationOf(options), tags: { command: 'up' } }).catch((error: unknown) => {
-    // An enrolled host has reached its engine before; a URL may simply be wrong.
+    // An enrolled host has reached its engine before, so its daemons wait for it. A URL may simply be wrong.
     if (agentHost !== undefined && isCardumenError(error, 'engine-failed')) return undefined
     throw error
   })
   if (system === undefined) return await startWaiting(processes, how, timeoutMs, { isWaiting: true })
   if (agentHost !== undefined)
     await (await import('../hosts/copied-host.ts')).refuseCopy(folder, system.internals.member.engine)
-  // Each daemon would be refused, and say why only in its log.
+  // Report a mismatch of releases here. Each daemon would be refused too, but would say why only in its log.
   await system.internals.checkReleases()
   if (host !== undefined && (await system.internals.member.engine.get(drainedKeyOf(host))) !== undefined) {
     const daemons = await startWaiting(processes, how, timeoutMs, { isDrained: true })

@@ -15,9 +15,9 @@ import { chooseDaemon, programs } from './work.ts'
 import { encode } from '../../base/codec/codec.ts'
 
 const pollMs = 100
-/** Daemons load their supervisors at the first use. Those of earlier releases never do. */
+/** How long to wait for daemons to load their supervisors at the first use. Earlier releases have none. */
 const supervisorsMsMax = 10_000
-/** `describe` leaves out a larger input than 64 KiB. */
+/** The program is read back with `describe`, which leaves out an input of over 64 KiB. */
 const programBytesMax = 60_000
 
 export interface Detached extends Omit<Status, 'state'> {
@@ -87,7 +87,10 @@ export async function findDetached(system: System, name: string): Promise<Detach
   return { ...facts, commands, state: 'waiting', reason: run.problem }
 }
 
-/** Resolves when the program has followed the command, or has ended. If no host is as wanted, it is left alone. */
+/**
+ * Sends a command, and resolves when the program has followed it or has ended. If no host suits the command, this
+ * throws and leaves the program alone.
+ */
 export async function control(system: System, detached: Detached, wanted: Omit<Command, 'id'>): Promise<Detached> {
   await awaitSupervisors(system)
   if (wanted.kind === 'run') await chooseDaemon(system, detached.program, wanted)
@@ -96,7 +99,7 @@ export async function control(system: System, detached: Detached, wanted: Omit<C
   return await untilDetached(system, detached.name, (now) => now.commands.includes(id) && now.state !== 'starting')
 }
 
-/** Also resolves when the program has ended. */
+/** Polls until `isReached` holds or the program has ended. */
 export async function untilDetached(
   system: System,
   name: string,

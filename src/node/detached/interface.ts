@@ -27,7 +27,7 @@ export const command = objectOf({
 })
 export type Command = typeof command extends Schema<infer Value> ? Value : never
 
-/** How an attempt has ended. A `refused` one has not started; another attempt follows it, and an `interrupted` one. */
+/** How an attempt has ended. `refused` means it never started. `refused` and `interrupted` lead to another attempt. */
 export type Outcome =
   | { readonly kind: 'exited'; readonly status: ExitStatus }
   | { readonly kind: 'refused' | 'interrupted' | 'changes-lost'; readonly reason: string }
@@ -52,7 +52,7 @@ export interface Line {
 export interface Report {
   readonly lines: readonly Line[]
   readonly pid: number | undefined
-  /** Comes with the last lines. */
+  /** Set once the attempt has ended and no lines are left to report. */
   readonly outcome: Outcome | undefined
 }
 

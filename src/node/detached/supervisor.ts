@@ -37,7 +37,8 @@ export async function offerSupervision(system: System): Promise<void> {
     const attempt = outsideRequests(() => new Attempt(system, request))
     attempts.set(request.attempt, attempt)
     void attempt.ended.then(() => {
-      if (ended.push(request.attempt) > endedAttemptsMax) attempts.delete(ended.shift() ?? '')
+      ended.push(request.attempt)
+      if (ended.length > endedAttemptsMax) attempts.delete(ended.shift() ?? '')
     })
     return attempt
   }
@@ -120,7 +121,7 @@ class Attempt {
       this.#wakeup.wake()
       await output
       const status = await running.ended
-      // A program that has saved its checkpoint may exit with 0 too.
+      // An interruption has priority, because a program that has only saved its checkpoint may exit with 0 too.
       return this.#interruption() ?? { kind: 'exited', status }
     } catch (error) {
       const reason = messageOf(error)
@@ -151,7 +152,7 @@ class Attempt {
     }
   }
 
-  /** A run that is cancelled by force cannot stop its program. */
+  /** Stops the program if its run has ended or is gone. A run that is cancelled by force cannot do that itself. */
   async #stopIfOrphaned({ key, startedAtMs }: PollRequest['run']): Promise<void> {
     const isAttended = this.#wasPolled || this.#isStopping
     this.#wasPolled = false
@@ -176,7 +177,7 @@ class Attempt {
     this.#unreportedBytes += sizeOf(line)
   }
 
-  /** Removes the oldest lines until they have this size. */
+  /** Removes and returns the oldest lines, until they add up to at least `sizeBytes` or none is left. */
   #take(sizeBytes: number): Line[] {
     const keptBytes = this.#unreportedBytes - sizeBytes
     let count = 0

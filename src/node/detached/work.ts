@@ -30,7 +30,7 @@ import {
 import { offerSupervision } from './supervisor.ts'
 
 const placeAgainMs = 3_000
-/** A start that is refused has mounted or copied the folder, on each daemon. */
+/** The pause after refused starts. It is long, because each daemon has mounted or copied the folder in vain. */
 const startAgainMs = 30_000
 const pollAgainMs = 250
 const pollTimeoutMs = 10_000
@@ -40,9 +40,9 @@ const persistently = { attempts: Infinity }
 /** What one call of `exec` passes on to the next. */
 interface Plan extends Omit<Command, 'id'> {
   readonly commands: readonly string[]
-  /** Until then, a program that no host can run fails instead of waiting. */
+  /** While this is unset, a program that no host can run fails instead of waiting. */
   readonly hasStarted?: boolean
-  /** Why members have refused it since it last ran or waited, by their addresses. */
+  /** Why members have refused the program since it last ran or waited, by their addresses. */
   readonly refusals?: Readonly<Record<string, string>>
   readonly waitReason?: string
 }
@@ -110,7 +110,10 @@ async function runOnce(program: Program, plan: Plan): Promise<Plan | ExitStatus>
   return { kind: 'run', commands: plan.commands, hasStarted: true }
 }
 
-/** Resolves to the reason if no host can run the program. One that has started takes any host before it waits. */
+/**
+ * Chooses a daemon, or resolves to the reason why no host can run the program. Once the program has started, it runs on
+ * any host rather than wait for the preferred one.
+ */
 async function place(system: System, program: Program, plan: Plan): Promise<Placement | string> {
   try {
     const { address, host } = await chooseDaemon(system, program, plan)
@@ -177,7 +180,7 @@ async function follow(
   throw signal.reason
 }
 
-/** Undefined while the daemon, or the mount of one of its programs, is still a member. */
+/** The outcome of an attempt whose daemon is lost. Undefined while the daemon or one of its mounts is a member. */
 async function lossOf(system: System, daemon: Address): Promise<Outcome | undefined> {
   const { member } = system.internals
   const mayWrite = ({ address, tags }: MemberEntry): boolean => address === daemon || tags[supervisorTag] === daemon

@@ -97,13 +97,13 @@ const code = new LoadedCode(sentModule === undefined)
 const termsOf = termsReader(new ProjectFiles(projectFolder, host), code)
 const requests = new RequestReader()
 const warmRuns = new WarmRuns<Replayer>()
-/** A function that is kept warm continues in a later job, but in the asynchronous context of its first. */
+/** The replayer of each warm function, by its first job. In later jobs it keeps that job's asynchronous context. */
 const warmReplayers = new WeakMap<RunningJob, Replayer>()
 /** The jobs that have begun and have no answer yet, by slot. */
 const jobs: (ThreadJob | undefined)[] = []
 const answers: Parcel[] = []
 const arrived: Parcel[] = []
-/** For each copy of the package that has joined. */
+/** One function for each copy of the package that has joined in this thread. It makes that copy leave. */
 const leavers: (() => Promise<void>)[] = []
 const sharedTime = (workerData as WorkerStart).owner?.time
 const clock = withSystemTime(hostClock, sharedTime && new SystemTime(machineClocks, sharedTime))
@@ -415,7 +415,10 @@ function end(job: ThreadJob, label: number, reply?: Uint8Array): void {
   send(parcel(job.slot, label, reply))
 }
 
-/** A reader acts on items as they come, so it cannot wait for the result to hear which files they come from. */
+/**
+ * The output of a job. It reports newly imported files before the next item, because a reader acts on items as they
+ * come, and cannot wait for the result to learn which code has produced them.
+ */
 function outputOf(slot: number): JobOutput {
   let importsSeen = 0
   return {

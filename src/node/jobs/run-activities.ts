@@ -39,7 +39,7 @@ export const activityHost: ActivityHost = {
   warn: (message) => process.emitWarning(message, 'CardumenWarning'),
 }
 
-/** For code that runs in the context of a function, but is not part of it. */
+/** Runs code in the context of a durable function without reporting its timers and requests to the run. */
 export function unobserved<Result>(work: () => Result): Result {
   return isUnobserved.run(true, work)
 }

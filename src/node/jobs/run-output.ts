@@ -62,7 +62,7 @@ export function captureConsole(): void {
   for (const level of levels) subscribe(`console.${level}`, (values) => addToLog(level, values as unknown[]))
 }
 
-/** Prints nothing. If the values cannot be formatted, `console` itself throws. */
+/** Adds a line to the current run's log without printing it. Values that cannot be formatted are skipped. */
 export function addToLog(level: LogLevel, values: readonly unknown[]): void {
   const source = capture.isPaused ? undefined : currentSource()
   if (source === undefined) return
@@ -83,7 +83,8 @@ function withoutCapture<Result>(work: () => Result): Result {
 /** The thread of an earlier release has no scope until a module imports the package. */
 function currentSource(): Source | undefined {
   const scope = sharedByCopies[stepScopeKey]?.getStore()
-  const [step, body] = typeof scope === 'object' ? [scope.step, scope.context] : [scope, undefined]
+  const step = typeof scope === 'object' ? scope.step : scope
+  const body = typeof scope === 'object' ? scope.context : undefined
   const output = typeof step === 'function' ? runOf(step)?.output : currentJob.current()?.run?.output
   return output && { output, body }
 }

@@ -78,7 +78,7 @@ step.with = (options) => ({
 
 function currentRun(): CurrentRun {
   const current = scope.getStore()
-  const run = (typeof current === 'object' ? current.step : typeof current === 'function' ? current : undefined)?.run
+  const run = (typeof current === 'object' ? current.step : current)?.run
   if (run !== undefined) return run
   throw new CardumenError('not-durable', 'step.run was read outside of a durable run: call the function with start.')
 }

@@ -38,7 +38,7 @@ export interface Owner {
   onImported(url: string): void
   /** A thread wants to use the member's pager through this port. */
   onPagerPort(port: MessagePort): void
-  /** The same for its engine. */
+  /** A thread wants to use the member's engine through this port. */
   onEnginePort(port: MessagePort): void
 }
 
@@ -139,7 +139,10 @@ class WorkerThread implements JobWorker {
     void findBlocker(this.#worker.worker.threadId, this.#waitingSlot).then(onFound)
   }
 
-  /** A thread with unfinished jobs may be stuck, and they must not run on, so its spans and its member are given up. */
+  /**
+   * Ends the thread after it has flushed its spans and its member has left. A thread with unfinished jobs ends at once:
+   * it may be stuck, and its jobs must not go on.
+   */
   terminate(): void {
     if (this.#unfinished > 0 || !(this.#isTracing || this.#hasMember)) return this.#worker.end()
     const flushed = this.#isTracing
@@ -151,7 +154,7 @@ class WorkerThread implements JobWorker {
     void Promise.all([flushed, left]).then(() => this.#worker.end())
   }
 
-  /** Resolves when the thread has answered, or the time is up. Until then the wait is in `waits`. */
+  /** Resolves when the thread has answered, or the time is up. Until then, `waits` contains a promise for that. */
   async #ask(
     label: number,
     timeoutMs: number,
@@ -169,7 +172,8 @@ class WorkerThread implements JobWorker {
   }
 
   #send(one: Parcel): void {
-    if (this.#outgoing.push(one) === 1) void Promise.resolve().then(this.#postOrWait)
+    this.#outgoing.push(one)
+    if (this.#outgoing.length === 1) void Promise.resolve().then(this.#postOrWait)
   }
 
   readonly #postOrWait = (): void => {
@@ -186,12 +190,21 @@ class WorkerThread implements JobWorker {
   #onParcel({ id, label, content }: Parcel): void {
     if (label === fromWorker.module) return this.#events.onModule(fromUtf8(content) ?? '')
     if (label === fromWorker.runMessage) return this.#events.onRunMessage?.(id, content)
-    if (label === fromWorker.tracing) return void (this.#isTracing = true)
+    if (label === fromWorker.tracing) {
+      this.#isTracing = true
+      return
+    }
     if (label === fromWorker.spansFlushed) return this.#onFlushed?.()
-    if (label === fromWorker.joining) return void (this.#hasMember = true)
+    if (label === fromWorker.joining) {
+      this.#hasMember = true
+      return
+    }
     if (label === fromWorker.left) return this.#onLeft?.()
     if (label === fromWorker.imported) return this.#owner?.onImported(fromUtf8(content) ?? '')
-    if (label === fromWorker.pong) return void (this.#ping = 'answered')
+    if (label === fromWorker.pong) {
+      this.#ping = 'answered'
+      return
+    }
     if (label >= fromWorker.strayFault) return this.#onStrayFault(label, fromUtf8(content) ?? '')
     if (label >= fromWorker.item)
       return this.#events.onOutput(id, outputs[label - fromWorker.item] as OutputKind, content)

@@ -1,4 +1,4 @@
-/** `lend`: runs daemons while the owner of this machine is away, and tells the system which of the two has the machine. */
+/** `lend`: runs daemons while the owner of this machine is away, and tells the system whether the machine is lent. */
 import { addAbortListener } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -40,8 +40,20 @@ const failureCharactersMax = 1_000
 
 export async function runLender(options: LendOptions): Promise<void> {
   warnOfUnknownOptions('lend', options, [
-    ...(['home', 'system', 'engine', 'members', 'threads', 'logFormat', 'envFile', 'import', 'disk'] as const),
-    ...(['password', 'afterMs', 'probe', 'onChange', 'signal'] as const),
+    'home',
+    'system',
+    'engine',
+    'members',
+    'threads',
+    'logFormat',
+    'envFile',
+    'import',
+    'disk',
+    'password',
+    'afterMs',
+    'probe',
+    'onChange',
+    'signal',
   ])
   const { afterMs = 300_000, disk = 'cache', signal = new AbortController().signal } = options
   checkDuration('afterMs', afterMs)
@@ -79,8 +91,9 @@ export async function runLender(options: LendOptions): Promise<void> {
     report.tell(lending)
     options.onChange?.(lending)
   }
-  const work = async (until: AbortSignal): Promise<void> =>
-    void (await Promise.all(names.map((name) => keepDaemon(name, start, until, report))))
+  const work = async (until: AbortSignal): Promise<void> => {
+    await Promise.all(names.map((name) => keepDaemon(name, start, until, report)))
+  }
   await lendWhileIdle({ clock: hostClock, afterMs, probe, work, onChange }, signal)
 }
 
@@ -91,7 +104,7 @@ function probeOf(given: LendOptions['probe']): OwnerProbe {
   throw invalidOption('probe', given, 'a command or a function')
 }
 
-/** Starts a daemon again if it dies, but not if it was asked to leave. The end of its stdin asks it to. */
+/** Restarts a daemon that dies, but not one that was asked to leave. Closing its stdin asks it to leave. */
 async function keepDaemon(name: string, start: DaemonStart, signal: AbortSignal, report: Report): Promise<void> {
   while (!signal.aborted) {
     try {
@@ -101,7 +114,8 @@ async function keepDaemon(name: string, start: DaemonStart, signal: AbortSignal,
         child.stdin?.destroy()
         setTimeout(() => child.kill('SIGKILL'), leaveMsMax).unref()
       })
-      if ((await new Promise((resolve, reject) => child.once('exit', resolve).once('error', reject))) === 0) return
+      const code = await new Promise((resolve, reject) => child.once('exit', resolve).once('error', reject))
+      if (code === 0) return
     } catch (error) {
       report.tell({ state: 'lent', failure: `${name} cannot start: ${messageOf(error)}` })
     }
@@ -109,7 +123,10 @@ async function keepDaemon(name: string, start: DaemonStart, signal: AbortSignal,
   }
 }
 
-/** Keeps the host's row up to date. It never holds up the return of the owner, and joins again after a night's sleep. */
+/**
+ * Keeps the host's row up to date in the background, so that it never delays the return of the machine to its owner. It
+ * joins again if its member has ended, as after the machine was suspended.
+ */
 class Report implements AsyncDisposable {
   readonly #stop = new AbortController()
   readonly #ended: Promise<void>
@@ -133,13 +150,16 @@ class Report implements AsyncDisposable {
 
   async #keep(first: System, enter: () => Promise<System>): Promise<void> {
     const { signal } = this.#stop
-    for (let system: System | undefined = first; system !== undefined || !signal.aborted; system = undefined)
+    let system: System | undefined = first
+    while (system !== undefined || !signal.aborted) {
       try {
         await using joined = system ?? (await enter())
         await this.#write(joined)
       } catch {
         await delay(retryMs, undefined, { signal }).catch(() => undefined)
       }
+      system = undefined
+    }
   }
 
   async #write(system: System): Promise<void> {
@@ -148,7 +168,8 @@ class Report implements AsyncDisposable {
     // An enrolled host keeps its row, so that it does not count as down while it is switched off.
     const lease = isEnrolled(system.stateFolder) ? undefined : member.ownership.leaseId
     void system.ended.then(() => this.#wakeup.wake())
-    for (let written; member.endError === undefined; ) {
+    let written: Lending | undefined
+    while (member.endError === undefined) {
       const wanted = this.#wanted
       if (wanted !== undefined && wanted !== written) {
         await member.engine.transact({ then: [lendingRows.put(host, { failure: undefined, ...wanted }, lease)] })

@@ -16,7 +16,7 @@ export type Stamp = readonly [writer: string, number: number]
 
 export interface Facts {
   readonly stamp: Stamp
-  /** For people. */
+  /** Only for messages. */
   readonly path: string
   readonly sinceMs: number
   /** The folder's capability and the stored version, as text. */
@@ -26,11 +26,11 @@ export interface Facts {
   readonly baseBytes: number
   readonly mode?: number
   readonly modifiedMs?: number
-  /** Made under a lock, so they may depend on all of the base. */
+  /** Set if the changes were made under a lock, so they may depend on all of the base. */
   readonly isLocked?: boolean
   /** Set if an `open` with O_TRUNC has emptied the file. */
   readonly isEmptiedAtOpen?: boolean
-  /** Set if the base was merged after they began: the last version before that, as text. */
+  /** Set if the base was merged after these changes began: the last version before the merge, as text. */
   readonly seen?: string
 }
 
@@ -48,7 +48,7 @@ type Span = (Range & { readonly kind: 'kept' | 'zeros' }) | (Extent & { readonly
 
 export class Changes {
   readonly path: string
-  /** Set once they have been sent to the system. Later changes belong to the next set. */
+  /** Set once storing has begun. Later changes belong to the next set. */
   isSealed = false
   readonly #descriptor: number
   readonly #closing = Promise.withResolvers<void>()
@@ -75,7 +75,7 @@ export class Changes {
     return changes
   }
 
-  /** Leaves out a last record that is cut short. Undefined if that was the first. */
+  /** Reads a journal, without a last record that is cut short. Returns undefined if no record is complete. */
   static read(path: string, flags: 'r' | 'r+'): Changes | undefined {
     const changes = new Changes(path, flags)
     changes.isSealed = true
@@ -108,7 +108,7 @@ export class Changes {
     return this.#keptBytes
   }
 
-  /** Undefined if they leave the time alone. */
+  /** Undefined if the changes leave the file's time alone. */
   get modifiedMs(): number | undefined {
     return this.#modifiedMs
   }
@@ -135,7 +135,7 @@ export class Changes {
     this.#record(kinds.truncate, sizeBytes, nowMs, new Uint8Array(0))
   }
 
-  /** Only appends may get other `baseBytes`. They then follow the new end. */
+  /** Records new facts. `baseBytes` may change only if all writes are appends, which then move to the new end. */
   note(facts: Partial<Facts>): void {
     this.#record(kinds.facts, 0, 0, Buffer.from(JSON.stringify(facts)))
   }
@@ -181,7 +181,7 @@ export class Changes {
     fsyncSync(this.#descriptor)
   }
 
-  /** They stay readable here, but no other process will continue with them. */
+  /** Removes the journal's name. This process can still read the changes, but no other will take them over. */
   unlink(): void {
     this.#isUnlinked = true
     rmSync(this.path, { force: true })

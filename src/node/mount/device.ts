@@ -37,7 +37,7 @@ export type Answer = readonly Uint8Array[] | Errno | undefined
 
 export interface Handlers {
   onRequest(request: Request): Answer | Promise<Answer>
-  /** The kernel has not got this answer. */
+  /** Called with an answer that did not reach the kernel. */
   onUndelivered(opcode: number, answer: readonly Uint8Array[]): void
   /** The reason for an EIO, which the program cannot be told. */
   onFailure(error: unknown): void
@@ -82,8 +82,8 @@ export class Device {
   }
 
   /**
-   * This waits in the kernel for the pages that are being read, so another thread makes the call. If this process were killed
-   * then, nothing would answer those reads, so it first lets them end.
+   * Makes the kernel drop a file's cached pages. The call blocks while pages are being read, so another thread makes
+   * it. Pending reads are answered first: if this process were killed during the call, nothing would answer them.
    */
   async dropPages(id: number): Promise<void> {
     this.dropAttributes(id)
@@ -119,7 +119,10 @@ export class Device {
     else if (answer !== undefined && !this.#send(unique, 0, answer)) this.#handlers.onUndelivered(opcode, answer)
   }
 
-  /** Even SIGKILL waits for the answer. Other signals do not end a wait, since programs expect no EINTR from a file. */
+  /**
+   * Fails requests that have timed out or whose program was killed, since even SIGKILL waits for the answer. Other
+   * signals do not end a wait, because programs expect no EINTR from a file.
+   */
   #endHopelessWaits(): void {
     const nowMs = performance.now()
     for (const [unique, { pid, sinceMs }] of this.#waiting) {

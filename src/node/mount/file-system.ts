@@ -163,7 +163,8 @@ export class FileSystem implements AsyncDisposable {
         return done(folders.remove(this.#changing(id), nameAt(body, 0)))
       case op.rename:
       case op.rename2: {
-        const [flags, at] = opcode === op.rename ? [0, 8] : [body.readUInt32LE(8), 16]
+        const flags = opcode === op.rename ? 0 : body.readUInt32LE(8)
+        const at = opcode === op.rename ? 8 : 16
         if (flags > renameNoReplace) return 'EINVAL'
         const name = nameAt(body, at)
         const newName = nameAt(body, body.indexOf(0, at) + 1)
@@ -358,7 +359,7 @@ function lockIn(body: Buffer): Lock {
   }
 }
 
-/** fuse_attr. One link tells `find` that the subfolders of a folder are not counted. */
+/** fuse_attr. A link count of 1 tells `find` that it cannot infer the number of subfolders. */
 function attributesOf(inode: Inode): Buffer {
   const sizeBytes = inode.kind === 'file' ? sizeOf(inode) : 0
   const links = inode.kind === 'file' && inode.parent === undefined ? 0 : 1
@@ -377,7 +378,10 @@ function packed(
 ): Buffer {
   const bytes = Buffer.allocUnsafe(sizeBytes).fill(0)
   let at = 0
-  for (const long of longs) at = bytes.writeInt32LE(Math.floor(long / 2 ** 32) | 0, bytes.writeUInt32LE(long >>> 0, at))
+  for (const long of longs) {
+    at = bytes.writeUInt32LE(long >>> 0, at)
+    at = bytes.writeInt32LE(Math.floor(long / 2 ** 32) | 0, at)
+  }
   for (const word of words) at = bytes.writeUInt32LE(word >>> 0, at)
   return bytes
 }
@@ -396,7 +400,7 @@ function nameAt(body: Buffer, at: number): string {
   const bytes = body.subarray(at, body.indexOf(0, at))
   if (!isUtf8(bytes)) throw new Refusal('EILSEQ')
   const name = bytes.toString()
-  // Counted as the system does, so that a long name from another operating system can be opened.
+  // The system's limit counts characters, not bytes, so a long name from another operating system can be opened.
   if (name.length > nameBytesMax) throw new Refusal('ENAMETOOLONG')
   return name
 }

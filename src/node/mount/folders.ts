@@ -31,7 +31,7 @@ export class Folders {
   readonly #open: OpenFiles
   readonly #writeBack: WriteBack
   readonly #status: ReadonlyMap<string, StatusFolders[string]>
-  /** By path. Programs such as cp check that a file is still the one that they have examined. */
+  /** The inodes of /system, by path. They are reused, because programs such as cp check that a file keeps its inode. */
   readonly #statusInodes = new BoundedMap<string, Inode>(statusInodesMax)
 
   constructor(inodes: Inodes, open: OpenFiles, writeBack: WriteBack, status: StatusFolders) {
@@ -84,7 +84,7 @@ export class Folders {
     return await this.#status.get(folder)?.read(name)
   }
 
-  /** Without O_EXCL, it is the file of another host that was faster. */
+  /** Creates a file. Without O_EXCL, it returns the existing file if another host has created it first. */
   async create(folder: FolderInode, name: string, flags: number, mode: number): Promise<Inode> {
     for (;;) {
       try {
@@ -94,7 +94,7 @@ export class Folders {
       }
       const found = await this.lookUp(folder, name)
       if (found === undefined) continue
-      // The kernel then looks the path up again.
+      // ESTALE makes the kernel look the path up again.
       if (found.kind !== 'file' || found.stored.isSymbolicLink === true) throw new Refusal('ESTALE')
       return found
     }
@@ -144,7 +144,8 @@ export class Folders {
     if (moved === undefined && name === statusName) throw new Refusal('EROFS')
     if (moved !== undefined && moved === replaced) return
     const { files } = from === to ? from : this.#inodes.root
-    const [source, target] = from === to ? ['', ''] : [await this.#pathOf(from), await this.#pathOf(to)]
+    const source = from === to ? '' : await this.#pathOf(from)
+    const target = from === to ? '' : await this.#pathOf(to)
     if (replaced?.kind === 'folder') await this.remove(to, newName)
     const moveName = () =>
       files.move(`${source}/${name}`, `${target}/${newName}`, { overwrite }).catch((error: unknown) => {
@@ -162,7 +163,7 @@ export class Folders {
     })
   }
 
-  /** The one that the name leads to comes last. */
+  /** The inode that a name leads to, preceded by the inodes of its earlier versions that are still in use. */
   #inodesAt(folder: FolderInode, name: string): Inode[] {
     const child = folder.children.get(name)
     if (child?.kind !== 'file') return child === undefined ? [] : [child]

@@ -30,16 +30,16 @@ import { Refusal } from './errno.ts'
 import { identityOf, isExtensionOf, isSameLineage } from './lineage.ts'
 
 const kernelCacheMs = 1_000
-/** The kernel begins to count when the asking process runs again. */
+/** Added to the life of a cached name, which the kernel counts only from when the asking process runs again. */
 const marginMs = 100
-/** For what changes without its name changing: `setModified`, or a revocation. */
+/** Cached names expire, because `setModified` and revocations change a file without a recall of its name. */
 const knownMsMax = 30_000
 const namesKnownMax = 16_384
 
 interface Common {
   /** Names the inode to the kernel, and is never used again. */
   readonly id: number
-  /** What `stat` shows. It follows from the first name, so it is the same in the next mount. */
+  /** The inode number that `stat` shows. It is derived from the first name, so it is the same in the next mount. */
   readonly number: number
   /** Undefined for the root, and once this mount has removed the name. */
   parent: FolderInode | undefined
@@ -47,7 +47,7 @@ interface Common {
   modifiedMs: number
   lookups: number
   opens: number
-  /** Until then the kernel may reach it by its name without asking. */
+  /** Until this time, the kernel may reach the inode by its name without a look-up. */
   namedUntilMs: number
   isRecalled: boolean
 }
@@ -59,7 +59,7 @@ interface FolderState {
   capability: Capability
   files: Files
   mode: number
-  /** Counts changes, so that an answer which one has overtaken is not cached. */
+  /** Counts changes, so that an answer is not cached if the folder has changed since the question. */
   epoch: number
   recalledAtMs: number
 }
@@ -68,9 +68,9 @@ interface FileState {
   readonly kind: 'file'
   stored: FileStat
   mode: number
-  /** The sets that are not stored yet, oldest first. */
+  /** The sets of changes that are not stored yet, oldest first. */
   readonly changes: Changes[]
-  /** The opens that may write elsewhere than at the end. */
+  /** The number of open handles that may write elsewhere than at the end. */
   writers: number
   /** Set when its changes have become a conflict. */
   hasClashed?: boolean
@@ -78,11 +78,11 @@ interface FileState {
   lockName?: string | undefined
   /** Resolves when the kernel has no pages of an earlier version. */
   dropping?: Promise<unknown>
-  /** The last of the operations that wait for their turn. */
+  /** The last operation in the file's queue; see `inTurn`. */
   turn?: Promise<unknown> | undefined
 }
 
-/** A folder or file of /system, or an object that is neither a file nor a folder. */
+/** `status` is a folder or file of /system. `other` is an object that is neither a file nor a folder. */
 type State =
   | FolderState
   | FileState
@@ -94,7 +94,7 @@ export type FileInode = Common & FileState
 export type Inode = Common & State
 
 interface Kernel {
-  /** False if it does not have the inode yet. */
+  /** False if the kernel does not have the inode yet. */
   dropAttributes(id: number): boolean
   dropPages(id: number): Promise<unknown>
   inUseAt(folder: FolderInode, name: string): readonly FileInode[]
@@ -131,7 +131,7 @@ export class Inodes {
     return inode
   }
 
-  /** For a request that may have come by a cached name. */
+  /** Like `get`, but throws ESTALE if the request may have come by a cached name that was recalled. */
   getCurrent(id: number): Inode {
     const inode = this.get(id)
     if (inode.isRecalled && canBeStale(inode) && performance.now() < inode.namedUntilMs) throw new Refusal('ESTALE')
@@ -212,7 +212,10 @@ export class Inodes {
     return this.addFile(parent, stat)
   }
 
-  /** A program that has a file open to write or to lock it may check by the number that its name still leads to it. */
+  /**
+   * Makes an inode for a version. It keeps the number of an earlier version that is open for writing or locked, because
+   * a program may compare the numbers to check that the name still leads to its file.
+   */
   addFile(parent: FolderInode, stored: FileStat): FileInode {
     const { name, modifiedMs } = stored
     const earlier = this.#kernel
@@ -345,8 +348,10 @@ export class Inodes {
     }
     for (let above = parent; above !== undefined; above = above.parent)
       if (above === present) throw new Refusal('ELOOP')
-    if (present.capability !== capability)
-      Object.assign(present, { capability, files: this.#system.files.withoutHashing().at(capability) })
+    if (present.capability !== capability) {
+      present.files = this.#system.files.withoutHashing().at(capability)
+      present.capability = capability
+    }
     move(present, parent, name)
     return present
   }
@@ -388,7 +393,10 @@ export function sizeOf({ changes, stored }: FileInode): number {
   return (changes.at(-1) ?? stored).sizeBytes
 }
 
-/** Whether an open file goes on with a version from elsewhere. A writer does not: it would overwrite the added bytes unseen. */
+/**
+ * Whether an open file should show a version that was extended elsewhere. It must not if a handle may write at any
+ * offset, since that could overwrite the added bytes without having seen them.
+ */
 export function follows(file: FileInode, latest: FileStat): boolean {
   return file.opens > 0 && file.writers === 0 && !isDirty(file) && isExtensionOf(latest, file.stored)
 }

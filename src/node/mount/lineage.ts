@@ -15,7 +15,7 @@ interface Lineage {
   readonly stamps: readonly Stamp[]
 }
 
-/** A version that a mount has not made from another begins a lineage. */
+/** A version without a recorded lineage begins its own. */
 export function lineageOf({ lineage, capability }: FileStat): Lineage {
   const fields: unknown = lineage && attempt(() => JSON.parse(lineage) as unknown)
   const [file, edition, ...stamps] = Array.isArray(fields) ? (fields as unknown[]) : []

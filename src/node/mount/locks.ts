@@ -24,7 +24,7 @@ const families = ['flock', 'fcntl'] as const
 const wholeFile = { start: 0n, end: 2n ** 63n - 1n } as const
 
 export interface Lock {
-  /** As on a local disk, the two do not exclude each other. */
+  /** As on a local disk, locks of different families do not exclude each other. */
   readonly family: (typeof families)[number]
   readonly owner: bigint
   readonly handle: number
@@ -61,7 +61,7 @@ export class Locks {
   readonly #system: System
   readonly #options: LockOptions
   readonly #tables = new Map<string, Table>()
-  /** Emits the id of a table. */
+  /** Emits the id of a table whenever that table changes. */
   readonly #changed = new EventEmitter().setMaxListeners(0)
   /** The `fcntl` requests that wait, by their owners. */
   readonly #waiting = new Map<bigint, { readonly table: Table; readonly lock: Lock }>()
@@ -145,7 +145,8 @@ export class Locks {
 
   async #awaitChange(table: Table, lock: Lock, signal: AbortSignal): Promise<void> {
     const seen = new Set<bigint>()
-    for (let blocker = blockerOf(table, lock); blocker !== undefined && !seen.has(blocker.owner); ) {
+    let blocker = blockerOf(table, lock)
+    while (blocker !== undefined && !seen.has(blocker.owner)) {
       if (blocker.owner === lock.owner) throw new Refusal('EDEADLK')
       seen.add(blocker.owner)
       const wait = this.#waiting.get(blocker.owner)
@@ -175,7 +176,7 @@ export class Locks {
     }
   }
 
-  /** Gives up if this mount has a unit that a request ahead of it waits for. */
+  /** Waits for units. Returns undefined on a deadlock: an earlier request waits for a unit that this mount holds. */
   async #queueFor(table: Table, count: number, signal: AbortSignal): Promise<Hold | undefined> {
     const { member, waiting } = this.#system.internals
     const deadlock = new AbortController()
@@ -236,7 +237,7 @@ export class Locks {
 
 type Span = Pick<Lock, 'start' | 'end'>
 
-/** Until its last close, the file has the locks of its present lineage. */
+/** Fixes the name of the file's locks until its last close, even if its lineage changes meanwhile. */
 export function pinLockName(file: FileInode): void {
   file.lockName ??= shortHashOf(lineageOf(file.stored).file)
 }

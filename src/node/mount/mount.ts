@@ -39,9 +39,10 @@ const startScript = 'cd "$2/$3" || exit 126; shift 3; exec "$@"'
 /**
  * Takes a folder of the mount, the local path that should show it, the working folder below that, and a command line.
  *
- * If this user cannot create the path, the nearest folder above it is replaced, in the command's namespace only, by one in
- * memory with the same entries. That is assembled on top of the mount's folder, which stays reachable as the current folder.
- * `replace_parent` ends in the command's root, which is a new one if it has replaced `/`.
+ * If this user cannot create the path, `replace_parent` replaces the nearest existing folder above it with a tmpfs
+ * that has the same entries, in the command's namespace only. The tmpfs is assembled on top of the mount's folder,
+ * which stays reachable as the current folder. Afterwards the current folder is the command's root, which is the tmpfs
+ * if `/` was replaced.
  */
 const enterScript = `replace_parent() {
   local from="$1" at="$2" parent="$2" missing entry twin
@@ -68,7 +69,7 @@ ${startScript}`
 export interface MountOptions extends SystemLocation {
   /** Added to the environment of the server. */
   readonly env?: Readonly<Record<string, string>>
-  /** Names the root in `env` for the table of mounts, which every user can read. */
+  /** A digest of the root capability in `env`. It goes into the table of mounts, which every user can read. */
   readonly rootDigest?: string
   /** Told why a program got an I/O error, and of each file that could not be stored. */
   readonly onFailure?: (text: string) => void
@@ -89,7 +90,7 @@ export interface MountView {
 export interface Unstored {
   readonly path: string
   readonly text: string
-  /** Takes back an earlier report without a conflict. */
+  /** Withdraws an earlier report for this path. A report of a conflict is never withdrawn. */
   readonly isSettled?: true
   /** The path under which the changes were stored instead. */
   readonly conflict?: string | undefined
@@ -144,7 +145,7 @@ export class Mount implements AsyncDisposable {
       ...(namespaces.length === 0 ? [folder] : []),
     ]
     const source = stateFolderOf(options) + (options.rootDigest === undefined ? '' : `?root=${options.rootDigest}`)
-    // In a session of its own, Ctrl-C and Ctrl-Z do not reach it.
+    // The server gets its own session, so that Ctrl-C and Ctrl-Z do not reach it.
     const server = spawn(file, [...args, source, folder, ...command], {
       cwd: '/',
       detached: true,
@@ -303,7 +304,10 @@ async function emptyFolder(given: string): Promise<string> {
   })
 }
 
-/** The same path each time, since builds write it down. Another user's member may have created it for a program's view. */
+/**
+ * The mount point of private mounts. It is the same each time, since builds record paths. There is a second choice,
+ * because another user's member may have created the first for a program's view.
+ */
 function privateFolder(): string {
   const uid = process.getuid?.()
   const folder = `/tmp/cardumen-files-${uid}`

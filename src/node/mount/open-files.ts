@@ -128,7 +128,7 @@ export class OpenFiles {
     for (const file of this.inUseAt(parent, name)) await inTurn(file, () => this.#writeBack.store(file))
   }
 
-  /** Stores a file's changes if another host has changed what its name leads to, since they would hide that. */
+  /** Stores a file's pending changes if another host has changed the file, since they would hide the new version. */
   async storeIfOutdated(file: FileInode, folder: FolderInode): Promise<void> {
     const { name, stored } = file
     const asking = this.#inodes.stat(folder, name).catch(() => stored)
@@ -195,7 +195,7 @@ export class OpenFiles {
   }
 
   #write(file: FileInode, offset: number, bytes: Uint8Array, isAppend: boolean): void {
-    // A log goes on in its conflict, as it would go on after `rm` on a local disk.
+    // After a clash, appends go on into the conflict file, as a log would go on after `rm` on a local disk.
     if (file.hasClashed === true && !isAppend) throw new Refusal('ESTALE')
     const isMisplaced = isAppend && offset !== sizeOf(file)
     const { nowMs } = this.#inodes
@@ -220,7 +220,7 @@ export class OpenFiles {
     return changes
   }
 
-  /** A lock may guard other files than its own. */
+  /** Brings all open files up to date when a lock is granted, since a lock may guard other files than its own. */
   async #refreshAll(locked: FileInode): Promise<void> {
     const refresh = async (file: FileInode): Promise<void> => {
       const { parent, name, stored } = file
@@ -259,7 +259,10 @@ export class OpenFiles {
     return [bytes]
   }
 
-  /** Left alone, V8 lets 64 MB of dead buffers pile up. Unlike `EarlyCollection`, this never rests: memory comes first. */
+  /**
+   * Collects garbage after every few megabytes of reads, since V8 would let 64 MB of dead buffers pile up. Unlike
+   * `EarlyCollection`, it never pauses to save CPU time.
+   */
   #onRead(sizeBytes: number): void {
     this.#garbageBytes += sizeBytes
     if (this.#garbageBytes < collectionBytes) return

@@ -31,7 +31,7 @@ export interface Spooled extends Pick<Facts, 'path' | 'sinceMs'> {
 export class Spool {
   readonly folder: string
   readonly #prefix: string
-  /** Writers are used again, because a version remembers only its last few. */
+  /** Names of writers are reused, because a version remembers only its last few writers. */
   readonly #idleWriters: string[] = []
   readonly #ownWriters = new Set<string>()
   #lastNumber = 0
@@ -43,7 +43,7 @@ export class Spool {
     fs.mkdirSync(all, { recursive: true, mode: 0o700 })
     if (fs.lstatSync(all).uid !== process.getuid?.()) throw new Error(`${all} belongs to another user. Remove it.`)
     this.#prefix = `${shortHashOf(root)}.`
-    // It gets its name only when it is locked, or another mount could take it over.
+    // The folder gets its final name only when it is locked, or another mount could take it over.
     const unnamed = fs.mkdtempSync(join(all, 'new-'))
     if (lock(unnamed) === undefined)
       throw new Error(
@@ -157,7 +157,7 @@ function reopened(journal: string): Changes | undefined {
   return changes
 }
 
-/** The temporary folder comes second, since it may be in memory. */
+/** The folder for this user's spools. The temporary folder is only the fallback, since it may be in memory. */
 function spoolsOf(stateFolder: string): string {
   const name = `spool-1-${process.getuid?.()}`
   try {
@@ -168,7 +168,10 @@ function spoolsOf(stateFolder: string): string {
   }
 }
 
-/** Node has no `flock`, but a lock that a child takes on our descriptor lasts until we close it. Undefined if it is taken. */
+/**
+ * Locks a folder and returns its descriptor, or undefined if that fails. Node has no `flock`, but a lock that a child
+ * process takes on our descriptor lasts until we close it.
+ */
 function lock(folder: string): number | undefined {
   const descriptor = attempt(() => fs.openSync(folder, 'r'))
   if (descriptor === undefined) return undefined

@@ -20,7 +20,7 @@ const attemptsMax = 256
 
 export interface Outcome {
   readonly stored: FileStat
-  /** True if it has other bytes than the base with the changes. */
+  /** True if the stored bytes may differ from the base with the changes applied. */
   readonly isMerged: boolean
   /** True if the version before it was empty, so it has no bytes of other writers. */
   readonly isOverEmpty?: boolean
@@ -52,7 +52,7 @@ export class Versions {
         return isEmpty && !isOwn ? stillEmpty(known, latest) : { stored: latest, isMerged: !isOwn }
       }
       const isGone = latest === undefined || !isSameLineage(latest, base)
-      // The attributes of a file go with it.
+      // A change of attributes alone is dropped if the file is gone.
       if (isGone && changes.isAppend && changes.writtenRanges().length === 0) return { stored: base, isMerged: false }
       if (isGone && isEmpty && changes.facts.isEmptiedAtOpen === true) return stillEmpty(known, base)
       if (latest === undefined) return await this.#storeConflict(file, folder, changes)
@@ -73,7 +73,10 @@ export class Versions {
     throw new Refusal('EBUSY')
   }
 
-  /** Follows a file that another host has renamed within its folder. Otherwise it is the file that has its name now. */
+  /**
+   * The file's latest version, also if another host has renamed it within its folder. If it is gone, returns the file
+   * that has its name now.
+   */
   async latestOf(file: FileInode, folder: FolderInode): Promise<FileStat | undefined> {
     const { name, parent } = file
     const found = await this.#inodes.stat(folder, name)
@@ -175,7 +178,10 @@ function storedSince(known: FileStat, latest: FileStat): Part & { readonly kind:
   return { kind: 'kept', offset, sizeBytes: latest.sizeBytes - offset }
 }
 
-/** A program that has emptied a file stays with none of the version that it knew, so it cannot overwrite later bytes unseen. */
+/**
+ * The outcome for a file that was emptied while others wrote to it. The program goes on with the version that it knew,
+ * cut to zero bytes, so it cannot overwrite the others' bytes without having seen them.
+ */
 function stillEmpty({ capability, lineage }: FileStat, attributes: FileStat): Outcome {
   return { stored: { ...attributes, capability, lineage, sizeBytes: 0 }, isMerged: false }
 }

@@ -1,8 +1,8 @@
 /**
  * Keeps the changes of a mount's files in the spool until they are stored, and tries again for as long as that fails.
  *
- * Storing seals a set of changes, so programs go on writing meanwhile. It takes turns with the operations on the file's name,
- * so a version is never stored under a name that the file has just lost.
+ * Storing seals a set of changes, and programs meanwhile write to the next set. It is serialised with the operations
+ * on the file's name (`inTurn`), so a version is never stored under a name that the file has just lost.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -91,7 +91,7 @@ export class WriteBack {
     return changes
   }
 
-  /** Stores the changes that were made so far. Call it in the file's turn. */
+  /** Stores the changes that were made so far. Call it inside `inTurn`. */
   async store(file: FileInode): Promise<void> {
     const pending = this.#pending.get(file)
     if (pending === undefined) return
@@ -118,7 +118,7 @@ export class WriteBack {
     await Promise.all(storing)
   }
 
-  /** Tries once to store each file, and waits until the disk has the room of its journals back. False if they had no bytes. */
+  /** Tries once to store each file, and waits until its journals are freed. False if no written bytes were freed. */
   async makeRoom(): Promise<boolean> {
     const freeing = this.files.map(async (file) => {
       const sets = file.changes.slice()
@@ -129,7 +129,7 @@ export class WriteBack {
     return (await Promise.allSettled(freeing)).some((result) => result.status === 'fulfilled' && result.value)
   }
 
-  /** Call it in the file's turn, when it has got another name or has lost it. */
+  /** Call this inside `inTurn`, after the file was renamed or removed. */
   onMoved(file: FileInode): void {
     if (file.parent !== undefined) {
       for (const changes of file.changes) this.spool.note(changes, { ...placeOf(file), path: pathOf(file) })

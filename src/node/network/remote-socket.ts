@@ -167,8 +167,8 @@ export class RemoteSocket extends Duplex {
   }
 
   /**
-   * Like a `net.Socket`, one that only writes must learn that its connection has ended. It cannot read for that, since a
-   * member that shares the connection may be meant to.
+   * Like a `net.Socket`, a socket that only writes must learn that its connection has ended. It peeks instead of
+   * reading, since the bytes may be meant for another member that shares the connection.
    */
   #onConnected({ client, capability, isHolder }: OpenConnection): void {
     if (this.destroyed) return
@@ -181,7 +181,9 @@ export class RemoteSocket extends Duplex {
         this.push(null)
         this.read(0)
       },
-      (error: Error) => void (isUnread() && this.destroy(error)),
+      (error: Error) => {
+        if (isUnread()) this.destroy(error)
+      },
     )
   }
 

@@ -88,7 +88,7 @@ export class CopyChanges {
     }
   }
 
-  /** Notes a failure that concerns only one name. */
+  /** Awaits `work`. A failure that concerns only one name is added to `refusals` instead of being thrown. */
   async unlessRefused(work: Promise<unknown>): Promise<void> {
     try {
       await work
@@ -145,7 +145,7 @@ export class CopyChanges {
     if (base === undefined || latest?.kind !== 'file') return base === undefined && latest === undefined
     if (latest.capability.equals(base.capability)) return true
     if (kind !== 'append' || latest.isSymbolicLink === true) return false
-    // On an empty file `>` looks like `>>`. A second run needs no such assumption.
+    // On an empty file, `>` cannot be told from `>>`. Assume an append, unless the program can simply run again.
     if (base.sizeBytes === 0) return !this.#isRepeatable
     return (await digestOf(this.#files.stream(latest.capability, { sizeBytes: base.sizeBytes }))) === base.digest
   }
@@ -200,7 +200,9 @@ async function digestOf(pieces: AsyncIterable<Uint8Array>): Promise<string> {
   return hash.digest('hex')
 }
 
-/** After any other error the change may have taken effect, and an append must not be made twice. */
+/**
+ * Whether a change has certainly failed for good. Otherwise it may have taken effect, and a retry could append twice.
+ */
 function isRefusal(error: unknown): error is CardumenError {
   return isCardumenError(error) && error.executed !== 'unknown' && !isTemporaryFor('file', error)
 }

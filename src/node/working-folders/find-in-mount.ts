@@ -1,4 +1,4 @@
-/** Tells a caller whether a local path is one of its system's. */
+/** Finds out whether a local path lies in a mount of the caller's system. */
 import { createHash } from 'node:crypto'
 import { realpath } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -8,7 +8,10 @@ import { attempt } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { type SystemFolder, systemFolderOf } from '../mount/mount-table.ts'
 
-/** @throws CardumenError `option-invalid` in a mount of another system, where a member may see an empty folder, or of another root. */
+/**
+ * @throws CardumenError `option-invalid` if the mount shows another root, or another system. In the latter case, a
+ * member might see an empty folder at that path.
+ */
 export async function findInMount(
   local: string,
   ownFolder: string,

@@ -244,7 +244,7 @@ async function inBatches<Item, Result>(
   const results: Result[] = []
   for (const batch of chunksOf(items, filesAtOnce)) {
     const pending = batch.map(work)
-    // Nothing may still write when a failure has the copy removed.
+    // Wait for the whole batch, so that nothing is still writing when the copy is removed after a failure.
     await Promise.allSettled(pending)
     results.push(...(await Promise.all(pending)))
   }

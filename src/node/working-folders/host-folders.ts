@@ -203,7 +203,7 @@ export class HostFolders implements WorkingFolders {
   }
 }
 
-/** No path leads above the root afterwards. */
+/** Makes the paths absolute, so that none leads above the root. */
 function normalised({ path, copyFolder, program, mountedPath = '/', ...rest }: SystemFolder): SystemFolder {
   return {
     ...rest,
@@ -232,7 +232,7 @@ function localPathOf(path: string, { mountPoint = '/', mountedPath = '/' }: Syst
   return isShown ? resolve(mountPoint, relative(mountedPath, path)) : resolve(view.base + path)
 }
 
-/** Paths into the caller's mount, such as `$(CURDIR)` gives, would otherwise lead to this host's disk. */
+/** Rewrites paths into the caller's mount, such as `$(CURDIR)`, which would otherwise lead to this host's disk. */
 function translated(
   text: string,
   { mountPoint, mountedPath = '/' }: SystemFolder,
@@ -266,7 +266,11 @@ async function withExecutable(view: FilesView, folder: SystemFolder, spec: Proce
   return { ...spec, module: pathToFileURL(localPathOf(program, folder, view)).href }
 }
 
-/** The mount of one detached program. It has ended when the program's exit is reported, so the next start meets no late write. Resolves to undefined if the program needs a copy. Its `release` throws `process-failed` unless the mount ends in order. */
+/**
+ * Gives a detached program its own mount, or resolves to undefined if the program needs a copy. The mount ends before
+ * the program's exit is reported, so no late write can disturb the next start. The view's `release` throws
+ * `process-failed` unless the mount ends cleanly.
+ */
 async function useOwnMount(
   options: MountOptions,
   supervisor: string,

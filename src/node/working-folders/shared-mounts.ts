@@ -31,7 +31,10 @@ export interface FilesView {
   release(isComplete: boolean): Promise<void>
 }
 
-/** A running program. A mount cannot tell who wrote a file, so a loss counts for all that work in a folder above it. */
+/**
+ * A running program. A mount cannot tell which program wrote a file, so a loss is reported to every program whose
+ * folder contains the file.
+ */
 interface User {
   readonly folder: string
   /** The reports that still hold, by the path of the file or of its conflict. */
@@ -126,9 +129,9 @@ export class SharedMounts {
 }
 
 /**
- * An interrupted make removes a target that has changed, but it looks before an open file is stored. Which file is the
- * target is not known here, so each keeps its bytes, and becomes older than its sources. Of one that make has removed,
- * nothing stays.
+ * An interrupted make removes a target that has changed, but it checks before an open file is stored. Which file is
+ * the target is not known here, so each unfinished file keeps its bytes and is made older than its sources. If make
+ * has removed the file, its conflict is removed too.
  */
 async function outdateUnfinished({ unfinished }: User, base: string): Promise<void> {
   const outdate = async (path: string): Promise<void> => {
@@ -146,7 +149,10 @@ function settingPath(searchPath: string): string[] {
   return ['-c', 'export PATH="$0"; exec "$@"', searchPath]
 }
 
-/** Asks /proc which files a program is writing. That never waits for the file system in which they lie. The paths that the processes of a session have open for writing, as they see them. */
+/**
+ * The paths that the processes of a session have open for writing, as they see them. It reads only /proc, so it never
+ * waits for the mount.
+ */
 function filesBeingWritten(sessionId: number): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name) && sessionOf(name) === sessionId)

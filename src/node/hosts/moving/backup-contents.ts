@@ -41,7 +41,7 @@ import {
   unlessLost,
 } from './stored-contents.ts'
 
-/** Small contents are read and hashed without a turn of the event loop, which signals and a member's lease need. */
+/** Small contents are read and hashed synchronously. After this many, signals and the member's lease get a turn. */
 const contentsPerTurnMax = 64
 
 const phase = 'files and large values'
@@ -82,8 +82,9 @@ export async function backUpWithContents(
 }
 
 /**
- * Runs a restore in SQLite, and then writes the backup's large values to the folder: any earlier, a member could collect
- * them. Those of the replaced state will be collected, so they go into its file.
+ * Runs a restore in SQLite, and then writes the backup's large values to the folder. If they were written earlier, a
+ * member could collect them. The large values of the replaced state will be collected, so they are packed into the
+ * file that keeps that state.
  */
 export async function restoreWithContents(
   file: string,
@@ -143,8 +144,8 @@ export async function completeReplaced(
 }
 
 /**
- * The objects that a backup's rows name may be gone, or belong to a system that still runs. They are read only if it lacks the
- * bytes, and are never removed.
+ * Deletes the restored rows about objects, since those may be gone, or belong to a system that still runs. A location
+ * stays only if the backup lacks the content's bytes. The restored system may read that object, but never removes it.
  */
 function forgetObjects(database: DatabaseSync): void {
   const tables = ['contents', 'content_blocks'].filter((table) => hasTable(database, table))
@@ -220,7 +221,7 @@ async function packContents(file: string, storage: ContentStorage, options: Pack
 async function unpackContents(file: string, folder: string, options: CopyOptions): Promise<void> {
   try {
     using packed = new PackedContents(file, options)
-    // Without its rows, the writer knows of no bucket.
+    // The writer gets no rows, so it knows of no bucket and writes to the folder.
     const writer = new ContentWriter({ systemId: packed.systemId, get: () => undefined }, { folder }, options)
     await packed.forEach(folder, (digest, pieces) => writer.write(digest, pieces))
     await writer.finish()
@@ -254,7 +255,7 @@ export class PackedContents implements Disposable {
     this.#file = file
     this.#database = database
     this.#options = options
-    // A backup of the previous version has only the first table.
+    // An older backup may have only the first table.
     this.#tables = ['contents', 'content_blocks'].filter((table) => hasTable(database, table))
   }
 
@@ -270,7 +271,7 @@ export class PackedContents implements Disposable {
     return table === undefined ? undefined : this.#pieces(table, digest)
   }
 
-  /** @param target - where they go, for an error. */
+  /** @param target - the destination of the contents, for error messages. */
   async forEach(
     target: string,
     use: (digest: string, pieces: Iterable<Uint8Array>) => Promise<unknown>,
@@ -308,7 +309,8 @@ export class PackedContents implements Disposable {
 function* neededHolds(database: DatabaseSync): Generator<ContentHold> {
   const exists = database.prepare('SELECT 1 FROM kv WHERE key = ?')
   const page = database.prepare('SELECT key, value FROM kv WHERE key > ? AND key < ? ORDER BY key LIMIT 1000')
-  for (let after: string | undefined = holdPrefix; after !== undefined; ) {
+  let after: string | undefined = holdPrefix
+  while (after !== undefined) {
     const rows = page.all(after, `${holdPrefix}g`) as unknown as Pick<Entry, 'key' | 'value'>[]
     for (const hold of rows.map(decodeHold))
       if (hold?.isStored === true && exists.get(hold.holder) !== undefined) yield hold

@@ -1,8 +1,8 @@
 /**
  * Takes files and large values along when rows go to another place.
  *
- * The bytes are copied while the target reads the snapshot, and the rows that say where they are now follow the others.
- * So a target that has all rows also has all contents, before any member can look for them or collect them.
+ * The bytes are copied while the target reads the snapshot, and the rows with their new locations come last. So a
+ * target that has all rows also has all contents, before any member can look for them or collect them.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { type CopyOptions, type Snapshot, type SnapshotRow, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
@@ -36,7 +36,8 @@ type Row = Pick<SnapshotRow, 'key' | 'value'>
 type CopyOne = (hold: ContentHold) => Promise<readonly Row[] | undefined>
 
 /**
- * For a migration. What is in a bucket stays there, and the target may remove what the source could.
+ * Adds the contents to the snapshot of a migration. Objects in a bucket stay there, and the target may remove the same
+ * objects as the source.
  * @throws CardumenError `content-missing` while the rows are read, unless `allowMissing` is set.
  */
 export function withMovedContents(
@@ -75,10 +76,11 @@ export function withMovedContents(
 }
 
 /**
- * For a restore. Every content gets a new object, since the earlier one may be gone, or belong to a system that still runs.
+ * Adds the contents to the snapshot of a restore. Every content gets a new object, since the earlier one may be gone,
+ * or belong to a system that still runs.
  * @param packed - undefined for a content that the backup lacks.
  * @param replaced.rows - a state whose objects in buckets are no longer needed.
- * @param replaced.origins - which of them the target may remove.
+ * @param replaced.origins - says which of those objects the target may remove.
  */
 export function withRestoredContents(
   backup: Snapshot,
@@ -155,7 +157,7 @@ async function* copyAll(snapshot: Snapshot, copy: CopyOne, options: CopyOptions)
       throwIfCopyCancelled(options.signal)
       options.onProgress?.(progressAt(last), 'files and large values')
       const copying = copyOrNote(hold)
-      // Its error is thrown when its turn comes.
+      // An error is thrown below, when this copy is awaited.
       copying.catch(() => undefined)
       running.push(copying)
       while (running.length >= (hold.sizeBytes > blockBytes ? 1 : smallAtOnce)) yield* await (running.shift() ?? [])
