@@ -3,7 +3,7 @@
  *
  * `up` (`src/node/daemons/up.ts`) starts it, with its output going to a log in the state folder. It exits with 0 if it was
  * stopped or another daemon has its name, and with 1 if it could not join, was considered dead, or its engine failed.
- * On a host of several it joins again instead, and stays out of the system while the host is drained.
+ * In a system on several machines it joins again instead, and stays out of the system while its host is drained.
  */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -76,9 +76,11 @@ class Daemon {
   readonly stopped = this.#stopping.signal
   /** Undefined while it is joining. */
   #system: System | undefined
-  /** From the moment it leaves a drained host until it joins again. */
+  /** True from the moment the daemon leaves a drained host until the drain is undone. */
   #isDrained = false
-  /** If its system is gone afterwards, the daemon waits for the restore: a new system would be in the way. */
+  /**
+   * Once it has joined, the daemon never creates a system. If the system is gone, a new one would block the restore.
+   */
   #hasJoined = false
   readonly #drainMs = drainMs()
 
@@ -181,14 +183,14 @@ class Daemon {
   #stop(why: string, options: CloseOptions = {}): void {
     this.#stopping.abort()
     log(this.#options.name, `leaving: ${why}`)
-    // Always given, because it must shorten the close of a drain, which has no limit.
+    // The timeout is always given, because it must shorten the close of a drain, which has no limit.
     const { timeoutMs = this.#options.lent === true ? finishMsMax : this.#drainMs } = options
     setTimeout(() => process.exit(1), timeoutMs + leaveMsMax).unref()
     void this.#system?.close({ timeoutMs })
   }
 }
 
-/** Later, so that it does not compete with the start of this daemon and those beside it. */
+/** Sampling starts after a delay, so that it does not compete with the start of this host's daemons. */
 function offerSamplingSoon({ name, internals: { member } }: System): void {
   const offer = (): void =>
     void import('../services/sampling.ts')
@@ -201,7 +203,7 @@ function offerKeepingOf(system: System): void {
   void import('../services/compute/keeper/server.ts')
     .then(({ offerKeeping }) => offerKeeping(system.internals.member, (module, options) => system.run(module, options)))
     .catch((error: unknown) => {
-      // Its copies would have no supervisor. Once it has left, other daemons replace them.
+      // This daemon's copies would have no supervisor. Once it has left, other daemons replace them.
       log(system.name, `stopped keeping services: ${messageOf(error)}`, { level: 'error' })
       system.stop()
     })
@@ -218,7 +220,9 @@ function offerUpkeepOf(system: System): void {
   const warn = (duty: string, error: unknown): void =>
     log(system.name, `the ${duty} of files failed: ${messageOf(error)}`, { level: 'warn' })
   system.internals.fileStore().then(
-    (store) => void (store.onUpkeepFailure = warn),
+    (store) => {
+      store.onUpkeepFailure = warn
+    },
     (error: unknown) => warn('upkeep', error),
   )
 }

@@ -13,25 +13,31 @@ import { onInterruption } from './shell/interruption.ts'
 
 const leavingMsMax = 5_000
 const folder = process.argv[2]
-/** A detached program starts elsewhere once this member is gone, so neither its mount nor its spool may come back. */
+/**
+ * The address of the supervisor, if this mount serves a detached program. That program starts elsewhere once this
+ * member is gone, so the member must not join again, and no later mount may take over its spool.
+ */
 const supervisor = process.env[supervisorVariable]
 const { promise: stopped, resolve: stop } = Promise.withResolvers<unknown>()
 process.stdin.on('close', stop).resume()
-// At a shutdown every process gets SIGTERM, and a detached program has yet to write its checkpoint.
+// A detached program's mount ignores SIGTERM: a shutdown sends it before the program has written its checkpoint.
 onInterruption(supervisor === undefined ? stop : () => undefined)
 for (const stream of [process.stdin, process.stdout, process.stderr]) stream.on('error', () => undefined)
 let leavingTimer: NodeJS.Timeout | undefined
 void stopped.then(() => (leavingTimer = setTimeout(() => process.exit(), leavingMsMax)))
 
 try {
-  // A mount that ended after its machine had slept would leave an empty local folder for programs to write to.
+  // An ordinary mount joins again after its machine has slept. If it ended instead, programs would write into the empty
+  // local folder.
   await using system = await join({
     tags: { [commandTag]: 'mount', ...(supervisor && { [supervisorTag]: supervisor }) },
     rejoin: supervisor === undefined,
     logger: { warn: onFailure, error: onFailure },
   })
   if (supervisor !== undefined) {
-    system.onMemberLeft(({ address }) => void (address === supervisor && stop(undefined)))
+    system.onMemberLeft(({ address }) => {
+      if (address === supervisor) stop(undefined)
+    })
     if (!system.members().some(({ address }) => address === supervisor)) throw new Error(`${supervisor} has left.`)
   }
   await system.directory.sequence()

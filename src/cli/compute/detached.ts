@@ -48,7 +48,8 @@ export const freezeCommand = defineCommand({
   ],
   async run(options, name: string) {
     const { control } = await import('../../node/detached/client.ts')
-    const [kind, state] = options.undo ? (['run', 'running'] as const) : (['freeze', 'frozen'] as const)
+    const kind = options.undo ? 'run' : 'freeze'
+    const state = options.undo ? 'running' : 'frozen'
     await using system = await joinExisting(options)
     const before = await liveProgram(system, name)
     const after = before.state === state ? before : await control(system, before, { kind })

@@ -155,7 +155,7 @@ async function runMany(
 
 /** Passes the signals of this command on to its running programs. */
 class SignalRelay implements Disposable {
-  /** The latest signal that asked for the end. */
+  /** The latest of the `endingSignals` that this command has received. */
   ending: SignalName | undefined
   readonly #programs = new Set<RemoteProgram>()
   readonly #onSignal = (name: SignalName): void => {

@@ -13,9 +13,9 @@ import type { PlacerLine, Recipe, RecipeEnd } from './recipe-shell.ts'
 const obstacleKeptMs = 30_000
 const rememberedMax = 4_096
 const commandNotFound = 127
-/** By build and member. */
+/** Why a member cannot run a build's recipes, by build and member. */
 const obstacles = new BoundedMap<string, { readonly text: string; readonly untilMs: number }>(rememberedMax)
-/** By build and subject. */
+/** The notes that were already sent, by build and subject. */
 const told = new BoundedMap<string, true>(rememberedMax)
 
 interface Connection {

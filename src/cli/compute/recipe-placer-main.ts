@@ -1,7 +1,8 @@
 /**
- * The member that starts the recipes of `cardumen-sh`, one for each connection. It leaves when it has none for a moment.
+ * The *placer*: a member that starts the recipes of `cardumen-sh`, one for each connection. It leaves after a few
+ * seconds without a connection.
  *
- * A parallel build starts several at once. Only the one that gets the socket loads the rest of Cardumen.
+ * A parallel build starts several placers at once. Only the one that gets the socket loads the rest of Cardumen.
  */
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
@@ -58,7 +59,7 @@ async function failed(error: unknown): Promise<RecipeEnd> {
   return endAfter(error)
 }
 
-/** Without a membership it gives up its socket, so that the next attempt starts another placer. */
+/** If joining fails or the member ends, the placer closes its socket, so that the next attempt starts another. */
 async function join(): Promise<System> {
   const { commandTag } = await import('../../admin/members.ts')
   const { join: joinSystem } = await import('../../node/join.ts')

@@ -55,7 +55,7 @@ Runs a command of /bin/sh on the host with the most room, in this folder of "car
 /** These describe the machine, the session or the member, so each host keeps its own. */
 const hostVariable = /^(?:CARDUMEN_.*|XDG_.*|HOME|HOSTNAME|LOGNAME|USER|PWD|OLDPWD|TMPDIR|NODE_COMPILE_CACHE)$/
 const buildVariable = 'CARDUMEN_BUILD'
-/** The MAKELEVEL of the line that runs here. At the same level the caller is that line's `$(SHELL)`, not a nested make. */
+/** The MAKELEVEL of a recipe that runs locally. A call at that level comes from its `$(SHELL)`, not a nested make. */
 const levelVariable = 'CARDUMEN_BUILD_LEVEL'
 const shellPath = /(?<=^|[\s"'`=;&|(])\/[^\s"'`=;&|()]*\/cardumen-sh(?=$|[\s"'`;&|)])/g
 const startsMake = /(?:^|[;&|({\n]|\b(?:then|else|do|exec)\s)\s*(?:\w+=\S*\s+)*["']?(?:\S*\/)?g?make["']?(?:$|[\s;&|)])/
@@ -107,7 +107,10 @@ function withUmask(args: readonly string[]): string[] {
   return ['-c', `umask ${umask}; exec "$0" "$@"`, '/bin/sh', ...args]
 }
 
-/** `$(shell …)` must not read the output of two attempts, so it is held. A person at a terminal sees it at once. */
+/**
+ * Makes one attempt. Standard output is held back until the end, so that `$(shell …)` never reads the output of two
+ * attempts. A terminal gets it at once.
+ */
 async function runOnce(placer: Socket, recipe: Recipe): Promise<RecipeEnd> {
   const held: Buffer[] = []
   let outputBytes = 0
@@ -149,7 +152,7 @@ async function runOnce(placer: Socket, recipe: Recipe): Promise<RecipeEnd> {
   return { ...end, retry: undefined }
 }
 
-/** Starts one if there is none. Recipes share it only if they have the same mounts, rights and installation. */
+/** Starts a placer if there is none. Recipes share it only if they have the same mounts, rights and installation. */
 async function connectToPlacer(stateFolder: string): Promise<Socket> {
   const main = fileURLToPath(siblingModule(import.meta.url, 'recipe-placer-main'))
   const settings = Object.entries(process.env).filter(
@@ -182,12 +185,15 @@ async function runHere(args: readonly string[]): Promise<number> {
       .exec(process.env['MAKEFLAGS'] ?? '')
       ?.slice(1)
       .map(Number) ?? []
-  // make closes its pipe for a recipe without $(MAKE), and the numbers then belong to Node.
+  // make closes the jobserver's pipe for a recipe without $(MAKE), and Node may then reuse those descriptors.
   const inherited = [0, 1, 2, ...(slots.every((fd) => attempt(() => fstatSync(fd).isFIFO())) ? slots : [])]
   const stdio = Array.from({ length: Math.max(...inherited) + 1 }, (_, fd) => (inherited.includes(fd) ? fd : 'ignore'))
   const shell = spawn('/bin/sh', args, { stdio, env: { ...process.env, [levelVariable]: makeLevel() } })
   // A terminal signals the whole process group, but make passes SIGTERM only to its own children.
-  for (const name of endingSignals) process.once(name, () => name === 'SIGTERM' && shell.kill(name))
+  for (const name of endingSignals)
+    process.once(name, () => {
+      if (name === 'SIGTERM') shell.kill(name)
+    })
   const [code, signal] = (await once(shell, 'exit')) as [number | null, NodeJS.Signals]
   return code ?? dieOf(signal)
 }

@@ -165,7 +165,10 @@ async function list(queues: readonly Queue[], hasWorkers: boolean, isJson: boole
   const rows: QueueDescription[] = []
   {
     using progress = new ProgressBar('Counting jobs', queues.length)
-    for (const queue of queues) progress.advanceTo(rows.push(await queue.describe()))
+    for (const queue of queues) {
+      rows.push(await queue.describe())
+      progress.advanceTo(rows.length)
+    }
   }
   printByPath(columnsOf(hasWorkers), rows, { json: isJson, ifEmpty: 'There are no queues.' })
 }
@@ -207,8 +210,11 @@ function columnsOf(hasWorkers: boolean): readonly Column<QueueDescription>[] {
     { title: 'PATH', isWhole: true, cell: ({ path }) => path },
     {
       title: 'STATE',
-      cell: ({ isPaused, problem }) =>
-        problem !== undefined ? 'damaged' : isPaused ? 'paused' : hasWorkers ? 'active' : 'no workers',
+      cell: ({ isPaused, problem }) => {
+        if (problem !== undefined) return 'damaged'
+        if (isPaused) return 'paused'
+        return hasWorkers ? 'active' : 'no workers'
+      },
     },
     ...countedStates.map(countColumn),
     {

@@ -49,7 +49,8 @@ export async function changeEach(runs: Runs, found: AsyncIterable<Keyed>, option
   let count = 0
   for await (const run of found) {
     count++
-    if (page.push(run) === changesAtOnce) unchanged.push(...(await changeSome(runs, page.splice(0), options)))
+    page.push(run)
+    if (page.length === changesAtOnce) unchanged.push(...(await changeSome(runs, page.splice(0), options)))
   }
   unchanged.push(...(await changeSome(runs, page, options)))
   noteLeftOut(unchanged)
@@ -74,7 +75,7 @@ export async function changeSome(
   return unchanged
 }
 
-/** One such run must not keep a command from the others. */
+/** Prints the error of a run that cannot be read, so that the command can go on with the other runs. */
 export function noteIfUnreadable(error: unknown): undefined {
   if (!isCardumenError(error, 'state-damaged') && !isCardumenError(error, 'state-newer')) throw error
   note(oneLine(error.message))

@@ -284,14 +284,15 @@ async function* pagesOf(runs: Finder, options: Options, size: number): AsyncGene
     hasMore = count++ === options.limit
     if (hasMore) break
     last = run.key
-    if (page.push(run) === size) yield page.splice(0)
+    page.push(run)
+    if (page.length === size) yield page.splice(0)
   }
   if (page.length > 0) yield page
   if (count === 0 && options.json !== true) note('There are no such runs.')
   if (hasMore) note(`There are more: raise --limit, or continue with --after ${shellWord(last)}`)
 }
 
-/** That of a commit or a work, or that of a module. */
+/** The hash of a commit or a work (hexadecimal), or of a module (27 characters). */
 const hashPattern = /^(?:[0-9a-f]{16,}|[\w-]{27})$/
 
 /** `work releases` shows the first 8 characters of a hash. */
@@ -417,7 +418,7 @@ async function show(
   if (isStuck(run)) note(adviceFor(run, run.key))
 }
 
-/** The problem of a run that has ended only says what it has left over. */
+/** A run that has ended is not stuck, even if it has a `problem`, which then describes what it left behind. */
 function isStuck({ problem, endedAtMs }: RunSummary): boolean {
   return problem !== undefined && endedAtMs === undefined
 }
@@ -427,27 +428,26 @@ function adviceFor({ state, stuckChild, functionName, pinnedTo }: RunSummary, ke
   if (functionName === '') return '\nTo see and remove rows that cannot be read: cardumen work damaged'
   const command = (flags: string): string =>
     `cardumen work runs ${key.startsWith('-') ? `${flags} ${lastArgument(key)}` : `${shellWord(key)} ${flags}`}`
-  const lines =
-    pinnedTo !== undefined
-      ? [
-          'A pinned run needs its release, also to clean up after a cancellation or its deadline. Without it:',
-          `continue on the newest code: ${command('--unpin')}`,
-          `or give it up: ${command('--cancel --force')}`,
-        ]
-      : state === 'stopped'
-        ? [
-            'To continue a stopped run:',
-            `deploy code that it fits; after any other cause: ${command('--retry')}`,
-            `or drop the missing steps: ${command('--retry --skip-unasked')}`,
-            `or give it up: ${command('--cancel')}`,
-          ]
-        : [
-            'If no member can take the run:',
-            'deploy code that it fits, or start a member that has it: cardumen up',
-            `or move it to the code on this host: ${command('--retry')}`,
-            `or give it up: ${command('--cancel --force')}`,
-          ]
-  return `\n${lines.join('\n  ')}`
+  const advice = (...lines: string[]): string => `\n${lines.join('\n  ')}`
+  if (pinnedTo !== undefined)
+    return advice(
+      'A pinned run needs its release, also to clean up after a cancellation or its deadline. Without it:',
+      `continue on the newest code: ${command('--unpin')}`,
+      `or give it up: ${command('--cancel --force')}`,
+    )
+  if (state === 'stopped')
+    return advice(
+      'To continue a stopped run:',
+      `deploy code that it fits; after any other cause: ${command('--retry')}`,
+      `or drop the missing steps: ${command('--retry --skip-unasked')}`,
+      `or give it up: ${command('--cancel')}`,
+    )
+  return advice(
+    'If no member can take the run:',
+    'deploy code that it fits, or start a member that has it: cardumen up',
+    `or move it to the code on this host: ${command('--retry')}`,
+    `or give it up: ${command('--cancel --force')}`,
+  )
 }
 
 const runColumns: readonly Column<RunSummary>[] = [

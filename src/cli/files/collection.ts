@@ -104,7 +104,7 @@ export async function undelete(options: UndeleteCommandOptions, path: string | u
   await using system = await joinExisting(options)
   if (path !== undefined && options.list !== true) {
     const restore = (meant: string): Promise<DeletedFile> => system.files.undelete(meant, { version, as, overwrite })
-    // The path may have been copied from the list, which marks what could mislead.
+    // The path may have been copied from the list, which escapes misleading characters.
     const real = path.split('/').map(unmarkedName).join('/')
     const restored = await restore(path).catch((error: unknown) =>
       real !== path && isCardumenError(error, 'name-unknown') ? restore(real) : Promise.reject(error),
@@ -155,11 +155,10 @@ function printDistribution(
   const total = buckets.reduce((sum, { files }) => sum + files, 0)
   if (total === 0) return print('none\n')
   let sum = 0
-  const rows = buckets.map((bucket, at) => ({
-    ...bucket,
-    from: buckets[at - 1]?.below ?? 0,
-    sum: (sum += bucket.files),
-  }))
+  const rows = buckets.map((bucket, at) => {
+    sum += bucket.files
+    return { ...bucket, from: buckets[at - 1]?.below ?? 0, sum }
+  })
   const percent = (files: number): string => `${Math.round((100 * files) / total)}%`
   const columns: readonly Column<(typeof rows)[number]>[] = [
     { title: 'RANGE', cell: ({ from, below }) => (below === Infinity ? `from ${text(from)}` : `under ${text(below)}`) },

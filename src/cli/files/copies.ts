@@ -41,7 +41,7 @@ const settingsInFlightMax = 32
 
 interface Sources extends Matches {
   readonly failures: Failures
-  /** Objects of other servers that did not answer. They are no failure, since those servers' own files have no copies. */
+  /** The paths of objects whose servers did not answer. The command does not fail: such files have no copies. */
   readonly unreached: Set<string>
 }
 
@@ -166,7 +166,8 @@ async function* pagesAt(system: System, matches: Sources, filesMax = filesPerPag
   let page: NamedFile[] = []
   for (const path of outermost(matches.paths))
     for await (const file of filesAt(system, path, matches)) {
-      if (page.push(file) < filesMax) continue
+      page.push(file)
+      if (page.length < filesMax) continue
       yield page
       page = []
     }
@@ -183,7 +184,10 @@ async function* filesAt(
   const { records } = store
   const files = system.files.withoutHashing()
   const top = await files.stat(path).catch((error: unknown) => {
-    if (isMatch && isCardumenError(error) && isServerGone(error)) return void unreached.add(path)
+    if (isMatch && isCardumenError(error) && isServerGone(error)) {
+      unreached.add(path)
+      return undefined
+    }
     throw isCardumenError(error, 'name-unknown') ? restated(error, { hint: missingFileHint }) : error
   })
   if (top === undefined) return

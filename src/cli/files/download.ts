@@ -58,7 +58,7 @@ export async function download(files: Files, job: Job): Promise<Outcome> {
     if (await isSame(job, path, present)) return { ...facts, isUnchanged: true }
     return { ...facts, continuedBytes: await replace(files, job, path, present.isFile() ? present.mode : undefined) }
   } catch (error) {
-    // The user does not know the partial file, and an error of a write names no file.
+    // Name the target in the error, which would otherwise name the partial file, or no file at all.
     throw isSystemError(error) ? Object.assign(error, { path: target }) : error
   }
 }
@@ -141,7 +141,8 @@ async function fill(files: Files, job: Job, handle: FileHandle, start: number): 
     hash.update(piece)
     for (let at = 0; at < piece.length; )
       at += (await handle.write(piece, at, piece.length - at, position + at)).bytesWritten
-    job.onProgress((position += piece.length))
+    position += piece.length
+    job.onProgress(position)
   }
   if (start > 0) await handle.truncate(position)
   return file.digest === undefined || hash.digest('hex') === file.digest

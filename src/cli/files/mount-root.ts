@@ -19,7 +19,7 @@ const hints: Partial<Record<ErrorCode, string>> = {
 /** `env` gives the root to any process that joins. */
 export async function chosenRoot(options: StandardOptions, given: string | undefined): Promise<MountOptions> {
   if (given === undefined) return {}
-  // The text is not repeated, since it may be a capability whose beginning is missing.
+  // The error leaves out the argument, which may be a capability whose beginning is missing.
   if (!isSecret(given) && !given.startsWith('/'))
     throw usageError('The root must be a path that begins with "/", or a capability as cap:…, env:NAME or -.')
   await using system = await joinExisting(options)

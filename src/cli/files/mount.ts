@@ -71,7 +71,9 @@ export const shellCommand = defineCommand({
     const { Mount } = await import('../../node/mount/mount.ts')
     const root = await chosenRoot(options, options.root)
     await using mount = await Mount.private({ ...locationOf(options), ...root, onFailure: note })
-    void mount.ended.then((wasAsked) => wasAsked || note('The mount has ended. Leave this shell, and start another.'))
+    void mount.ended.then((wasAsked) => {
+      if (!wasAsked) note('The mount has ended. Leave this shell, and start another.')
+    })
     using commands = commandsFolder()
     const shellArgs = options.run === undefined ? [] : ['-c', options.run]
     const { file, args } = mount.commandLine(process.env['SHELL'] || '/bin/sh', shellArgs, {
@@ -85,9 +87,9 @@ export const shellCommand = defineCommand({
       env: { ...inherited, ...variablesFor(stateFolderOf(options), engineAddressOf(options)), ...root.env, ...own },
     })
     // The terminal sends Ctrl-C to the shell itself. An interactive shell ignores SIGTERM.
-    using _forwarding = onInterruption(
-      (name) => name !== 'SIGINT' && shell.kill(options.run === undefined ? 'SIGHUP' : name),
-    )
+    using _forwarding = onInterruption((name) => {
+      if (name !== 'SIGINT') shell.kill(options.run === undefined ? 'SIGHUP' : name)
+    })
     const [code, signal] = (await once(shell, 'exit')) as [number | null, NodeJS.Signals]
     return code ?? signalExitCode(signal)
   },

@@ -60,7 +60,7 @@ export interface Plan<File> {
   /** Whether the target is an existing folder: a single file then goes into it, even without `isInto`. */
   readonly isTargetFolder: boolean
   readonly isJson: boolean
-  /** Those that occurred while the sources were resolved. */
+  /** The failures that occurred while the sources were resolved. */
   readonly failures?: Failures
   sources(): AsyncIterable<Source<File>>
   /**
@@ -243,7 +243,8 @@ class Transfer<File> implements Disposable {
     const { files, bytes, isKnown } = this.#total
     const done = this.#done
     const nowMs = performance.now()
-    if (this.#readings.push([nowMs, done.bytes]) > readingsMax) this.#readings.shift()
+    this.#readings.push([nowMs, done.bytes])
+    if (this.#readings.length > readingsMax) this.#readings.shift()
     const [thenMs, thenBytes] = this.#readings[0] ?? [nowMs, 0]
     const bytesPerMs = (done.bytes - thenBytes) / (nowMs - thenMs)
     const figures = [

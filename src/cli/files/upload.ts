@@ -53,7 +53,7 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
   )
   const stats = await handle.stat({ bigint: true })
   if (!stats.isFile()) throw changed(source)
-  // Windows has no such bits, so a file keeps those that it has.
+  // Windows has no permission bits, so a put from there keeps the mode of the stored file.
   const before = present?.kind === 'file' ? permissionsOf(present) : undefined
   const mode = process.platform === 'win32' ? before : Number(stats.mode) & 0o777
   if (present?.kind === 'file' && mode === before && (await isSame(job, handle, stats, present))) {
@@ -62,8 +62,10 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
   }
   const sizeBytes = Number(stats.size)
   let continuedBytes = 0
-  const piecesFrom = (offset: number): AsyncIterable<Uint8Array> =>
-    steadyPieces(source, handle, stats, (continuedBytes = offset))
+  const piecesFrom = (offset: number): AsyncIterable<Uint8Array> => {
+    continuedBytes = offset
+    return steadyPieces(source, handle, stats, offset)
+  }
   const whole = sizeBytes < pieceBytes ? Buffer.concat(await Array.fromAsync(piecesFrom(0))) : undefined
   const put = (upload?: string): Promise<FileStat> =>
     files.put(target, whole ?? piecesFrom, { ...options, modifiedMs: Number(stats.mtimeMs), mode, upload })
@@ -79,7 +81,7 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
   return { ...stored, continuedBytes }
 }
 
-/** Only under exactly this name: the same text with its accents in another form is another file. */
+/** Finds only exactly this name: the same text with its accents in another form is another file. */
 export async function storedAt(files: Files, path: string): Promise<Stat | undefined> {
   const stat = await files.stat(path).catch(recoverWith(undefined, 'name-unknown', 'object-unknown'))
   return stat?.name === lastName(path) ? stat : undefined

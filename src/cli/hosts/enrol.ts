@@ -106,7 +106,7 @@ async function tokenTextOf(given: string): Promise<string> {
   const name = given.slice('env:'.length)
   const text = process.env[name]
   if (text === undefined) throw usageError('The variable that is named after "env:" is not set.')
-  // The daemons would inherit it.
+  // The variable holds a secret, which the daemons that this command starts must not inherit.
   Reflect.deleteProperty(process.env, name)
   return text
 }

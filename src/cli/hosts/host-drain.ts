@@ -1,6 +1,7 @@
 /**
- * The work of `cardumen drain`, and of `host serve` when it stops: sets or removes the mark of a host, and reports what is still there. The keeper and the
- * host's daemons act on the mark by themselves (`src/node/daemons/draining.ts`).
+ * The work of `cardumen drain`, and of `host serve` when it stops: marks a host as drained or removes that mark, and
+ * reports the work that is still there. The keeper and the host's daemons act on the mark by themselves
+ * (`src/node/daemons/draining.ts`).
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { daemonsOn, refusalOfDrain, servicesOn } from '../../admin/host-drain.ts'
@@ -60,8 +61,9 @@ export async function drainBeforeStop(
   let isTrying = membersOf(system).some((entry) => entry.host !== host)
   // A host that is not enrolled may never return under its name, so its mark must not outlast it.
   if (isTrying) await markDrained(engine, host, { untilRestart: true, lease: hasAgent ? undefined : ownership.leaseId })
+  let before = 0
   // A finishing job may write a file, and the host with the other copy may begin to stop; both need another round.
-  for (let before = 0; ; ) {
+  for (;;) {
     isTrying &&= await untilEmpty(system, host, deadlineMs)
     if (!system.internals.contents.files.isUsed()) return
     const sizes = await onlyCopiesOn(system.internals, host)
@@ -74,7 +76,8 @@ export async function drainBeforeStop(
 /** Returns false at the deadline. */
 async function untilEmpty(system: System, host: string, deadlineMs: number): Promise<boolean> {
   await using files = new Evacuation(system, host)
-  for (let told = ''; ; await delay(pollMs)) {
+  let told = ''
+  for (;;) {
     const work = (await refusalOfDrain(system, host)) === undefined ? await leftOn(system, host) : []
     const left = [...(await files.left()), ...work].join(', ')
     if (left === '') return true
@@ -84,10 +87,11 @@ async function untilEmpty(system: System, host: string, deadlineMs: number): Pro
     }
     if (left !== told) log(agentName, `waiting for ${left}`)
     told = left
+    await delay(pollMs)
   }
 }
 
-/** @param sizes - by digest. */
+/** @param sizes - the sizes of the contents that only this host has, by digest. */
 async function logOnlyCopies(system: System, sizes: ReadonlyMap<string, number>): Promise<void> {
   const signal = AbortSignal.timeout(reportTimeoutMs)
   const paths: string[] = []
@@ -120,7 +124,9 @@ async function drain(system: System, host: string, { untilRestart, timeout }: Dr
   let told: string | undefined
   await using files = new Evacuation(system, host)
   const look = async (): Promise<string> => [...(await files.left()), ...(await leftOn(system, host))].join(', ')
-  for (let left = await look(); left !== ''; left = await look()) {
+  for (;;) {
+    const left = await look()
+    if (left === '') break
     if ((await engine.get(drainedKeyOf(host))) === undefined)
       throw new CardumenError('cancelled', `The drain of "${host}" was undone before the host was empty.`)
     if (performance.now() >= deadlineMs)
@@ -144,10 +150,12 @@ class Evacuation implements AsyncDisposable {
   #stranded: Stranded | 'unknown' | 'none' = 'unknown'
 
   constructor(system: System, host: string) {
-    const onStranded = (stranded: Stranded): void => void (this.#stranded = stranded)
-    this.#ended = evacuate(system.internals, host, { onStranded, signal: this.#stop.signal }).then(
-      () => void (this.#stranded = 'none'),
-    )
+    const onStranded = (stranded: Stranded): void => {
+      this.#stranded = stranded
+    }
+    this.#ended = evacuate(system.internals, host, { onStranded, signal: this.#stop.signal }).then(() => {
+      this.#stranded = 'none'
+    })
     this.#ended.catch(() => undefined) // `left` throws it.
   }
 
@@ -192,7 +200,7 @@ async function describe(system: System, { id }: MemberEntry): Promise<string> {
     : `the member ${id} (running ${operations.toSorted((left, right) => left.localeCompare(right)).join(', ')})`
 }
 
-/** Only the records of a host tell which daemons it has, so this is known only there. */
+/** Waits until this host's daemons serve again. Only the host's own records tell which daemons it has. */
 async function untilBack(folder: string, timeoutMs: number): Promise<void> {
   const away = (): string[] => runningDaemons(folder).flatMap(({ name, state }) => (state === 'serving' ? [] : [name]))
   if (await until(() => away().length === 0, timeoutMs)) return

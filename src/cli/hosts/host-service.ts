@@ -49,7 +49,7 @@ export async function serveHost(options: UpOptions & { readonly drainTimeout: nu
   let isStarted = false
   const onConnected = async (engine: Engine): Promise<void> => {
     if (isStarted || signal.aborted) return
-    // Before the daemons start, so that none of them reports a drain that is about to end.
+    // Remove the mark before the daemons start, so that none of them reports a drain that is about to end.
     await removeMarkUntilRestart(engine, host.name)
     isStarted = true
     const hostName = host.hasAgent ? undefined : host.name
@@ -73,7 +73,7 @@ export async function serveHost(options: UpOptions & { readonly drainTimeout: nu
   drained.abort()
   const limit = endMs === undefined ? {} : { timeoutMs: Math.max(0, Math.round(endMs - performance.now())) }
   await Promise.all([agent, down({ ...locationAt(folder), ...limit })])
-  // Without its mark, the host can also be started with `up`.
+  // Remove the mark of the drain, so that the host can also be started with `up`.
   if (system !== undefined)
     await Promise.race([
       removeMarkUntilRestart(system.internals.member.engine, host.name).catch(warnOfDrain),

@@ -70,7 +70,7 @@ const revokeToken = defineCommand({
   inputs: [argument('<id>', 'as "token ls" shows it'), passwordOption],
   examples: [['cardumen token revoke 5f0c2a9e41d7b386', 'no host can join with it']],
   async run(options, id: string) {
-    // The argument is not repeated, since it may be the token itself.
+    // The error leaves out the argument, which may be the token itself.
     if (!/^[\da-f]{16}$/.test(id))
       throw usageError('The id of a token has 16 hexadecimal digits.', '"cardumen token ls" lists them.')
     await using administration = await administer(options)
@@ -183,7 +183,9 @@ const hostReady = defineCommand({
     const folder = stateFolderOf(options)
     const { name, hasAgent } = await localHost(options)
     const running = runningDaemons(folder).map((each) => each.name)
-    const expected = hasAgent ? [agentName] : running.length === 0 ? ['its members'] : []
+    const expected: string[] = []
+    if (hasAgent) expected.push(agentName)
+    else if (running.length === 0) expected.push('its members')
     const unready = unreadyDaemons(folder, [...new Set([...expected, ...running])])
     const { obstacles } = await import('./host-health.ts')
     const { problemText } = await import('../../admin/host-health.ts')

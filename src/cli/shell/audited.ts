@@ -1,4 +1,4 @@
-/** Gives each command of `cardumen work` that has the name or the flag of an action one entry in the audit, however much it changes. */
+/** Audits the commands of `cardumen work` that change something: one entry each, however much they change. */
 import type { Command } from 'commander'
 import { actsByAction, subjectText } from '../../admin/audited-actions.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -13,7 +13,7 @@ import { note } from './terminal.ts'
 
 const unrecordedFlag = /^(home|system|color|yes|redact|reveal)$|password/i
 
-/** The entry is written when the command joins, so one that is killed half-way has it too. */
+/** The entry is written when the command joins, so a command that is killed half-way is recorded too. */
 export async function audited(
   command: Command,
   options: StandardOptions,
@@ -42,7 +42,8 @@ export async function audited(
     code = await run({ ...options, onJoined })
   } catch (error) {
     const isDeclined = error instanceof Declined
-    await fail(isDeclined ? 'declined' : isCardumenError(error) ? error.code : 'internal').catch(warnOfAudit)
+    const errorCode = isCardumenError(error) ? error.code : 'internal'
+    await fail(isDeclined ? 'declined' : errorCode).catch(warnOfAudit)
     if (!isDeclined) throw error
     note(error.message)
     return error.exitCode

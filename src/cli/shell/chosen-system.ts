@@ -82,7 +82,7 @@ async function systemOnServer(address: string): Promise<NamedSystem> {
   return { label: address, identity: JSON.stringify([endpoints.toSorted(), prefix]) }
 }
 
-/** The nearest comes first. `.env` can also be a folder of Python, or a pipe of a password manager. */
+/** The environment files, nearest first. Skips a `.env` that is a Python folder or a password manager's pipe. */
 function envFiles(): string[] {
   const working = currentFolder()
   if (working === undefined) return []
@@ -92,7 +92,7 @@ function envFiles(): string[] {
   return paths.filter((path) => attempt(() => statSync(path).isFile()))
 }
 
-/** Undefined if the file selects none. */
+/** Undefined if the file selects no system. */
 async function systemOfEnvFile(path: string): Promise<NamedSystem | undefined> {
   const variables = readEnvFiles([path])
   // Frameworks and Compose expand references such as ${DATABASE_URL}.

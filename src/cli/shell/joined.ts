@@ -13,7 +13,7 @@ import type { Engine } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from './command.ts'
 
-/** These keep running, and offer something to call or to read. */
+/** The commands that keep running, and offer something to call or to read. */
 const servingCommands: ReadonlySet<unknown> = new Set(['dav', 'export', 'gateway', 'http'])
 
 /** @throws CardumenError `system-absent`, `state-unwritable`, and the errors of `join`. */
@@ -78,7 +78,7 @@ export async function joinAs(options: StandardOptions): Promise<System> {
   return await join({ ...locationOf(options), ...memberOptionsOf(options) })
 }
 
-/** A console stays open while its laptop sleeps. */
+/** Only the console joins again, because it stays open while a laptop sleeps. */
 function memberOptionsOf({ command }: StandardOptions): { readonly tags: Tags; readonly rejoin?: true } {
   return { tags: { [commandTag]: command }, ...(command === 'console' && { rejoin: true }) }
 }

@@ -69,7 +69,7 @@ export function hostVariablesOf({ name, site, address, ports }: RememberedSystem
 /** Does nothing if the options, the variables or the working folder select another system. */
 export async function useRememberedSystem(options: SystemLocation): Promise<void> {
   if (engineVariable in process.env) return
-  // A command that needs the folder reports what is wrong with it.
+  // Errors are ignored here: a command that needs the state folder reports them itself.
   for (const { home, needsGlobal } of attempt(() => homesOf(options)) ?? []) {
     const remembered = await readRemembered(home)
     if (remembered === undefined || (needsGlobal && remembered.isGlobal !== true)) continue
@@ -91,7 +91,10 @@ function homesOf({ home }: SystemLocation): { readonly home: string; readonly ne
   return folders.map((folder) => ({ home: dirname(folder), needsGlobal: folder !== nearest }))
 }
 
-/** Shells, mounts and members name the system of their programs, also if it is the default one in SQLite. */
+/**
+ * False if another system is selected by name. Shells, mounts and members always name the system for their programs,
+ * even the default one in SQLite.
+ */
 function allowsSystem(options: SystemLocation, stateFolder: string): boolean {
   const mounted = (options.home ?? process.env['CARDUMEN_HOME']) ? undefined : mountedLocation()
   const named = options.system ?? (process.env['CARDUMEN_SYSTEM'] || mounted?.system)

@@ -98,7 +98,7 @@ export function outermost(paths: readonly string[]): readonly string[] {
   return [...all].filter((path) => !isCovered(path))
 }
 
-/** Undefined for other objects and for a file that cannot be read. The capabilities of most objects tell that at once. */
+/** Undefined for other objects and for a file that cannot be read. Most other objects are ruled out without a call. */
 export async function fileOf(files: Files, capability: Capability | undefined): Promise<FileStat | undefined> {
   if (capability === undefined || !mayBeFile(capability)) return undefined
   const stat = await files.stat(capability).catch(() => undefined)
@@ -116,7 +116,7 @@ interface Search {
   readonly needsFolder: boolean
   /** The folders that `**` has entered, each with the number of parts left, so that loops end. */
   readonly entered: Set<string>
-  /** By path, the objects that may be folders with matches. */
+  /** The unreachable objects that may be folders with matches, by path. */
   readonly missed: Map<string, CardumenError>
 }
 
@@ -153,7 +153,7 @@ function exists(system: System, path: string): Promise<boolean> {
   return existsIn(system.directory, path)
 }
 
-/** The matcher takes a backslash for a slash, and an accent in another form for another text. */
+/** Normalises a name for the matcher, which would read a backslash as a slash, and tell Unicode forms apart. */
 function comparable(text: string): string {
   return text.replaceAll('\\', '\0').normalize('NFC')
 }

@@ -61,7 +61,10 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
       yield* checked('address', () => host.address(folder))
       yield* checked('agent', () => host.agent(folder))
       let nodes: NodeLooks = []
-      yield* checked('etcd', async () => host.etcdNodes((nodes = await host.lookAtNodes(folder))))
+      yield* checked('etcd', async () => {
+        nodes = await host.lookAtNodes(folder)
+        return host.etcdNodes(nodes)
+      })
       yield* checked('permissions in etcd', () => host.etcdPermissions(nodes))
     }
     const hasEngine = yield* url === undefined ? checked('engine', () => engine(folder)) : postgres(url)
@@ -211,10 +214,13 @@ async function largeValues(options: StandardOptions): Promise<Result> {
   const incomplete = new Set<string>()
   using bar = new ProgressBar('verifying large values', 100)
   for await (const { digest, sizeBytes, holder, isFound } of system.internals.contents.verify()) {
-    // They come in the order of their digests, which are spread evenly.
+    // Holds come in the order of their digests, which are spread evenly.
     bar.advanceTo(Math.floor((100 * Number.parseInt(digest.slice(0, 2), 16)) / 256))
-    if (digest !== total.lastDigest)
-      Object.assign(total, { count: total.count + 1, bytes: total.bytes + sizeBytes, lastDigest: digest })
+    if (digest !== total.lastDigest) {
+      total.count++
+      total.bytes += sizeBytes
+      total.lastDigest = digest
+    }
     if (!isFound) incomplete.add(holder)
   }
   const store = await system.internals.contents.currentStore()
@@ -241,7 +247,10 @@ async function durableRows(options: StandardOptions): Promise<Result> {
   return ok('all rows can be read')
 }
 
-/** They are warnings here, since `doctor` fails only where members could not run. The checks above have the engine and silent members. */
+/**
+ * Reports the system's problems as warnings, since `doctor` fails only if members could not run. It leaves out the
+ * engine and silent members, which earlier checks cover.
+ */
 async function* problems(options: StandardOptions): AsyncGenerator<Finding> {
   let found: readonly Problem[] | undefined
   const look = async (): Promise<Result> => {

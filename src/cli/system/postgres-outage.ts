@@ -24,7 +24,7 @@ export interface Outage {
   /** Undefined if the server could not be inspected; `error` then says why. */
   readonly report?: ServerReport | undefined
   readonly error?: CardumenError | undefined
-  /** What the tables say. Undefined if they cannot be read. */
+  /** The members and hosts as the database has stored them. Undefined if its tables cannot be read. */
   readonly stored?: { readonly members: readonly MemberReport[]; readonly hosts: readonly HostReport[] } | undefined
 }
 
@@ -58,7 +58,7 @@ export async function joinOrExplain(
     if (!isCardumenError(thrown) || !outageCodes.includes(thrown.code)) throw thrown
     error = thrown
   }
-  // The answer does not wait for this, since a silent server delays the closing of an engine.
+  // Do not wait for the join to end, since a silent server delays the closing of an engine.
   stopper.abort()
   void joining?.then((system) => system.close()).catch(() => undefined)
   const problems = [

@@ -87,12 +87,15 @@ export const statusCommand = defineCommand({
         url === undefined
           ? { system: await joinUnlessFull(options) }
           : await (await import('./postgres-outage.ts')).joinOrExplain(url, options)
-      if (!('system' in found)) return await statusOfOutage((outage = found), options)
+      if (!('system' in found)) {
+        outage = found
+        return await statusOfOutage(outage, options)
+      }
       system = stack.use(found.system)
       lookAtSystem = await openLook(system, options, stack)
       return await lookAtSystem()
     }
-    // Awaited here, because the system must stay open until then.
+    // Awaited here, because the system must stay open until the watch ends.
     if (options.watch === true) return await watch(look, options)
     const status = await look()
     if (outage?.error !== undefined) {
