@@ -13,6 +13,7 @@ import type { ErrorCode } from '../base/error-codes.ts'
 import { checkNumber, checkOptionNames } from '../base/options.ts'
 import { visible } from '../base/safe-text.ts'
 import { linkedSignal } from '../base/signal.ts'
+import { Wakeup } from '../base/wakeup.ts'
 import { plain } from '../node/plain-value.ts'
 import { checkEventsChoice } from '../platform/run-output.ts'
 import type { EventsOptions, RunHandle } from '../services/durable/types.ts'
@@ -89,7 +90,10 @@ export async function sendEvents(
   const { status, headers, text, frames } = await answerTo(run, request.headers['last-event-id']?.toString(), options)
   if (response.destroyed || response.writableEnded) return
   response.writeHead(status, headers)
-  if (frames === undefined || request.method === 'HEAD') return void response.end(text)
+  if (frames === undefined || request.method === 'HEAD') {
+    response.end(text)
+    return
+  }
   using left = linkedSignal(options.signal)
   response.once('close', () => left.abort())
   try {
@@ -141,7 +145,7 @@ async function answerTo(
   }
 }
 
-/** Without the last event if reading fails, so that the client reconnects. */
+/** Yields the frames of a run. If reading fails, it leaves out the `end` event, so that the client reconnects. */
 async function* framesOf(
   run: RunHandle,
   choice: EventsOptions,
@@ -186,19 +190,19 @@ async function* withHeartbeats(
   yield heartbeat
   using reading = linkedSignal(signal)
   const frames = open(reading.signal)
-  let wake = (): void => {}
-  const timer = setInterval(() => wake(), heartbeatMs)
+  const wakeup = new Wakeup()
+  const timer = setInterval(() => wakeup.wake(), heartbeatMs)
   try {
     for (;;) {
       const next = frames.next()
       const progress = { isSettled: false }
       const onSettled = (): void => {
         progress.isSettled = true
-        wake()
+        wakeup.wake()
       }
       next.then(onSettled, onSettled)
       while (!progress.isSettled) {
-        await new Promise<void>((resolve) => (wake = resolve))
+        await wakeup.next()
         if (!progress.isSettled) yield heartbeat
       }
       const { done, value } = await next

@@ -31,7 +31,7 @@ import {
 const attemptsMax = 100
 /** Bytes in memory are stored in fewer steps than a stream. */
 const smallBodyBytesMax = 64 * 1_024
-/** Each says that the body is only a part of the file. */
+/** Headers that say that the body is only a part of the file. */
 const headersOfParts = ['Content-Range', 'X-Update-Range', 'OC-Chunked']
 
 /** The file gets its name only when it is whole. An upload takes time, so everything is checked again then. */
@@ -132,7 +132,7 @@ export async function onMove(exchange: Exchange, first: Resource): Promise<void>
   })
 }
 
-/** A change expects the rows that its conditions were checked against. If one has changed, they are checked again. */
+/** Repeats a change, with the checks of its conditions, if a row has changed since it was checked. */
 async function repeatedOnClash(
   exchange: Exchange,
   first: Resource,
@@ -176,7 +176,7 @@ async function checkRemoval(
   const subtree = await subtreeOf(exchange.files, resource)
   checkUnlocked(exchange, locks, resource, subtree)
   if (!keepsContents && subtree.hasLoop) throw loop(resource)
-  // To a client such a folder looks empty, and a sync would remove it.
+  // Clients do not see other objects, so such a folder may look empty, and a sync would remove it.
   if (!keepsContents && subtree.hasOthers)
     throw new Refusal(403, 'wrong-kind', `${pathOf(resource)} contains objects that are not files or folders.`)
   return [...locks.on(resource).filter(({ root }) => root === resource), ...locks.within(subtree)]

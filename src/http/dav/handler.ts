@@ -75,7 +75,7 @@ const headers = new Map([
   ['cross-origin-resource-policy', 'same-origin'],
   ['x-content-type-options', 'nosniff'],
 ])
-/** Where a path of the client is meant, and not the name of a service. */
+/** Overrides the usual statuses, because here an error is about a client's path, not the name of a service. */
 const statusByCode: Partial<Record<ErrorCode, number>> = {
   'name-unknown': 404,
   'operation-unsupported': 403,
@@ -90,7 +90,8 @@ const statusByCode: Partial<Record<ErrorCode, number>> = {
 }
 
 /**
- * It needs `token`, `acceptCapabilities` or both. Mount it before anything that reads bodies.
+ * Returns a WebDAV handler. It needs `token`, `acceptCapabilities` or both. Mount it before anything that reads
+ * bodies.
  * @throws CardumenError `option-invalid`.
  */
 export function davHandler(system: System, options: DavOptions): HttpHandler {
@@ -134,7 +135,9 @@ class Gateway {
     if (next !== undefined && !`${url.split('?')[0]}/`.startsWith(this.#path)) return next()
     dropUnreadBody(request, response)
     // Only an upload extends this time.
-    const slowBody = setTimeout(() => request.complete || request.destroy(), bodyPauseMsMax).unref()
+    const slowBody = setTimeout(() => {
+      if (!request.complete) request.destroy()
+    }, bodyPauseMsMax).unref()
     response.once('close', () => clearTimeout(slowBody))
     this.#answer(request, response, url, () => slowBody.refresh()).catch((error: unknown) => refuse(response, error))
   }
@@ -151,7 +154,9 @@ class Gateway {
     onProgress: () => void,
   ): Promise<void> {
     const left = new AbortController()
-    response.once('close', () => response.writableFinished || left.abort())
+    response.once('close', () => {
+      if (!response.writableFinished) left.abort()
+    })
     response.setHeaders(headers)
     checkHost(request, this.#hosts)
     checkOrigin(request)
@@ -233,7 +238,10 @@ function secretOf(request: IncomingMessage): string {
 function refuse(response: ServerResponse, error: unknown): void {
   const status = (isCardumenError(error) ? statusByCode[error.code] : undefined) ?? statusOf(error)
   if (response.headersSent) return sendFailure(response, error, status)
-  if (status === 304) return void response.writeHead(status).end()
+  if (status === 304) {
+    response.writeHead(status).end()
+    return
+  }
   if (error instanceof FailedCondition) return sendXml(response, status, 'error', error.xml)
   if (status === 401) response.setHeader('www-authenticate', ['Basic realm="Cardumen", charset="UTF-8"', 'Bearer'])
   sendFailure(response, error, status)
