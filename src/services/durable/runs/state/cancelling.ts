@@ -1,6 +1,6 @@
 /**
- * A run that is being cancelled still has its key, but does no more of its work. So a start or a message that meets it fails
- * with `run-cancelling`, and a caller that can wait repeats it until the cleanup has ended.
+ * A run that is being cancelled keeps its key, but only cleans up. A start or a message for that key therefore fails
+ * with `run-cancelling`. A caller that can wait retries until the cleanup has ended.
  */
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { sleep } from '../../../../kernel/sleep.ts'

@@ -45,15 +45,16 @@ export interface RunChange {
 }
 
 /**
- * Offers the writer a run that its transaction would make ready. If it takes the run, it answers with the row to write
- * instead, in which it is the owner.
- * @param item - wakes the run. The transaction must then fail if the run was sent another message. Unset for a new run.
+ * Offers this member a run that its transaction would make ready. If the member takes the run, resolves to the row to
+ * write instead, which names the member as the owner.
+ * @param item - the inbox item that wakes the run; unset for a new run. With an item, the transaction must fail if the
+ * run has been sent another message meanwhile.
  */
 export type ClaimRun = (key: string, row: RunRow, item?: InboxItem) => Promise<RunRow | undefined>
 
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
-/** Smaller arguments are not worth encoding the row twice. */
+/** Arguments below this size stay in the row that watchers get: omitting them is not worth a second encoding. */
 const omittedBytesMin = 512
 const secondIndexes = [deadlineKeyOf, incompatibleKeyOf, slotKeyOf]
 
@@ -80,7 +81,7 @@ export function interruptedState({ state, startedAtMs }: Pick<RunRow, 'state' | 
   return enter.ready('release', sinceMs, { isInterrupted: true })
 }
 
-/** No message ends this wait, but the deadline does. */
+/** The state of a delayed run. Messages do not end the delay, but the run's deadline does. */
 export function delayedState(
   { deadlineAtMs = Infinity }: Pick<RunSpec, 'deadlineAtMs'>,
   untilMs: number,
@@ -110,8 +111,8 @@ function digestOf(input: StoredValue): string {
 
 /**
  * Writes a run's row and keeps its index rows in step.
- * @param before - what is stored under this key.
- * @param isUnpacked - the run has had this state before, in a segment.
+ * @param before - the row that is currently stored under this key.
+ * @param isUnpacked - the run comes out of a segment, where it already had this state.
  */
 export function writesOf(key: string, before: RunRow | undefined, next: RunRow, isUnpacked = false): Operation[] {
   const after = before?.state === next.state ? next : withRetentionOfState(next)
@@ -138,14 +139,14 @@ export function writesOf(key: string, before: RunRow | undefined, next: RunRow, 
   const from = before && indexKeyOf(key, before)
   const to = indexKeyOf(key, after)
   if (from !== to) moveRow(writes, from, to, indexValueOf(after))
-  // A start may replace a run of another function that has the same time.
+  // A start may replace a run of another function under the same index key, so the value must be rewritten.
   else if (before?.functionName !== after.functionName) moveRow(writes, undefined, to, indexValueOf(after))
   if (from !== to && before?.state.kind === 'running')
     writes.push({ kind: 'delete', key: notificationPrefixOf(before.state.owner) + key })
   return writes
 }
 
-/** The index key follows from `retentionMs` alone, so members of all releases agree on it, whichever has ended the run. */
+/** Sets `retentionMs` for the run's state. The index key uses only that field, so all releases compute the same key. */
 function withRetentionOfState(row: RunRow): RunRow {
   const { retentionByOutcome: times, state } = row
   if (times === undefined) return row
@@ -153,8 +154,8 @@ function withRetentionOfState(row: RunRow): RunRow {
 }
 
 /**
- * Watchers are not given the same arguments again. The console does not read them, and the collection of files has found their
- * capabilities in the row or in the write that brought them.
+ * Puts the run's row. Large arguments that have not changed are left out of the summary that watchers get. The console
+ * does not read them, and the file collector has already seen any capabilities in them.
  */
 function putOf(key: string, before: RunRow | undefined, after: RunRow): Operation {
   const put = { kind: 'put', key: runKeyOf(key), value: encodeRun(after) } as const
@@ -171,7 +172,7 @@ function moveRow(writes: Operation[], from?: string, to?: string, value: Uint8Ar
   if (to !== undefined) writes.push({ kind: 'put', key: to, value })
 }
 
-/** Fails if the run has changed since it was read. It fences an owner, if the run has one, and so cuts off its steps. */
+/** Fails if the run has changed since it was read. If the run has an owner, this fences it and cuts off its steps. */
 export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
   const row = run.row.state.kind === 'running' ? asCutOff({ ...run.row, ...fields }) : { ...run.row, ...fields }
   return { conditions: [unchanged(run)], then: writesOf(run.key, run.row, row) }
@@ -183,8 +184,8 @@ export function asCutOff(row: RunRow): RunRow {
 }
 
 /**
- * The fields with which a job leaves its queue to clean up. It is then claimed like any other run, whatever the queue's
- * limits. The delay keeps it a job for members that know nothing of `formerJob`.
+ * The fields that take a job out of its queue to clean up. The job is then claimed like any other run, regardless of
+ * the queue's limits. `delayMs` is set so that members that do not know `formerJob` still treat the run as a job.
  */
 export function outOfQueue({ job, delayMs = 0 }: RunRow): Partial<RunRow> {
   return job === undefined ? {} : { job: undefined, formerJob: job, delayMs }
@@ -214,9 +215,9 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
 }
 
 /**
- * Puts an item into the inbox, and wakes the run if it waits for it. While the run is running, the condition is only
- * that it keeps its owner, so a sender does not compete with the steps.
- * @param claimed - the row of the woken run, if the writer takes it.
+ * Puts an item into the inbox, and wakes the run if it is waiting for that item. For a running run, the only condition
+ * is that its owner stays the same, so a sender does not conflict with the commits of steps.
+ * @param claimed - the row to write if this member claims the woken run.
  */
 export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claimed?: RunRow): RunChange {
   const { state } = run.row
@@ -231,7 +232,7 @@ export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claim
   return { conditions: [unchanged(run)], then: [put, ...waking] }
 }
 
-/** Has the owner read the run's inbox again. It fails if the run no longer has that owner. */
+/** Tells the owner to read the run's inbox again. Fails if the run no longer has that owner. */
 export function notificationOf(key: string, owner: Address): RunChange {
   return {
     conditions: [{ kind: 'present', key: livePrefixOf(owner) + key }],

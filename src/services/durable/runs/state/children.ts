@@ -53,25 +53,25 @@ import { enter } from './transitions.ts'
 
 type ChildEntry = Extract<Entry, { kind: 'child' }>
 
-/** The run that has the key of a child, as far as `decideChild` needs to know it. */
+/** Facts about the run that already has a child's key. */
 interface ExistingChild {
-  /** The run that asks for it has also started it. */
+  /** The existing run was started by the same parent. */
   readonly isOwn: boolean
   readonly isSameCall: boolean
   readonly end: EndedState | undefined
 }
 
-/** `report`: the call gets this outcome. `stop`: the start is refused, and no step awaits that error. */
+/** `report`: the parent's call gets this outcome. `stop`: the start is refused, and no step can receive the error. */
 type ChildDecision =
   | { readonly kind: 'leave' | 'await' | 'retry' }
   | { readonly kind: 'report'; readonly end: EndedState }
   | { readonly kind: 'stop'; readonly error: Error }
 
-/** Decides what a `child` entry does about the run that has its key, for a worker and for a test. */
+/** Decides what to do when a run already has the child's key. Workers and tests share this decision. */
 export function decideChild(parent: string, entry: ChildEntry, existing: ExistingChild): ChildDecision {
   const { end } = existing
   const awaits = entry.type === 'call'
-  // A run reports to one parent, so others can share it only if they need not wait for it.
+  // A run reports to only one parent, so other parents can share it only if they need not wait for its outcome.
   const isShared = entry.isKeyChosen === true && (!awaits || end?.kind === 'done')
   if (!(existing.isOwn || isShared) || !existing.isSameCall) {
     const error = childKeyTaken(parent, entry)
@@ -83,7 +83,10 @@ export function decideChild(parent: string, entry: ChildEntry, existing: Existin
   return end.kind === 'done' || end.mayBeUndone === true ? { kind: 'report', end } : { kind: 'retry' }
 }
 
-/** A retry of the parent must find a child that it awaited in vain, which may have undone its steps. */
+/**
+ * An awaited child that fails or is cancelled is kept at least as long as a failed parent. A retry of the parent must
+ * find the child, which may have undone its steps.
+ */
 export function retentionOfChild(parent: Retention, { type, retention = parent }: ChildEntry): Retention {
   const leastMs = type === 'call' ? retentionTimesOf(parent).failed : 0
   return retentionFor(retentionTimesOf(retention), { failed: leastMs, cancelled: leastMs })
@@ -106,9 +109,9 @@ export function reportOf(
 }
 
 /**
- * The change that goes with a `child` entry. If the child exists already, the parent is being retried, or has the key of
- * a run that was removed. A child that has failed is then retried with it, unless it has cleaned up.
- * @param asNew - saves the read of the child; the change then fails if it exists.
+ * The change to commit with a `child` entry. The child may already exist if the parent is being retried, or reuses the
+ * key of a removed run. A failed child is then retried too, unless it has cleaned up.
+ * @param asNew - skips reading the child. The change then fails if the child exists.
  * @throws CardumenError `option-invalid` or `run-exists` if another run has the key and no step awaits the outcome.
  */
 export async function startOfChild(
@@ -167,7 +170,7 @@ function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: 
   )
 }
 
-/** The change that goes with the end of a run. */
+/** The change that delivers a run's outcome to the parent that awaits it. Commit it with the end of the run. */
 export async function reportToParent(
   stores: RunStores,
   key: string,
@@ -176,7 +179,8 @@ export async function reportToParent(
   claim?: ClaimRun,
 ): Promise<RunChange> {
   if (row.parent?.awaits !== true) return noChange
-  const [{ engine }, counterKey] = [stores, sentPrefixOf(row.parent.key)]
+  const { engine } = stores
+  const counterKey = sentPrefixOf(row.parent.key)
   const [entry, counter] = await Promise.all([engine.get(runKeyOf(row.parent.key)), claim && engine.get(counterKey)])
   if (entry === undefined) return noChange
   const parent = readableRunOf(entry)
@@ -186,7 +190,7 @@ export async function reportToParent(
     const conditions = claimed === undefined ? [] : [asRead(counterKey, counter)]
     return together(deliveryOf(parent, item, end.atMs, claimed), { conditions, then: [] })
   }
-  // The parent finds the outcome if it can be read again.
+  // The parent's row is unreadable. The outcome waits in its inbox in case the row is repaired.
   return {
     conditions: [unchanged({ key: row.parent.key, revision: entry.revision })],
     then: [
@@ -196,15 +200,15 @@ export async function reportToParent(
   }
 }
 
-/** The change that goes with the retry of a run: a parent that has not read its outcome yet waits for the new one. */
+/** Removes a retried run's old outcome from its parent's inbox, so that the parent waits for the new outcome. */
 export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunChange {
   if (parent?.awaits !== true) return noChange
   return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
 }
 
 /**
- * The children whose outcome the run has not recorded, as far as their rows and the journal can be read.
- * @param which - `needed` leaves out those that a `step.all` or `step.race` has cancelled.
+ * The children whose outcome the run has not recorded. Unreadable rows and journal pages are skipped.
+ * @param which - `needed` leaves out the children that a `step.all` or `step.race` has cancelled.
  */
 export async function* awaitedChildren(
   engine: Engine,
@@ -223,7 +227,7 @@ export async function* awaitedChildren(
   }
 }
 
-/** Whether the retry of a failed run would call a child or a later descendant that only reports its error again. */
+/** Whether retrying a failed run would call a descendant that has cleaned up, and so would only repeat its error. */
 export async function dependsOnUndoneChild(engine: Engine, parent: StoredRun): Promise<boolean> {
   if (parent.row.state.kind !== 'failed') return false
   const journal = await readableJournal(engine, parent)
@@ -269,7 +273,7 @@ export async function readableJournal(
   return (await readJournal(engine, key, row).catch(unlessUnreadable)) ?? row.tail
 }
 
-/** A child that has nothing to clean up ends at once: its parent waits for it, and its queue may be paused. */
+/** A child with nothing to clean up ends at once, because its parent is waiting and its queue may be paused. */
 export async function cancellationOfChild(
   stores: RunStores,
   parent: string,

@@ -30,14 +30,14 @@ const tailBytesMax = 2_048
 /** SQLite reads a row whole to compare its key, so a large page slows down the reads of its neighbours. */
 const pageBytesMax = 16_384
 const entryOverheadBytes = 96
-/** These keep a transaction within the limits of every engine. A child takes up to six operations. */
+/** These limits keep a transaction small enough for every engine. A child takes up to six operations. */
 export const commitBytesMax = 262_144
 const commitOperationsMax = 100
 const operationsPerChild = 6
 const awaitedNamesMax = 64
 /** A run keeps this many failed attempts in its row, which is written again at every step. */
 const failedAttemptsMax = 5
-/** Two versions of a program can alternate at every step. Beyond this length, a run's list of them drops repetitions. */
+/** Two versions of a program can alternate at every step, so `versions` is deduplicated when it reaches this length. */
 const repeatedVersionsMax = 32
 
 /** A run continues at once after this many losses in a row, and stops at `lossesMax`. */
@@ -49,34 +49,36 @@ const loadPauseMsMin = 1_000
 const loadPauseMsMax = 8_000
 /** A failure to load, or another obstacle, that comes this long after the previous one starts a new series. */
 const seriesGapMs = 600_000
-/** A run without further attempts is stopped after this many loads: 7 s of pauses, or a minute if it has records. */
+/** A run without retries stops after this many failed loads: 7 s of pauses, or about a minute if it has records. */
 const loadsOfNewRunMax = 4
 const loadsOfBegunRunMax = 10
 
 /** Delay before a run is retried after a temporary failure. */
 const postponeMs = 2_000
 export const crashesDefault = 5
-/** A run is on trial for this many of its last crashes. */
+/** A run goes on trial (`trial.ts`) when it has at most this many crashes left. */
 export const trialsBeforeStop = 3
 
 /** The fields with which an owner gives a run up. */
 export type ReleaseFields = Pick<RunRow, 'state'> & Partial<RunRow>
 
-/** Cuts entries into the parts that one transaction each can take. Returns at least one part. */
+/** Splits entries into parts that each fit one transaction. Returns at least one part. */
 export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
   let part: Entry[] = []
   const parts = [part]
   let sizeBytes = 0
   let operations = 0
   for (const entry of entries) {
-    // A child must exist before it can be cancelled, or its key is used again.
+    // A child's start must be committed before an entry that cancels the child or reuses its key.
     const followsChild =
       'isKeyChosen' in entry
         ? part.some((each) => arrivalOf(each) === arrivalOf(entry))
         : cancelsChildren(entry) && part.some(({ kind }) => kind === 'child')
     if (sizeBytes >= commitBytesMax || operations + sizeBytes / pageBytesMax >= commitOperationsMax || followsChild) {
-      parts.push((part = []))
-      sizeBytes = operations = 0
+      part = []
+      parts.push(part)
+      sizeBytes = 0
+      operations = 0
     }
     part.push(entry)
     sizeBytes += bytesOf(entry)
@@ -143,8 +145,8 @@ export function awaitsAny({ messages, children, entries }: Suspension, inbox: It
 }
 
 /**
- * What follows an execution that has ended the function or only waits: the entries to append, and the run's new fields.
- * An owner commits these under its fence, and a test keeps them in memory.
+ * Decides which entries to append and which fields to set after the function has ended or suspended. An owner commits
+ * the result under its fence, and a test keeps it in memory.
  */
 export function afterExecution(
   key: string,
@@ -201,8 +203,8 @@ function suspendedState({ wakeAtMs, messages, children, problem }: Suspension, n
 }
 
 /**
- * What follows when a run cannot be executed for a reason that may pass. It is tried again and again. But if it is cancelled
- * or past its deadline, it is stopped after `graceMs`, and its owner then ends it without a cleanup.
+ * Postpones a run after a temporary obstacle, any number of times. A run that is cancelled or past its deadline is
+ * stopped after `graceMs` instead, and its owner then ends it without a cleanup.
  */
 export function afterObstacle(row: RunRow, problem: string, graceMs: number, nowMs: number): ReleaseFields {
   const state = enter.waiting('release', nowMs + postponeMs, { trouble: problem })
@@ -213,8 +215,8 @@ export function afterObstacle(row: RunRow, problem: string, graceMs: number, now
 }
 
 /**
- * What follows when a run's thread has ended under it. The first two losses may be the fault of a neighbour. After them
- * the run has a thread to itself (`suspects.ts` of the job pool), so it is stopped only for its own.
+ * Decides a run's state after its thread has died. Another run on the thread may have caused the first two losses. From
+ * then on the run has its own thread (`suspects.ts` of the job pool), so it is stopped only for losses it causes.
  */
 export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, random: Random): AfterLoss {
   const losses = row.losses + 1
@@ -226,7 +228,7 @@ export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, rand
   return { ...counts, state: enter.waiting('release', nowMs + delayMs, { trouble: message }) }
 }
 
-/** What follows when a run's member has ended. A suspect comes closer to being stopped only on trial (`trial.ts`). */
+/** Decides a run's state after its owner has died. A crash counts against a suspect only on trial (`trial.ts`). */
 export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
   const isCharged = !isSuspect(row) || (row.state.kind === 'running' && row.state.isOnTrial === true)
   const counts = { losses: crashesOf(row) + Number(isCharged), memberLosses: memberLossesOf(row) + 1 }
@@ -235,12 +237,12 @@ export function afterMemberLoss(row: RunRow, member: string, nowMs: number): Aft
   return { ...counts, state: enter.stopped(nowMs, lossMessage(counts.memberLosses, reason)) }
 }
 
-/** The ends of members that count against the run. */
+/** The number of member crashes that count against the run. */
 export function crashesOf(row: RunRow): number {
   return Math.min(row.losses, memberLossesOf(row))
 }
 
-/** At least 1, since earlier releases allowed more. */
+/** Returns at least 1: a run from an earlier release, which allowed more crashes, may be over the limit already. */
 export function crashesLeftOf(row: RunRow): number {
   return Math.max(1, (row.crashes ?? crashesDefault) - crashesOf(row))
 }
@@ -249,7 +251,7 @@ export function isSuspect(row: RunRow): boolean {
   return crashesOf(row) > 0 && crashesLeftOf(row) <= trialsBeforeStop
 }
 
-/** Whether another execution, even for a cleanup, would only end one more thread or member. */
+/** Whether another execution, even for a cleanup, would only crash one more thread or member. */
 export function hasLostTooOften(row: RunRow): boolean {
   return crashesOf(row) > 0 ? crashesOf(row) >= (row.crashes ?? crashesDefault) : row.losses >= lossesMax
 }
@@ -265,9 +267,9 @@ function lossMessage(losses: number, reason: string): string {
 }
 
 /**
- * What follows when a run's module has failed to load. The function was not called, so no attempt is used up, and a run
- * that has further attempts waits for as long as it takes. Any other is stopped before long, so that its caller is told,
- * and continues by itself when other code is deployed.
+ * Decides a run's state after its module has failed to load. The function was not called, so no attempt is used up. A
+ * run with retries waits indefinitely. Any other run is soon stopped, so that its caller learns of the problem. It
+ * continues by itself when other code is deployed.
  * @param isEnding - the run is cancelled or has missed its deadline.
  */
 export function afterLoadFailure(

@@ -3,8 +3,8 @@
  *
  *     durable/sent/"KEY"/fork:START    the key of a fork, and the id of the run that was forked
  *
- * The notes are among the receipts of messages, so a member of any version removes them with the run. A note is only a
- * hint: its fork may be gone. It is written before anything is copied, and gets the id in the commit that starts the fork.
+ * The notes share a prefix with the receipts of messages, so every release removes them with the run. A note is only a
+ * hint: its fork may be gone. It is written before anything is copied. The commit that starts the fork adds the id.
  */
 import { attempt } from '../../../../base/thrown.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
@@ -30,7 +30,7 @@ export async function notedForks(engine: Engine, source: string): Promise<string
   return (await notesOf(engine, source)).flatMap(({ fork }) => fork ?? [])
 }
 
-/** A fork counts after its retention too, since its effects remain. A fork of an earlier run with this key does not. */
+/** An expired fork still counts, since its effects remain. A fork of an earlier run with this key does not count. */
 export async function wasForked(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
   return (await notesOf(engine, key)).some(({ sourceId }) => sourceId === runIdOf(row))
 }

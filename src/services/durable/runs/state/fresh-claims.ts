@@ -1,8 +1,8 @@
 /**
  * Lets a pause or a cancellation wait for the runs that were claimed before it, and may not have begun.
  *
- * A worker begins a run within `claimFreshMs` of sending its claim, or else looks for a pause and a cancellation again. So
- * the wait is over when the worker has read a notification about the run, and after that time even if it is frozen.
+ * A worker begins a run within `claimFreshMs` of sending its claim, or else checks again for a pause or a cancellation.
+ * So the wait can end when the worker has read a notification about the run, or after `claimFreshMs` if it is frozen.
  */
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
 import { untilDeleted } from '../../../../kernel/follow.ts'
@@ -13,7 +13,7 @@ import { queuePrefixOf, runOfJobKey } from './queue-rows.ts'
 import { notificationPrefixOf, readableRunsAt } from './rows.ts'
 
 export const claimFreshMs = 1_000
-/** With more running jobs, a pause waits for the time alone. */
+/** If more jobs than this are running, a pause sends no notifications and waits the full `claimFreshMs`. */
 const notifiedJobsMax = 64
 
 type Waiter = Pick<Participant, 'engine' | 'clock'>
@@ -29,7 +29,7 @@ export async function untilRead(
   if (await settlesWithin(clock, claimFreshMs, read, signal)) await read
 }
 
-/** Call this after a pause was stored. Resolves when every job of the queue that is still to begin will see it. */
+/** Call this after storing a pause. Resolves when every job that has not begun is certain to see the pause. */
 export async function untilClaimsSettled(waiter: Waiter, queue: string, signal: Signal): Promise<void> {
   const { engine, clock } = waiter
   const { entries, more } = await engine.list(queuePrefixOf(queue, 'running'), { entriesMax: notifiedJobsMax })

@@ -1,9 +1,9 @@
 /**
  * Fallback for level 4: keeps jobs from beginning while workers of 0.2.1 execute their queue.
  *
- * Those begin a job without claiming it, so a job that is ready in the engine may be running. A process that cancels or
- * replaces it first asks the queue's owner for a hold. Once that is granted, the job's row tells the truth, and the job does
- * not begin while the hold's row exists. Any other queue needs no hold.
+ * Those workers begin a job without claiming it, so a job that is stored as ready may be running. Before a process
+ * cancels or replaces the job, it asks the queue's owner for a hold. Once the hold is granted, the job's row is
+ * accurate, and the job does not begin while the hold's row exists. A queue without such workers needs no hold.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import type { Address } from '../../../../base/identifiers.ts'
@@ -33,9 +33,9 @@ const holdCounts = new WeakMap<object, number>()
 
 type Asker = Pick<Participant, 'engine' | 'clock' | 'address'>
 
-/** Commit this with the change, which ends the hold. The owner ends a hold that is left over after some seconds. */
+/** Commit this with the change to the job; that ends the hold. The queue's owner ends a leftover hold in seconds. */
 export interface DispatchBarrier extends RunChange {
-  /** Unset if no owner had to answer. A worker that is blocked may then have the job. */
+  /** Unset if the queue's owner did not have to answer. A blocked worker may then still have the job. */
   readonly isGranted?: true
   release(this: void): Promise<unknown>
 }
@@ -53,8 +53,8 @@ export function holdJob(asker: Asker, { key, row }: StoredRun, wait: Wait): Prom
 }
 
 /**
- * Resolves to undefined if the wait ends first. It does not wait for a worker whose event loop is blocked, which begins
- * no further job, unless that has the one job that is asked for.
+ * Resolves to undefined if the wait ends first. A worker whose event loop is blocked begins no further job, so this
+ * waits for such a worker only if it has `job`.
  */
 export async function holdQueue(
   asker: Asker,
@@ -78,7 +78,8 @@ export async function holdQueue(
   if ((await workersWithJobs(engine, queue)).length === 0) return hold
   using watch = linkedSignal(wait.signal)
   const granted = untilChanged(engine, key, askedAt, watch.signal)
-  for (const untilMs = clock.now() + (wait.withinMs ?? Infinity); clock.now() < untilMs; ) {
+  const untilMs = clock.now() + (wait.withinMs ?? Infinity)
+  while (clock.now() < untilMs) {
     const isGranted = await settlesWithin(clock, checkEveryMs, granted)
     if (watch.signal.aborted) break
     if (isGranted) return await granted.then(() => ({ ...hold, isGranted: true }))
@@ -93,7 +94,7 @@ export async function workersWithJobs(engine: Engine, queue: string): Promise<Ad
   return [...new Set((await entriesBelow(engine, queuePrefixOf(queue, 'batch'))).map(({ key }) => workerOfMark(key)))]
 }
 
-/** A queue without live workers may have no owner. */
+/** Whether to keep waiting for the grant. A queue without live workers may have no owner to grant the hold. */
 async function needsGrant(engine: Engine, queue: string, job: string | undefined): Promise<boolean> {
   const workers = await Promise.all((await workersWithJobs(engine, queue)).map((each) => readWorkerRow(engine, each)))
   const isAskedFor = (held: string): boolean => job !== undefined && isUnpackedFrom(held, job)

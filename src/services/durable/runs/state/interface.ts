@@ -18,8 +18,8 @@ const revision = checked('a revision', (value): value is Revision => Number.isSa
 const runEntry = objectOf({ key: name, value: bytes, revision })
 
 export const WorkerService = defineService('runner', {
-  /** Fallback for level 4: passes a run that needs its code to such a worker. Returns whether it took it. */
+  /** Fallback for level 4: passes a run to a worker that has the code it needs. Returns whether the worker took it. */
   takeOver: { right: 'create', input: name, output: truth() },
-  /** Tells a worker of a run that a member without the work has failed or stopped. */
+  /** Asks a worker to report a run that was failed or stopped by a member that does not serve its work. */
   reportFailure: { right: 'create', input: runEntry, output: truth() },
 })

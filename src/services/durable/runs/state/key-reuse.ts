@@ -1,12 +1,12 @@
 /**
- * Decides what a start does about the run that has its key: it returns that run, or takes the key from it.
+ * Decides what a start does when a run already has its key: it returns that run, or replaces it.
  *
- * A run that has ended is removed first, since it may have more rows than one transaction can delete. One that has not
- * begun is overwritten by the start itself, so that exactly one of the two is stored at all times, and its messages go to
- * its successor. Either way its outcome stays in a row of its own for a while, for callers that still wait for it.
+ * An ended run is removed before the start, since it may have more rows than one transaction can delete. A run that has
+ * not begun is overwritten by the start itself, so exactly one of the two runs is stored at all times, and the new run
+ * inherits the messages. In both cases the old outcome is kept in a separate row for callers that still wait.
  *
- * Nothing is known of a key once its run is gone. So a run gets an instance, which sets its step keys and offsets apart,
- * not only if its start has met another run, but also if its options let the key come back soon.
+ * An instance keeps a run's step keys and offsets apart from those of other runs with its key. A removed run leaves no
+ * trace, so a run gets an instance both if its start finds an earlier run and if its options allow early reuse.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { CardumenError, invalidOption, recoverWith } from '../../../../base/cardumen-error.ts'
@@ -46,13 +46,13 @@ export interface RunStores {
 export interface Claim {
   readonly key: string
   readonly isKeyDrawn?: boolean
-  /** Lets a repeated attempt recognise its own run, even if the retention of that is over. Undefined if the key is drawn. */
+  /** Lets a retried start recognise its own run, even after the run has expired. Undefined if the key is generated. */
   readonly startId?: string | undefined
   readonly replace?: readonly Replaceable[] | undefined
   readonly onConflict?: StartOptions['onConflict']
   /** Default: now. */
   readonly startedAtMs?: number
-  /** Set by `vacate` when it has found an earlier run, for the following attempts of the start. */
+  /** Set by `vacate`, so that later attempts of the start know that an earlier run had the key. */
   isKeyUsed?: true
 }
 
@@ -106,19 +106,19 @@ export function isOver(
 ): boolean {
   const { state, retentionMs, isBeingRemoved } = row
   if (!hasEnded(state)) return false
-  // Without any retention, it does not matter whether this clock is behind the one that dated the end.
+  // A retention of 0 is over at once, even if this clock is behind the clock that recorded the end.
   if (isBeingRemoved === true || retentionMs === 0 || state.atMs + retentionMs <= nowMs) return true
   return replace.includes('ended') || (state.kind !== 'done' && replace.includes('failed'))
 }
 
-/** Like `isOver`, for a start that is not a parent's. @throws CardumenError `run-exists` for the key of a child. */
+/** Like `isOver`, for the start of a top-level run. @throws CardumenError `run-exists` for the key of a child. */
 export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonly Replaceable[]): boolean {
   if (row.parent === undefined || isOver(row, nowMs)) return isOver(row, nowMs, replace)
   const message = `The key ${JSON.stringify(key)} belongs to a child of the run ${JSON.stringify(row.parent.key)}.`
   throw new CardumenError('run-exists', message, { hint: 'Choose another key.' })
 }
 
-/** Removes a run that has ended, unless it has changed since it was read, or must be unpacked first. */
+/** Removes an ended run, unless it has changed since it was read. A job in a segment is only unpacked. */
 export async function vacate(
   { engine, contents }: RunStores,
   run: StoredRun,
@@ -127,7 +127,10 @@ export async function vacate(
 ): Promise<void> {
   const { key, row, segment } = run
   claim.isKeyUsed = true
-  if (segment !== undefined) return void (await unpack(engine, segment))
+  if (segment !== undefined) {
+    await unpack(engine, segment)
+    return
+  }
   const state = row.state as EndedState
   const keptKey = replacedKeyOf(key, runIdOf(row))
   const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
@@ -136,7 +139,7 @@ export async function vacate(
   await removeRun(engine, run, [...releasesOf(key, values), ...(kept === undefined ? [] : [kept])])
 }
 
-/** Whether the run has not begun. Beside a worker of 0.2.1, that is certain only under a hold (`holds.ts`). */
+/** Whether the run has not begun. With workers of 0.2.1, the answer is certain only under a hold (`holds.ts`). */
 export function isPending(row: RunRow): boolean {
   const { state, versions, tail, losses, failures, continuation, hasOutput } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false
@@ -164,7 +167,7 @@ export function keptOutcome({ key, row }: StoredRun, state: EndedState, replaced
   return { kind: 'put', key: replacedKeyOf(key, runIdOf(row)), value }
 }
 
-/** Files are kept while a row with the run's key exists, which the next run would prolong. */
+/** Releases the run's large values. They are held by the key of its row, so the next run would keep them alive. */
 function releasesOf(key: string, values: readonly StoredValue[]): Operation[] {
   const digests = new Set(values.flatMap((value) => (value instanceof Uint8Array ? [] : [value.digest])))
   return Array.from(digests, (digest) => ({ kind: 'delete', key: holdKey(digest, runKeyOf(key)) }))

@@ -28,7 +28,7 @@ export interface Message {
   readonly key: string
   readonly name: string
   readonly bytes: Uint8Array
-  /** It would have started a new run if this one had ended (`start-with-message.ts`). */
+  /** The message would have started a new run if this run had already ended (`start-with-message.ts`). */
   readonly startsRun?: boolean | undefined
 }
 
@@ -43,14 +43,14 @@ export function sentPrefixOf(key: string): string {
   return scoped('durable/sent/', key)
 }
 
-/** The keys of the rows by which repeated messages are recognised, as far as they are older than the revision. */
+/** The keys of the receipts older than `revision`. A receipt is the row by which a repeated message is recognised. */
 export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
   const prefix = sentPrefixOf(key)
   const entries = await entriesBelow(engine, prefix)
   return entries.filter((entry) => entry.key !== prefix && entry.revision < revision).map((entry) => entry.key)
 }
 
-/** Says which messages a run that has ended did not take, if there are any. */
+/** A sentence that names the messages that an ended run did not receive. Undefined if there are none. */
 export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?: string }>): string | undefined {
   const names = [...inbox].flatMap(({ kind, name }) => (kind === 'message' ? [JSON.stringify(name)] : []))
   if (names.length === 0) return undefined
@@ -58,7 +58,7 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
   return `It ended with ${count} that it had not received: ${[...new Set(names)].slice(0, 3).join(', ')}.`
 }
 
-/** Writes the count of messages again, so that the next one sorts after all that are unread. */
+/** Rewrites the message counter, so that the next message sorts after all unread messages. */
 export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
   const prefix = `${inboxPrefixOf(key)}m`
   const unread = await entriesBelow(engine, prefix)
@@ -67,7 +67,7 @@ export async function recountOf(engine: Engine, { key, row }: StoredRun): Promis
   return { conditions: [], then: [{ kind: 'put', key: sentPrefixOf(key), value }] }
 }
 
-/** The change that gives a run its message with this number. */
+/** The change that delivers a message to a run. `sent` becomes the number of the message. */
 export async function deliveryOfMessage(
   { member, contents }: MessageParts,
   run: StoredRun,
@@ -97,11 +97,11 @@ export function messageIdOf(sent: number): string {
 export interface MessageTerms {
   /** Until this time of `clock.now`, a run that is being cancelled takes the message only if its cleanup waits for it. */
   readonly heldUntilMs: number
-  /** Returns what is to be committed with the message, or why the run does not take it. */
+  /** Returns a change to commit with the message, or the error with which the run refuses it. */
   readonly admit?: (run: StoredRun) => Promise<RunChange | Error>
 }
 
-/** The time is limited, since a cleanup may ask for the message much later, or may itself be waiting for the sender. */
+/** A message is held only briefly, since the cleanup may ask for it much later, or may be waiting for the sender. */
 export function heldUntilMsOf({ clock }: Participant, { timeoutMs = Infinity }: RequestOptions): number {
   return clock.now() + Math.min(heldMsMax, timeoutMs / 2)
 }
@@ -113,7 +113,7 @@ export function mayBeHeld(
   name: string,
   heldUntilMs: number,
 ): boolean {
-  // A cancellation or a deadline ends the waits before it, so one that goes on belongs to the cleanup.
+  // A cancellation or a deadline ends all earlier waits, so a wait that is still open belongs to the cleanup.
   const isWaiting = state.kind === 'waiting' && (state.wakeAtMs ?? Infinity) > clock.wallMs()
   return clock.now() < heldUntilMs && !(isWaiting && awaitsMessage(state, name))
 }
@@ -141,11 +141,11 @@ export async function storeMessage(
     let refusal = 'conditions' in also ? await refusalOf(engine, run, sent, message) : also
     if (needsLiveRun && isOverdue(run.row, clock.wallMs())) refusal ??= cancellingRun(key)
     if (refusal !== undefined) {
-      // An earlier attempt may be what ended the run or filled its inbox.
+      // An earlier attempt may have stored this message, and so ended the run or filled its inbox.
       if ((await engine.get(receiptKey)) !== undefined) return
       throw refusal
     }
-    // It fails if the message is stored already, or the run was sent another.
+    // These conditions fail if the message is already stored, or another message was sent since the counter was read.
     const isNext: RunChange = {
       conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, counter)],
       then: [],
@@ -179,7 +179,7 @@ async function refusalOf(
   { name, bytes: { length: sizeBytes } }: Message,
 ): Promise<CardumenError | undefined> {
   if (hasEnded(row.state)) return endedRun(row.state)
-  // Messages that the run never asks for must not keep out the one that it waits for.
+  // An inbox full of unwanted messages must not block the message that the run is waiting for.
   if (row.state.kind === 'waiting' && row.state.messages?.includes(name) === true) return undefined
   if (sent - row.received >= unreadMessagesMax) return inboxFull(`${unreadMessagesMax} messages`)
   if (sizeBytes <= inlineBytesMax) return undefined

@@ -5,8 +5,8 @@
  *     durable/journal/"KEY"/events/LAST   consecutive events, written once; LAST is the offset of the last
  *     durable/journal/"KEY"/log/LAST      the same for lines
  *
- * They lie behind the pages of the journal and have their shape, a list of items with a `kind`. So a member of any
- * version removes them with the run, and takes none for damaged.
+ * These rows sort after the pages of the journal and have the same shape, a list of items with a `kind`. So every
+ * release removes them with the run, and no release reports them as damaged.
  */
 import { sortableNumber } from '../../../../base/sortable-number.ts'
 import { malformed } from '../../../../kernel/engine-rows.ts'
@@ -35,11 +35,11 @@ export interface Head extends Readonly<Record<Stream, Extent>> {
   readonly kind: 'output'
   /** The next three fields are about this generation of the run. */
   readonly generation: number
-  /** Only releases before 0.3.0 read these two. They keep all events after that offset, and limit their size. */
+  /** Only releases before 0.3.0 read these two fields. They keep all events after `continuedAt`, up to a size limit. */
   readonly continuedAt: number
   readonly usedBytes: number
   readonly open: readonly string[] | 'all'
-  /** The latest drops, so that a reader can skip what it would only be told to drop. */
+  /** The latest drops, so that a reader can skip events that were dropped later. */
   readonly drops: readonly (readonly [step: string, offset: number])[]
   /** The first event of each of the latest steps, so that a reader that begins there need not search. */
   readonly starts?: readonly (readonly [step: string, offset: number])[]
@@ -99,13 +99,13 @@ export function putHead(key: string, head: Head): Operation {
   return { kind: 'put', key: headKeyOf(key), value: encodeRow([head]) }
 }
 
-/** The steps of an earlier generation never begin again. */
+/** Moves the head to a generation. Open steps are forgotten, since steps of an earlier generation never run again. */
 export function inGeneration(head: Head, generation: number): Head {
   if (head.generation === generation) return head
   return { ...head, generation, continuedAt: head.events.last, usedBytes: 0, open: [] }
 }
 
-/** The writes that store items, in one transaction with the entries that follow them. There are none if nothing changes. */
+/** The new head and the writes that store `items`, to commit with `entries`. No writes if nothing changes. */
 export function withItems(
   key: string,
   before: Head,

@@ -9,14 +9,14 @@
  *     queue/ID/running/"GROUP"/KEY
  *     queue/ID/failed/TIME/KEY              also a stopped run
  *
- * Each holds the name of its function, except that of a running job. Earlier releases write the name only for a ready one.
- * A row that is written again under the same key holds one byte instead, so that a watch can tell it from a new one.
+ * The value is the function's name, or empty for a running job. Earlier releases write the name only for a ready job. A
+ * row that is rewritten under the same key holds one byte instead, so that a watch can tell it from a new row.
  *
  * A job that has a slot of its queue while it is not running has one more row (`needsSlot`):
  *
  *     queue/ID/kept/"GROUP"/KEY             empty
  *
- * The rows below `batch` and `hold` are those of earlier releases (`holds.ts`).
+ * The rows below `batch` and `hold` exist only for earlier releases (`holds.ts`).
  */
 import type { Address } from '../../../../base/identifiers.ts'
 import { sortableNumber } from '../../../../base/sortable-number.ts'
@@ -28,7 +28,7 @@ import { partsUnder } from '../../../../kernel/engine-rows.ts'
 import type { Row } from '../../../../store/rows.ts'
 
 export const noGroup = ''
-/** The same as it stands in a key. */
+/** `noGroup` as it appears in a key. */
 export const ungrouped: string = JSON.stringify(noGroup)
 const gateSuffix = ' claims'
 const writtenAgain = 1
@@ -39,7 +39,7 @@ export interface JobPlacement {
   readonly queue: string
   readonly group: string
   readonly priority: StoredPriority
-  /** Counts the jobs of the member that added it, to order those of one millisecond. */
+  /** A counter of the member that added the job. It orders the jobs added in the same millisecond. */
   readonly order: number
 }
 
@@ -64,7 +64,7 @@ export function ownerKeyOf(id: string): string {
   return `queue-owner/${id}`
 }
 
-/** The value by which a worker keeps earlier releases out of a queue (`queues/gate.ts`). Their owners write a bare address. */
+/** The owner value that keeps earlier releases out of a queue (`queues/gate.ts`). They write a bare address. */
 export function gateValueOf(worker: Address): Uint8Array {
   return toUtf8(worker + gateSuffix)
 }
@@ -73,7 +73,7 @@ export function isGate({ value }: Row): boolean {
   return fromUtf8(value)?.endsWith(gateSuffix) === true
 }
 
-/** @param group - with its quotes. */
+/** @param group - the group as a JSON string, with its quotes. */
 export function keptKeyOf(id: string, group: string, run: string): string {
   return `${queuePrefixOf(id, 'kept')}${group}/${run}`
 }
@@ -150,7 +150,7 @@ export function jobCountAt(jobKey: string): number {
   return jobKey.endsWith('/') ? jobCountOf(jobKey.slice(jobKey.lastIndexOf('/', jobKey.length - 2) + 1)) : 1
 }
 
-/** The index key of a ready job up to its time, the same with its order, and that order. */
+/** Splits a ready job's index key. `prefix` ends before the job's order, and `after` includes the order. */
 export function positionOf(jobKey: string): {
   readonly prefix: string
   readonly after: string
@@ -166,8 +166,8 @@ export function positionOf(jobKey: string): {
 }
 
 /**
- * Whether a ready job has one of the positions that a segment gives its jobs. A job of another member may have one by
- * chance. It then counts as handed out until the segment's batch ends.
+ * Whether a ready job's position is in the range of the segment's jobs. A job of another member may fall in that range
+ * by chance. It then counts as handed out until the segment's batch ends.
  */
 export function isUnpackedFrom(segmentKey: string, jobKey: string): boolean {
   const first = positionOf(segmentKey)
@@ -179,7 +179,7 @@ export function readyPrefixOf(module: string, { queue, priority, group }: Omit<J
   return `${queuePrefixOf(queue, 'ready')}${JSON.stringify(module)}/${priority}/${JSON.stringify(group)}/`
 }
 
-/** The queues that have jobs or settings, with one read for each. */
+/** The ids of the queues that have jobs or settings. Costs one read per queue. */
 export async function idsWithRows(engine: Engine): Promise<readonly string[]> {
   const idOf = (key: string): string => key.split('/', 2)[1] ?? ''
   const ids: string[] = []

@@ -53,7 +53,7 @@ interface Removal {
 
 type OnFailed = (removals: readonly Removal[], error: unknown) => number | Promise<number>
 
-/** Resolves when the signal has aborted. What fails is left to the next sweep. Does not keep the process alive. */
+/** Sweeps until the signal aborts. A failed removal is left to the next sweep. Does not keep the process alive. */
 export async function removeExpiredRuns(
   { engine, clock }: Pick<Member, 'engine' | 'clock'>,
   signal: Signal,
@@ -74,11 +74,13 @@ export async function removeExpiredRuns(
 async function sweep(engine: Engine, untilMs: number, signal: Signal): Promise<void> {
   // Often nothing is due, so the first page has one row.
   let entriesMax = 1
-  for (let after: string | undefined = endedPrefix; after !== undefined && !signal.aborted; entriesMax = runsAtOnce) {
+  let after: string | undefined = endedPrefix
+  while (after !== undefined && !signal.aborted) {
     const { entries } = await engine.list(endedPrefix, { after, entriesMax })
     const due: string[] = entries.map(({ key }) => key).filter((key) => parseTimedKey(endedPrefix, key).atMs <= untilMs)
     if (due.length > 0) await removeIndexed(engine, due)
     after = due[entriesMax - 1]
+    entriesMax = runsAtOnce
   }
 }
 
@@ -129,15 +131,15 @@ export function purgeRuns(engine: Engine, runs: readonly StoredRun[]): Promise<n
   })
 }
 
-/** Most runs have no rows besides their own and those in indexes. Such runs share their reads and writes. */
+/** Most runs have only their own row and index rows. Such runs are read and deleted in batches. */
 async function removeAll(engine: Engine, runs: readonly StoredRun[], onFailed: OnFailed): Promise<number> {
-  const found = await Promise.all(partPrefixesOf.map((prefixOf) => thoseWithRows(engine, runs, prefixOf)))
+  const found = await Promise.all(partPrefixesOf.map((prefixOf) => runsWithRows(engine, runs, prefixOf)))
   const hasParts = new Set(found.flat())
   const withParts = new Set(
     runs.filter((run) => hasParts.has(run) || (run.row.tags ?? run.row.trigger ?? run.row.jobs?.keys) !== undefined),
   )
   const counts = [...withParts].map(async (run) => {
-    // Its jobs may have printed, or have got a message before they were merged.
+    // The jobs of a segment may have log lines, or messages from before they were merged.
     if (isSegment(run) && hasParts.has(run)) return await removeUnpacked(engine, run, onFailed)
     const removal = { run, keys: [...ownKeysOf(run), ...(isSegment(run) ? [] : await partKeysOf(engine, run.key))] }
     return await remove(engine, removal).then(
@@ -170,8 +172,8 @@ async function removeUnpacked(engine: Engine, segment: StoredRun, onFailed: OnFa
   }
 }
 
-/** Each read finds the next row of any run, and so answers for all runs before that one. */
-async function thoseWithRows(
+/** The runs with rows under `prefixOf`. A read finds the next row of any run, which rules out all runs before it. */
+async function runsWithRows(
   engine: Engine,
   runs: readonly StoredRun[],
   prefixOf: (key: string) => string,
@@ -205,14 +207,14 @@ export async function partKeysOf(engine: Engine, key: string): Promise<string[]>
   return keys
 }
 
-/** The row of a debounced or throttled key goes with the last of its runs. */
+/** Deletes the row of a debounced or throttled key if this run is its latest. */
 async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
   const entry = await engine.get(key)
   if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
   await engine.transact({ conditions: [unchanged(run), asRead(key, entry)], then: [deletionOf(key)] })
 }
 
-/** The run's own row goes last, so that a new run with its key finds nothing of the old one. Returns false if the run has changed. */
+/** Deletes the run's own row last, so that a new run with its key finds no leftovers. False if the run has changed. */
 async function remove(engine: Engine, removal: Removal, last: readonly Operation[] = []): Promise<boolean> {
   let { run } = removal
   const keys = [...removal.keys]
@@ -220,7 +222,7 @@ async function remove(engine: Engine, removal: Removal, last: readonly Operation
   let needsMark = keys.length > deletionsAtOnce
   while (keys.length > 0) {
     if (needsMark) {
-      // A full disk refuses the mark, but also the retry that it is to prevent.
+      // The mark prevents a retry of a half-removed run. A full disk refuses the mark, but it also refuses a retry.
       const marked = await engine
         .transact(updateOf(run, { isBeingRemoved: true, pages: 0, tail: [] }))
         .catch(recoverWith(undefined, 'disk-full'))

@@ -13,7 +13,7 @@
  *     durable/timer/"MODULE"/TIME/KEY   waiting until that time; the same value
  *     durable/ended/TIME/KEY            ended or stopped, and kept until that time
  *
- * A queued job also has a row in its queue (`queue-rows.ts`); while it is ready or waiting, it has only that.
+ * A queued job also has a row in its queue (`queue-rows.ts`), which replaces the `ready` and `timer` rows.
  *
  *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
  *     durable/misfit/KEY                a second index row, for a run that waits for other code (`incompatible-runs.ts`)
@@ -50,10 +50,10 @@ import { drawnKeysOf, isSegmentKey, jobCountOf, segmentOfDrawnKey } from './segm
 import { type SegmentJobs, segmentJobsOf, storedJobsOf } from './segment-columns.ts'
 
 const empty = new Uint8Array(0)
-/** Only releases before 0.2.1 would load this. They then leave the run to another worker, as for any missing file. */
+/** A placeholder input. Only releases before 0.2.1 try to load it; they then leave the run to another worker. */
 const absentInput: StoredValue = { digest: '0'.repeat(64), sizeBytes: 1 }
 const pagesPerRead = 128
-/** A longer name of a function is cut in an index key, which must fit beside any key of a run. */
+/** Function names are truncated to this length in index keys, to leave room for the longest run key. */
 const indexedNameLengthMax = 32
 export const segmentFormat = 2
 
@@ -80,7 +80,7 @@ export type StoredEntry = Stored<JournalEntry> & { readonly member?: string }
 export type InboxItem = Stored<Arrival> | typeof cancelItem
 export const cancelItem = { kind: 'cancel', id: 'cancel' } as const
 
-/** `value` is the result, or the CardumenError for those who await it. */
+/** `value` is the result, or the CardumenError that waiting callers get. */
 export interface EndedState {
   readonly kind: 'done' | 'failed' | 'cancelled'
   readonly atMs: number
@@ -96,15 +96,15 @@ export type StoredState =
       readonly trouble?: string | undefined
       /** If the owner ends now, that counts as this run's fault (`trial.ts`). */
       readonly isOnTrial?: true | undefined
-      /** Its place in the order of ready runs, if that is not the time of its start. */
+      /** The time that orders the run among ready runs, if it differs from `startedAtMs`. */
       readonly sinceMs?: number
     }
   | {
       readonly kind: 'ready'
       readonly sinceMs: number
-      /** It was running, and keeps its place and its slot in its queue. */
+      /** The run was running. It keeps its position and its slot in its queue. */
       readonly isInterrupted?: true
-      /** Only a timer has woken it, so it has nothing to do on a worker whose clock is before `sinceMs`. */
+      /** Only a timer woke the run, so a worker whose clock is still before `sinceMs` has nothing to execute. */
       readonly isTimed?: true
     }
   | {
@@ -112,13 +112,13 @@ export type StoredState =
       readonly wakeAtMs: number | undefined
       /** The names of the awaited messages. Left out if there are too many to store: any message then wakes the run. */
       readonly messages: readonly string[] | undefined
-      /** How many children it awaits. */
+      /** The number of children that the run awaits. */
       readonly children: number
       /** The problem, if the run waits because it could not be executed. */
       readonly trouble?: string
-      /** Its code may still have been working. Sound programs can look like that, so the run does not count as stuck. */
+      /** A warning that the function may still have been busy. Correct programs can cause it, so the run is not stuck. */
       readonly doubt?: string
-      /** It fits none of the code that may have it. */
+      /** The run is incompatible with all live code that may execute it. */
       readonly isMisfit?: true
     }
   | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
@@ -137,9 +137,9 @@ export interface RunSpec extends Retention {
   readonly parent?:
     | { readonly key: string; readonly awaits: boolean; readonly id?: string; readonly isKeyChosen?: true }
     | undefined
-  /** Tells this start from others with the same key. A run whose key was drawn needs none. */
+  /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
-  /** Set if other runs may have had or may get its key. Its generations and offsets count from this number (`key-reuse.ts`). */
+  /** Set if the key may be reused. The run's generations and offsets count from this number (`key-reuse.ts`). */
   readonly instance?: number | undefined
   readonly job?: JobPlacement | undefined
   /** The delay is Infinity while the run is in the backlog of a schedule. */
@@ -150,7 +150,7 @@ export interface RunSpec extends Retention {
   readonly tags?: readonly string[]
   /** The key of the row that leads later triggers to this run (`triggers.ts`). */
   readonly trigger?: string
-  /** The run whose records it has begun with, and the step before which they end. */
+  /** For a fork: the source run, and the step before which the copied records end. */
   readonly forkedFrom?: { readonly key: string; readonly step: string; readonly occurrence: number }
   /** The span that started the run. It is the parent of every execution, on whichever member. */
   readonly traceContext?: TraceContext | undefined
@@ -166,7 +166,7 @@ export interface RunRow extends RunSpec {
   readonly state: StoredState
   /** The versions of the code that has worked on the run, in order. */
   readonly versions: readonly string[]
-  /** The code that it has been found not to fit (`incompatibilityOf`). */
+  /** The code that the run has proved incompatible with (`incompatibilityOf`). */
   readonly misfits?: readonly string[] | undefined
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
@@ -178,45 +178,45 @@ export interface RunRow extends RunSpec {
   readonly received: number
   /** Executions that ended with their thread or member since the journal last grew. */
   readonly losses: number
-  /** How many members it has lost in a row, if the latest of `losses` was one. */
+  /** The number of members lost in a row. Unset if the latest loss was that of a thread. */
   readonly memberLosses?: number | undefined
-  /** How often its module has failed to load in a row, and when last. */
+  /** The number of times in a row that the module has failed to load, and the time of the last failure. */
   readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
   /** The time since which the run, cancelled or past its deadline, has been unable to clean up. */
   readonly obstructedAtMs?: number | undefined
   /** The end of the journal when an execution last ended without a report (`journalEndOf`). */
   readonly cutOffAt?: string | undefined
-  /** The serving of a work without a release that has written all records, and the end of the journal (`code.ts`). */
+  /** For a work without a release: the `serve` call that wrote all records, and the end of the journal (`code.ts`). */
   readonly recordedBy?: string | undefined
-  /** Attempts that have failed and were followed by another, with the error of the last if it is small. */
+  /** The failed attempts that were retried. `error` is the error of the last attempt, if it is small. */
   readonly failures?:
     | {
         readonly count: number
         readonly error: Uint8Array | undefined
         readonly latest?: readonly FailedAttempt[]
-        /** Set if the function has postponed itself since. */
+        /** Set if the function has postponed itself since the last failure. */
         readonly postponedUntilMs?: number
       }
     | undefined
-  /** The owner sets this before the first body begins, which has no record until it has ended. */
+  /** The owner sets this before the first step begins, because a step has no record until it ends. */
   readonly hasSteps?: true | undefined
-  /** It has events, a log or progress (`output-rows.ts`). */
+  /** The run has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true
-  /** The call that `step.continueAs` has put in the place of the one in `RunSpec`. */
+  /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
   readonly continuation?: Continuation | undefined
-  /** A member of an earlier release has begun it, so its step keys lack the `instance`. */
+  /** A member of an earlier release began the run, so its step keys lack the `instance`. */
   readonly hasShortKeys?: true
-  /** The steps that its function left unfinished when it returned, as a sentence. */
+  /** A sentence that names the steps that were unfinished when the function returned. */
   readonly unfinished?: string | undefined
-  /** Takes the place of `job` while the run cleans up, for which it does not wait in its queue. */
+  /** Replaces `job` while the run cleans up, because a cleanup does not wait in the queue. */
   readonly formerJob?: JobPlacement | undefined
-  /** Its queue had `keepSlot` at its latest claim. */
+  /** The queue had `keepSlot` when the job was last claimed. */
   readonly keepsSlot?: boolean
-  /** It has created tokens (`tokens.ts`). */
+  /** The run has created tokens (`tokens.ts`). */
   readonly hasTokens?: true
-  /** The unread messages of starts when its function last began (`start-with-message.ts`). */
+  /** The messages of starts that were unread when the function last began (`start-with-message.ts`). */
   readonly unreadStarts?: string
-  /** Its retention is over and its journal is gone, so it cannot be retried. */
+  /** The run's removal has begun and its journal is gone, so it cannot be retried. */
   readonly isBeingRemoved?: true
   /** The jobs, if the row is a segment. */
   readonly jobs?: SegmentJobs
@@ -236,7 +236,7 @@ export interface Continuation {
   readonly generation: number
   readonly functionName: string
   readonly input: StoredValue
-  /** The keys of messages from before this revision may be forgotten when the retention has passed since this time. */
+  /** Message receipts older than `revision` may be deleted once the run's retention has passed since `atMs`. */
   readonly receipts: { readonly revision: Revision; readonly atMs: number }
 }
 
@@ -244,7 +244,7 @@ export interface StoredRun {
   readonly key: string
   readonly row: RunRow
   readonly revision: Revision
-  /** The key of the job's segment, whose revision it has. Unpack the segment to change the job. */
+  /** The key of the job's segment. `revision` is then the segment's. Unpack the segment to change the job. */
   readonly segment?: string | undefined
 }
 
@@ -302,7 +302,10 @@ export function isJob({ job, delayMs, retries, attemptTimeoutMs }: JobSettings<u
   return (job ?? delayMs ?? retries ?? attemptTimeoutMs) !== undefined
 }
 
-/** Such a run has nothing to clean up, and calling its function might do its work. So it is ended without its code. */
+/**
+ * Whether no step has begun. Such a run has nothing to clean up, and calling its function might do its work, so a
+ * cancellation ends it without running its code.
+ */
 export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): boolean {
   return row.hasSteps !== true && !hasRecords(row)
 }
@@ -311,7 +314,7 @@ export function hasRecords({ pages, tail }: Pick<RunRow, 'pages' | 'tail'>): boo
   return pages > 0 || tail.some(({ kind }) => kind !== 'retried')
 }
 
-/** Changes with every record. So a field that holds it also expires when a member of an earlier release appends one. */
+/** Changes with every record, so a field that stores it goes stale even when an earlier release appends the record. */
 export function journalEndOf({ continuation, pages, tail }: RunRow): string {
   return `${continuation?.generation ?? 0}.${pages}.${tail.filter(({ kind }) => kind !== 'retried').length}`
 }
@@ -322,8 +325,8 @@ export function runIdOf({ startId, startedAtMs }: RunSpec): string {
 }
 
 /**
- * The number in the keys of the run's steps, which grows with each `step.continueAs`. Unless a child's key was chosen, it tells
- * it from the children of other runs already, and a child that is started again must repeat its steps with the same keys.
+ * The number in the keys of the run's steps. It grows with each `step.continueAs`. A child with a derived key counts
+ * from 0: its key already sets it apart from the children of other runs, and a restart must reuse the same step keys.
  */
 export function generationOf(row: RunRow): number {
   return row.continuation?.generation ?? firstGenerationOf(row)
@@ -339,8 +342,8 @@ export function journalIdOf({ row }: Pick<StoredRun, 'row'>): string {
 }
 
 /**
- * A run that has begun under its `instance` is stored as if it had continued. That tells it from one that a release before
- * 0.2.1 has begun, whose steps have other keys.
+ * A run that has begun under its `instance` is stored as if it had continued. This distinguishes it from a run begun by
+ * a release before 0.2.1, whose steps have different keys.
  */
 function isStoredAsContinued(row: RunRow): boolean {
   return row.continuation === undefined && generationOf(row) > 0 && (!isUntouched(row) || row.hasOutput === true)
@@ -367,7 +370,7 @@ export function pageKeyOf(key: string, page: number): string {
   return journalPrefixOf(key) + String(page).padStart(8, '0')
 }
 
-/** The row that holds the large values of a journal. Those of a run that has continued go with this empty last page. */
+/** The row that keeps a journal's large values alive. After `continueAs`, each generation has an empty page for this. */
 export function holderKeyOf(key: string, generation = 0): string {
   return generation === 0 ? runKeyOf(key) : `${journalPrefixOf(key)}generation-${generation}`
 }
@@ -423,7 +426,7 @@ export function indexValueOf({ state: { kind }, module, functionName }: RunRow):
   return kind === 'ready' || kind === 'waiting' ? toUtf8(functionName) : empty
 }
 
-/** A run with records needs this row only if it is stopped or in a queue. Any other is ready, or wakes by its deadline. */
+/** A run with steps needs this row only if it is stopped or queued. Otherwise it is ready, or wakes by its deadline. */
 export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
   const { deadlineAtMs, state, job } = row
   if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
@@ -467,8 +470,14 @@ export function pinKeyOf(key: string, row: RunRow): string | undefined {
 }
 
 export function indexKeysOf(key: string, row: RunRow): string[] {
-  const keys = [indexKeyOf(key, row), jobKeyOf(key, row), deadlineKeyOf(key, row), incompatibleKeyOf(key, row)]
-  keys.push(stateKeyOf(key, row), pinKeyOf(key, row))
+  const keys = [
+    indexKeyOf(key, row),
+    jobKeyOf(key, row),
+    deadlineKeyOf(key, row),
+    incompatibleKeyOf(key, row),
+    stateKeyOf(key, row),
+    pinKeyOf(key, row),
+  ]
   return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
 }
 
@@ -535,7 +544,7 @@ export function encodeRun(row: RunRow): Uint8Array {
   return row.jobs === undefined ? encodeRow(packed) : encode([segmentFormat, packed])
 }
 
-/** What a row of format 2 holds. That format has its own first two bytes, so no other row is decoded. */
+/** The content of a row of format 2. The first two bytes identify that format, so other rows are not decoded. */
 function segmentContentOf({ value }: Row): unknown {
   return value[0] === 0x92 && value[1] === segmentFormat ? attempt(() => (decode(value) as unknown[])[1]) : undefined
 }
@@ -572,7 +581,7 @@ export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segm
     const { callDeadlineAtMs, ...rest } = row
     row = { ...rest, deadlineAtMs: callDeadlineAtMs as number }
   }
-  // This release would have stored such a row with a continuation, so an earlier one has begun the run.
+  // This release would have stored such a row with a continuation, so an earlier release began the run.
   if (isStoredAsContinued(row)) row = { ...row, hasShortKeys: true }
   else if (row.instance !== undefined && row.continuation?.generation === row.instance)
     row = { ...row, continuation: undefined }
@@ -585,7 +594,7 @@ export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segm
   return segment === undefined ? { key, row, revision } : { key, row, revision, segment }
 }
 
-/** Checks what readers rely on without asking. */
+/** Checks the fields that readers use without checking them again. */
 function isPackedRun(content: unknown): content is PackedRun {
   if (!Array.isArray(content) || typeof content[0] !== 'string' || typeof content[7] !== 'number') return false
   const kind = (content[5] as Partial<StoredState> | undefined)?.kind
@@ -632,7 +641,7 @@ export function flawOf(read: () => unknown): CardumenError | undefined {
 
 /** Reads a run, or a job in a segment. */
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
-  // The segment comes first: once it is gone, its jobs have their own rows.
+  // Read the segment first: if it is gone, its jobs already have their own rows.
   const segment = segmentOfDrawnKey(key)
   const job = segment === undefined ? undefined : await readJob(engine, segment, key)
   if (job !== undefined) return job
@@ -703,10 +712,11 @@ export async function* journalParts(
   for (let page = from; page < row.pages; ) {
     const after = page === 0 ? prefix : pageKeyOf(key, page - 1)
     const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(pagesPerRead, row.pages - page) })
-    for (const entry of entries.length > 0 ? entries : [undefined]) {
+    if (entries.length === 0) throw missingRow(pageKeyOf(key, page))
+    for (const entry of entries) {
       const wanted = pageKeyOf(key, page++)
       // A replay would repeat the steps of a page that is missing.
-      if (entry?.key !== wanted) throw missingRow(wanted)
+      if (entry.key !== wanted) throw missingRow(wanted)
       yield journalPageOf(entry)
     }
   }

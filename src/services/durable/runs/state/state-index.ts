@@ -41,7 +41,7 @@ async function complete(member: Member, signal: Signal): Promise<void> {
   const { engine } = member
   const upgrade = await lastUpgrade(engine)
   if ((await formatOfMembers(engine)) < segmentFormat) {
-    // The mark can still be valid if that member drew its incarnation before the upgrade, and entered after it.
+    // The mark can still look valid if an older member got its incarnation before the upgrade, and joined after it.
     if (await isStateIndexComplete(engine)) await engine.delete(markKey)
     return
   }

@@ -44,7 +44,7 @@ export async function completeToken(
     if (expiresAtMs <= clock.wallMs()) return tokenRefusal('callback-expired')
     return { conditions: [asRead(entry.key, entry)], then: [tokenWriteOf(runKey, id, { kind: 'used', runId })] }
   }
-  // Without the secret, nothing is learned about the run, not even that its row is damaged.
+  // Check the token first: a caller without the secret must learn nothing, not even that the run's row is damaged.
   if ((await engine.get(tokenKeyOf(runKey, id))) === undefined) throw tokenRefusal('callback-unknown')
   await storeMessage(parts, runKey, { ...answer, name: messageName }, progress, { heldUntilMs, admit: use }).catch(
     (error: unknown) => {
@@ -53,7 +53,7 @@ export async function completeToken(
   )
 }
 
-/** An endless run removes these rows when it drops its records. */
+/** The keys of the used tokens' rows, which `continueAs` deletes with the journal. */
 export async function usedTokenKeys(engine: Engine, key: string): Promise<string[]> {
   const entries = await entriesBelow(engine, tokenKeyOf(key, ''))
   return entries.filter((entry) => tokenRowOf(entry).kind === 'used').map((entry) => entry.key)

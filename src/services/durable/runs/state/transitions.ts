@@ -13,7 +13,7 @@ export const transitions = {
   start: { from: ['new'], to: ['ready', 'waiting', 'running'] },
   /** A fork holds its key while it copies its records. */
   reserve: { from: ['new'], to: ['cancelled'] },
-  /** An owner claims its run again to change what the state says. */
+  /** An owner claims its own run again to change the details of the state. */
   claim: { from: ['ready', 'waiting', 'running'], to: ['running'] },
   /** The owner gives the run up, or has lost it. */
   release: { from: ['running'], to: ['ready', 'waiting'] },
@@ -21,7 +21,7 @@ export const transitions = {
   end: { from: ['running'], to: ['done', 'failed', 'cancelled'] },
   delay: { from: ['ready', 'waiting', 'running'], to: ['waiting'] },
   wake: { from: ['waiting'], to: ['ready'] },
-  /** Code is alive that the run may fit, or its pin was removed. */
+  /** A live worker has code that may be compatible with the run, or the run's pin was removed. */
   resume: { from: ['waiting', 'stopped'], to: ['ready'] },
   /** The run must be claimed again: to clean up, for a new parent, or after its row was restored. */
   requeue: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['ready'] },
@@ -65,9 +65,9 @@ export const enter = {
 /** A wrong transition fails a simulation. In production it only warns, since a refused write would strand the run. */
 export function checkTransition(before: StoredState | undefined, after: StoredState): void {
   const by = builtFor.get(after)
-  // A state that was read is only copied: when a segment is unpacked, or its run moves to another module.
+  // A state read from the engine has no transition. It is copied when a segment is unpacked or a run changes module.
   if (by === undefined && (before === undefined || before.kind === after.kind)) return
-  // A start may overwrite another run with its key, unless that has an owner.
+  // A start may overwrite a run with the same key, unless that run has an owner.
   const from = before === undefined || (by === 'start' && before.kind !== 'running') ? 'new' : before.kind
   const edges: Edges | undefined = by && transitions[by]
   if (edges?.from.includes(from) !== true || !edges.to.includes(after.kind))
