@@ -1,5 +1,5 @@
 /**
- * Tells people of runs that have failed or stopped: with a line in the log, and through `onFailed` of their work.
+ * Reports runs that have failed or stopped, in the log and through `onFailed` of their work.
  *
  * The member that has committed the state reports it, so a crash right after the commit loses the report.
  */
@@ -23,7 +23,7 @@ import { encodeRun, type EndedState, runKeyOf, type RunRow, stoppedRun } from '.
 /** In each period, a function gets this many lines about failed runs, and one that sums up the rest. */
 const linesMax = 20
 const periodMs = 10_000
-/** A report that must read a large value, reach a worker or await `onFailed` delays the closing of its member by at most this. */
+/** A closing member waits this long for reports that still read a large value, call a worker or await `onFailed`. */
 const reportMsMax = 2_000
 
 type Fields = Readonly<Record<string, string>>
@@ -39,7 +39,7 @@ interface Parts extends BackgroundOwner {
 
 export class FailureReports {
   readonly #parts: Parts
-  /** The lines of this period, by what they are about. */
+  /** The number of lines in this period, by subject. */
   readonly #tallies = new Map<string, { count: number; readonly fields: Fields; readonly last: string }>()
   readonly #pending = new Set<Promise<unknown>>()
   #cancelSummary: Cancel | undefined
@@ -50,13 +50,13 @@ export class FailureReports {
 
   /**
    * Call this after a commit that has changed the state of a run.
-   * @param code - has executed the run. It may no longer be served.
+   * @param code - the code that executed the run. It may no longer be served.
    */
   onStored(key: string, row: RunRow, code?: Code): void {
     if (isFailure(row)) this.#track(this.#report(key, row, code?.kind === 'work' ? code : this.#workOf(row)))
   }
 
-  /** Any member may end a run that has no owner. If it lacks the work, it leaves the report to a worker. */
+  /** Any member may end a run that has no owner. A member that does not serve the work asks a worker to report. */
   onStoredWithoutOwner(key: string, row: RunRow): void {
     if (!isFailure(row)) return
     const [candidate] = this.#parts.workers.candidatesOf(row.module, row.job?.queue)
@@ -100,8 +100,15 @@ export class FailureReports {
     if (work?.onFailed === undefined) return
     const bytes = await this.#load(input)
     const args = (attempt(() => bytes && decode(bytes.slice())) ?? []) as unknown[]
-    const counts = { attempt: (row.failures?.count ?? 0) + 1, attempts: row.retries?.attempts ?? 1 }
-    await work.onFailed(error, { key, ...counts, startedAtMs, functionName, args, state })
+    await work.onFailed(error, {
+      key,
+      attempt: (row.failures?.count ?? 0) + 1,
+      attempts: row.retries?.attempts ?? 1,
+      startedAtMs,
+      functionName,
+      args,
+      state,
+    })
   }
 
   async #errorOf({ state }: RunRow): Promise<{ readonly error: CardumenError; readonly cause: string }> {

@@ -21,7 +21,7 @@ const pinnedCodeGraceMs = 5_000
 /** A cleanup waits this long for a bundle or a large value that cannot be read. */
 const unreadableGraceMs = 60_000
 
-/** The bundle of a run whose version this member lacks. Without one, the run waits until its code is back. */
+/** Opens the bundle of a run whose version this member lacks. Without a bundle, the run waits for its code. */
 export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Promise<Code | void> {
   const { module, pin, deadlineAtMs } = record.row
   try {
@@ -46,7 +46,7 @@ export async function onLost(record: RunRecord, failure: JobFailure, used: Code)
   else if (code === 'worker-exited')
     await setAside(record, afterThreadLoss(record.row, message, record.nowMs, record.context.member.random))
   else if (code === 'module-failed') await onLoadFailed(record, failure, used)
-  // The callers of a work are deployed apart from its servers, and may come first.
+  // A work's callers may be deployed before its workers, so the run waits for a function that is still unknown.
   else if (code === 'function-unknown') await onIncompatible(record, message, used, used.kind === 'work')
   else await stop(record, message)
 }
@@ -66,14 +66,17 @@ async function onLoadFailed(record: RunRecord, failure: JobFailure, code: Code):
   )
 }
 
-/** Passes the run on to other live code. Without any, it waits if this is a rollback, and is stopped otherwise. */
+/**
+ * Passes the run on to other live code. If there is none, the run waits after a rollback or with `isWaiting`, and is
+ * stopped otherwise.
+ */
 export async function onIncompatible(record: RunRecord, message: string, code: Code, isWaiting = false): Promise<void> {
   const { workers, order, retry } = record.context
   const { module, deadlineAtMs, pin } = record.row
   const misfits = incompatibilitiesWith(record, code)
   if ((await retry(() => workers.routeOf({ ...record.row, misfits }))).mayFit) return await record.release({ misfits })
   const known = await retry(() => order.of(module))
-  // Files that have just been saved have no place in the order yet, and are not older than any.
+  // A version whose files were just saved is not in the release order yet, and never counts as a rollback.
   const newest = known.some(({ version }) => version === code.version) ? known.at(-1) : undefined
   const isRollback =
     pin === undefined &&
@@ -89,7 +92,7 @@ export async function onIncompatible(record: RunRecord, message: string, code: C
   await setAside(record, { misfits, state })
 }
 
-/** The live code that the run does not fit, including this member's. It names each member, as earlier releases expect. */
+/** The live code that the run does not fit, including this member's. Earlier releases expect an item per member. */
 function incompatibilitiesWith({ context: { member, workers }, row }: RunRecord, { version }: Code): readonly string[] {
   const { module, misfits = [] } = row
   const own = incompatibilityOf(module, version, member.address)

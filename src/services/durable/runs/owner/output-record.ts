@@ -1,8 +1,8 @@
 /**
  * The output of one run, as its owner stores it. The owner makes one call at a time, except for `add`.
  *
- * Items wait for a moment, so that many share a commit. If entries of the journal are written sooner, the items go
- * before or with them: a step's events are durable no later than its outcome, and a short step's cost no commit.
+ * Items wait briefly, so that many share a commit. If journal entries are written sooner, the items are stored before
+ * or with them. So a step's events are durable no later than its outcome, and a short step needs no extra commit.
  */
 import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
@@ -10,6 +10,7 @@ import type { Engine, Operation } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../../platform/run-output.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
+import type { Wakeup } from '../../../../base/wakeup.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Retry } from '../../../../store/retry.ts'
 import { generationOf, type RunRow } from '../state/rows.ts'
@@ -28,7 +29,7 @@ import {
   withItems,
 } from '../state/output-rows.ts'
 
-/** How long an item waits at least, and how long after the last commit that was made only for output. */
+/** An item waits at least `holdMs`. Commits that carry only output are at least `everyMs` apart. */
 const eventPace = { holdMs: 0, everyMs: 25 }
 const otherPace = { holdMs: 200, everyMs: 1_000 }
 const keptBytesMax = { events: eventsBytesMax, log: logBytesMax }
@@ -43,15 +44,15 @@ interface OutputOwner {
   readonly context: { readonly member: Member; readonly engine: Engine; readonly retry: Retry }
   readonly key: string
   readonly row: RunRow
-  readonly wake: (() => void) | undefined
+  readonly wakeup: Wakeup
   commitOutput(writes: readonly Operation[]): Promise<void>
 }
 
-/** Writes that must be committed with some entries. */
+/** Output writes that must be committed together with journal entries. */
 interface OutputShare {
   readonly writes: readonly Operation[]
   onCommitted(): void
-  /** Call this if their transaction was refused. */
+  /** Stores the output by itself. Call this if the shared transaction was refused. */
   storeAlone(): Promise<void>
 }
 
@@ -70,7 +71,8 @@ export class OutputRecord {
 
   add(item: OutputItem): void {
     const { clock } = this.#owner.context.member
-    ;(this.#pending ??= new PendingOutput()).add(item)
+    this.#pending ??= new PendingOutput()
+    this.#pending.add(item)
     const { holdMs, everyMs } = item.kind === 'event' || item.kind === 'drop' ? eventPace : otherPace
     const nowMs = clock.now()
     const dueMs = Math.max(nowMs + holdMs, this.#flushedAtMs + everyMs)
@@ -78,7 +80,7 @@ export class OutputRecord {
     this.#timer?.cancel()
     const cancel = clock.after(Math.ceil(dueMs - nowMs), () => {
       this.isDue = true
-      this.#owner.wake?.()
+      this.#owner.wakeup.wake()
     })
     this.#timer = { dueMs, cancel }
   }
@@ -88,14 +90,14 @@ export class OutputRecord {
     for (const part of this.#takeParts()) await this.#store(part)
   }
 
-  /** Stores what is pending, since the next execution must know of every step that has events. */
+  /** Flushes first, since the next execution must know of every step that has events. */
   async earlierEvents(): Promise<EarlierEvents> {
     await this.flush()
     const { open } = await this.#currentHead()
     return { open }
   }
 
-  /** Stores what is pending, except for what fits into the transaction of these entries. */
+  /** Returns the pending output that fits into the transaction of these entries, and stores the rest now. */
   async shareOf(entries: readonly Entry[]): Promise<OutputShare> {
     const parts = this.#takeParts()
     const last = (entries.length > entriesBesideItemsMax ? undefined : parts.pop()) ?? []
@@ -103,7 +105,9 @@ export class OutputRecord {
     const { head, writes } = withItems(this.#owner.key, await this.#trimmedHead(), last, entries)
     return {
       writes,
-      onCommitted: () => void (this.#head = head),
+      onCommitted: () => {
+        this.#head = head
+      },
       storeAlone: () => (last.length > 0 ? this.#store(last) : Promise.resolve()),
     }
   }
@@ -133,7 +137,7 @@ export class OutputRecord {
     return inGeneration(this.#head, generationOf(row))
   }
 
-  /** A damaged head must not stop the run, so it is made again from the rows. */
+  /** A damaged head must not stop the run, so it is rebuilt from the rows of the streams. */
   async #readHead(): Promise<Head> {
     const { context, key } = this.#owner
     const head = await readHead(context.engine, key).catch(recoverWith(undefined, 'state-damaged'))

@@ -28,10 +28,12 @@ import { Relay } from './relay.ts'
 import { type RunContext, RunRecord } from './run-record.ts'
 import type { Trial } from './trial.ts'
 
-/** A thread asks once to have its computed imports confirmed. More differences mean that files are being edited. */
+/**
+ * One `differs` is normal: a thread asks to have its computed imports confirmed. More mean that files are being edited.
+ */
 const differencesMax = 3
 
-/** A run as its claim has left it. */
+/** A run right after its claim. */
 export interface ClaimedRun {
   readonly run: StoredRun
   /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
@@ -50,7 +52,7 @@ export class OwnedRun {
   /** Whether the latest execution knew of a cancellation from its beginning. */
   #knewOfCancel = false
   #differences = 0
-  /** Until this time, the run may begin without another look at the engine (`fresh-claims.ts`). */
+  /** Until this time, the run may begin without checking for a pause or a cancellation (`fresh-claims.ts`). */
   #freshUntilMs: number
   #looks = 0
   /** No step can have begun, although the row may have `hasSteps` already. */
@@ -62,11 +64,11 @@ export class OwnedRun {
     this.#freeSlot = freeSlot
     this.#trial = trial
     this.#record = new RunRecord(context, claimed.run)
-    if (trial !== undefined) trial.onOver = () => this.#record.wake?.()
+    if (trial !== undefined) trial.onOver = () => this.#record.wakeup.wake()
   }
 
   /**
-   * Resolves when this member has given the run up; to its outcome, if it has ended.
+   * Resolves when this member has given the run up. The value is the run's outcome, if it has ended.
    * @param inbox - the items that the run had at its claim, if these are known.
    * @throws CardumenError if this member has lost the run or has ended.
    */
@@ -90,7 +92,7 @@ export class OwnedRun {
   /** Call this when the inbox may have changed. A spurious call costs one write, which also checks the fence. */
   notifyInboxChanged(): void {
     this.#record.isInboxStale = true
-    this.#record.wake?.()
+    this.#record.wakeup.wake()
   }
 
   /** Gives the run up as soon as its running steps have finished. */
@@ -144,7 +146,7 @@ export class OwnedRun {
     this.#relay = new Relay(record)
     this.#execution = record.owned.isOurs() && !this.#isDraining ? code.execute(request, this.#relay) : undefined
     if (this.#execution === undefined) return await record.release()
-    // No other job may block the event loop between the check and the first line.
+    // Begin at once: no other job may block the event loop between the freshness check and the job's first line.
     if (row.job !== undefined) this.#execution.begin()
     const end = await this.#relay.run(this.#execution, code, this.#trial)
     if (end?.kind === 'done' || end?.kind === 'failed') this.#onReturned(end, beganAtMs)
@@ -169,7 +171,7 @@ export class OwnedRun {
     const record = this.#record
     const { member, engine, retry } = record.context
     const queue = record.row.job?.queue
-    // The time grows, or no run would begin with an engine that is slower than it.
+    // The period grows with each check. Otherwise no run would begin if the check took longer than `claimFreshMs`.
     this.#freshUntilMs = member.clock.now() + claimFreshMs * ++this.#looks
     await record.refreshInbox()
     const pause = queue === undefined ? undefined : await retry(() => engine.get(settingKeyOf(queue, 'paused')))
@@ -191,7 +193,7 @@ export class OwnedRun {
     const isOlder =
       seen !== code.version && (await context.retry(() => context.order.isOlder(module, code.version, seen)))
     const relation = compareCode(row, code, { isUntouched: this.#isUntouched, isOlder })
-    // A wait resets the count of losses, from which this may be known.
+    // Record the cut-off now: it may be known only from the count of losses, which a wait resets.
     if (relation.wasCutOff === true) record.onCutOff()
     record.code = code
     this.#knewOfCancel = record.isCancelAsked
@@ -248,7 +250,7 @@ export class OwnedRun {
         if (end.isCutOff !== true) return await this.#onFailed(end)
         await record.write(end.entries)
         record.onCutOff()
-        // A cancellation that has crossed the timeout still gets its cleanup.
+        // A cancellation that raced with the timeout still gets its cleanup.
         if (!record.isCancelAsked) await this.#onFailed({ ...end, entries: [] })
         return
       case 'suspended':
@@ -258,7 +260,7 @@ export class OwnedRun {
       case 'continued':
         await record.continueAs(end, code)
         this.#isUntouched = true
-        // A function that continues at once, again and again, would never see its inbox change.
+        // Without this read, a function that always continues at once would never see its inbox change.
         if (record.isInboxStale) await record.refreshInbox()
         return this.#warnOfLeftovers(end.unfinished, undefined)
       case 'again':
@@ -273,7 +275,7 @@ export class OwnedRun {
     }
   }
 
-  /** Ends the run, or lets it begin again for a message that would have started it a moment later. */
+  /** Ends the run, or restarts it for an unread message that would have started a new run had it come a moment later. */
   async #onDone(end: Outcome, code: Code): Promise<void> {
     const record = this.#record
     const unreadStarts = record.isCancelAsked ? undefined : unreadStartsOf(record.inbox, end.entries)
@@ -290,7 +292,10 @@ export class OwnedRun {
     }
   }
 
-  /** Only the wait for another attempt can be refused. A cancellation that has come first keeps the run here, to clean up. */
+  /**
+   * `settle` is refused only if the run would wait for another attempt and its inbox has changed. If the change is a
+   * cancellation, this member keeps the run to clean up.
+   */
   async #onFailed(end: Outcome): Promise<void> {
     const record = this.#record
     if (await record.settle(end)) return
@@ -298,7 +303,7 @@ export class OwnedRun {
     if (!record.isCancelAsked) await this.#onFailed({ ...end, entries: [] })
   }
 
-  /** The thread may have suspended the function before it saw the latest items. The run then stays here. */
+  /** The thread may have suspended the function before it saw the latest inbox items. This member then keeps the run. */
   async #suspend(end: Suspension): Promise<void> {
     const record = this.#record
     if ((record.isCancelAsked && !this.#knewOfCancel) || awaitsAny(end, record.inbox.values()))

@@ -25,7 +25,7 @@ export class PeerLoads {
     this.#member = member
   }
 
-  /** Answers from earlier counts, without waiting for the next. A worker without any is taken to be idle. */
+  /** Answers from cached counts, and refreshes them in the background. A worker with no count is assumed idle. */
   hasAtLeast(worker: Address, runs: number): boolean {
     const nowMs = this.#member.clock.now()
     const load = this.#loads.get(worker) ?? { counts: [], askedAtMs: -Infinity }

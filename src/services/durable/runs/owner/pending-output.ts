@@ -2,7 +2,7 @@
 import { eventsBytesMax, logBytesMax, outputBytesOf, type OutputItem } from '../../../../platform/run-output.ts'
 import { chunksBySize } from '../../../../base/chunks.ts'
 
-/** One transaction takes this much, and one more item. */
+/** A transaction stores at most this many bytes, plus one item. */
 const partBytesMax = 65_536
 
 export class PendingOutput {
@@ -50,7 +50,7 @@ export class PendingOutput {
     this.#items = kept
   }
 
-  /** While the engine is away, lines pile up that the log would not keep anyway. */
+  /** During an engine outage, more lines can pile up than the log would keep. */
   #dropOldestLines(): void {
     this.#items = this.#items.filter((item) => {
       if (item.kind !== 'line' || this.#logBytes <= logBytesMax) return true

@@ -23,12 +23,12 @@ export class Relay implements ExecutionEvents {
 
   onClaimNeeded(): void {
     this.#needsClaim = true
-    this.#record.wake?.()
+    this.#record.wakeup.wake()
   }
 
   onProblem(problem: string | undefined): void {
     this.#annotation = { trouble: problem }
-    this.#record.wake?.()
+    this.#record.wakeup.wake()
   }
 
   onOutput(item: OutputItem): void {
@@ -37,12 +37,12 @@ export class Relay implements ExecutionEvents {
 
   onEntries(entries: readonly Entry[]): void {
     this.#entries = entries
-    this.#record.wake?.()
+    this.#record.wakeup.wake()
   }
 
   onEnd(end: ExecutionEnd): void {
     this.#end = end
-    this.#record.wake?.()
+    this.#record.wakeup.wake()
   }
 
   #passOn(arrivals: readonly Arrival[], execution: Execution): void {
@@ -50,7 +50,10 @@ export class Relay implements ExecutionEvents {
     if (this.#record.isCancelAsked) execution.cancel('cancelled')
   }
 
-  /** Resolves to the end of the execution, or to undefined if the ownership is lost. While that is in doubt, the bodies go on. */
+  /**
+   * Resolves to the end of the execution, or to undefined if ownership is lost. Running steps continue while ownership
+   * is in doubt.
+   */
   async run(execution: Execution, code: Code, trial: Trial | undefined): Promise<ExecutionEnd | undefined> {
     const record = this.#record
     const { member, closed, memory, meter } = record.context
@@ -58,7 +61,7 @@ export class Relay implements ExecutionEvents {
     const stopListening = record.owned.whenLost(() => {
       isLost = true
       execution.abandon()
-      record.wake?.()
+      record.wakeup.wake()
     })
     const stopMetering = meter.executions.add({ execution, run: record, beganMs: member.clock.now() })
     try {
@@ -68,12 +71,13 @@ export class Relay implements ExecutionEvents {
         if (entries !== undefined) {
           this.#entries = undefined
           await record.write(entries)
-          // The answer may be from before a pause, and the next step must not begin on a former owner.
+          // The process may have been paused since the commit, and a former owner must not begin the next step.
           await member.ownership.whenHeld(closed)
           execution.recorded()
         } else if (this.#end !== undefined || isLost) return this.#end
         else if (record.isInboxStale) {
-          // A caller that cancels takes the end of its notification for the promise that the function will not begin.
+          // Read the inbox before deleting the notification: a caller that cancels takes the deletion as a promise that
+          // the function will not begin.
           if (!execution.hasBegun) this.#passOn(await record.readInbox(), execution)
           this.#passOn(await record.refreshInbox(), execution)
         } else if (trial?.isOver === true) {
@@ -89,7 +93,7 @@ export class Relay implements ExecutionEvents {
           this.#annotation = undefined
           await record.annotate(annotation)
         } else if (record.output?.isDue === true) await record.output.flush()
-        else await new Promise<void>((resolve) => (record.wake = resolve))
+        else await record.wakeup.next()
       }
     } finally {
       stopMetering()

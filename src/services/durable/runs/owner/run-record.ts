@@ -66,6 +66,7 @@ import { workerKeyOf, type KnownWorkers } from '../code/workers.ts'
 import type { Starts } from '../start/starts.ts'
 import { usedTokenKeys } from '../state/tokens.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
+import { Wakeup } from '../../../../base/wakeup.ts'
 import { type Details, enter } from '../state/transitions.ts'
 import { type Code, withRecorder } from '../code/code.ts'
 import { type CodeOffer } from '../code/code-offer.ts'
@@ -108,8 +109,8 @@ export class RunRecord {
   output: OutputRecord | undefined
   /** The code whose entries are appended. */
   code: Code | undefined
-  /** Ends the owner's wait for something to do. A spurious call is harmless. */
-  wake: (() => void) | undefined
+  /** Ends the owner's wait for something to do. */
+  readonly wakeup = new Wakeup()
   #row: RunRow
 
   constructor(context: RunContext, { key, row, revision }: StoredRun) {
@@ -139,7 +140,7 @@ export class RunRecord {
   }
 
   /**
-   * @param after - leaves out the entries up to there, and the input.
+   * @param after - the position that a warm thread has reached. The input and the entries up to it are left out.
    * @throws CardumenError `content-missing`, `state-damaged`, `state-newer`.
    */
   history(after?: WarmPosition): Promise<Pick<RunHistory, 'input' | 'journal'>> {
@@ -158,7 +159,8 @@ export class RunRecord {
 
   /** Unlike the other methods, this may be called at any time. */
   addOutput(item: OutputItem): void {
-    ;(this.output ??= new OutputRecord(this)).add(item)
+    this.output ??= new OutputRecord(this)
+    this.output.add(item)
   }
 
   /** Commits writes of the output by themselves, and sets `hasOutput`. */
@@ -195,8 +197,8 @@ export class RunRecord {
   }
 
   /**
-   * Appends entries, and with `release` gives the run up. Returns false if it cannot wait, stop or be done because its
-   * inbox has changed; the entries are appended even then.
+   * Appends entries, and with `release` gives the run up. Returns false if the run cannot become waiting, stopped or
+   * done because its inbox has changed. The entries are appended even then.
    */
   async write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
     if (release === undefined && entries.length === 0) return true
@@ -207,11 +209,12 @@ export class RunRecord {
     for (const part of parts) await this.#writePart(part)
     if (release === undefined || (await this.#writePart(last, release))) return true
     if (last.length > 0) await this.#writePart(last)
-    // The child may exist. If it has ended, it writes a notification, which must not be in the transaction that checks for one.
+    // The first try may have failed because the child exists. An ended child causes a notification, which must not be
+    // written by the transaction that checks for notifications, so the release is tried separately.
     return isOneCall && (await this.#writePart([], release))
   }
 
-  /** Commits what follows an execution. Returns false as `write` does. */
+  /** Commits the result of an execution. Returns false in the same cases as `write`. */
   async settle(end: Outcome | Suspension): Promise<boolean> {
     const { entries, fields } = afterExecution(this.key, this.#row, end, this.isCancelAsked, this.nowMs)
     const { state } = fields
@@ -231,7 +234,7 @@ export class RunRecord {
     await this.write([], { ...fields, state: interruptedState(this.#row) })
   }
 
-  /** Changes what the state says while this member keeps the run. */
+  /** Changes the details of the running state while this member keeps the run. */
   async annotate(details: Omit<Details<'running'>, 'owner'>): Promise<void> {
     const { state } = this.#row
     if (state.kind === 'running')
@@ -245,7 +248,7 @@ export class RunRecord {
     if (await this.#commit(change)) this.#row = row
   }
 
-  /** Puts another call in the place of the run's own, with an empty journal. What a crash leaves over is harmless. */
+  /** Replaces the run's call with another and empties its journal. Rows that a crash leaves behind are harmless. */
   async continueAs(
     { entries, functionName, value, unfinished }: Extract<ReplayEnd, { kind: 'continued' }>,
     code: Code,
@@ -298,7 +301,7 @@ export class RunRecord {
       stored.push(Object.assign({ member }, isStoredAsItIs(entry) ? entry : await this.#prepare(entry)))
     const output = this.output && (await this.output.shareOf(entries))
     const isProgress = entries.length > 0 || release?.state.kind === 'done'
-    // A run that was started here has had no claim to note its version.
+    // The claim may not have recorded a version, so a run that fails without any entry records it here.
     const failsAtOnce = release?.state.kind === 'failed' && this.#row.versions.length === 0
     const code = isProgress || failsAtOnce ? this.code : undefined
     const grown = code ? appended(this.key, this.#row, stored, code.version) : { row: this.#row, writes: [] }
@@ -323,7 +326,7 @@ export class RunRecord {
       isFirst = false
       return succeeded
     }
-    // Any other condition that fails is about a parent or child that has changed since it was read.
+    // A condition fails if the inbox has changed, or if a parent or child has changed since it was read.
     while (!(await this.context.retry(attempt)))
       if (needsFreshInbox) {
         await output?.storeAlone()
@@ -344,7 +347,7 @@ export class RunRecord {
     return true
   }
 
-  /** Does what must be durable before the entry is, and returns its stored form. */
+  /** Stores the entry's large value or cancels its children, which must be durable first. Returns the stored form. */
   async #prepare(entry: Entry): Promise<StoredEntry> {
     if ('value' in entry) return { ...entry, value: await this.#store(entry.value) }
     if (entry.kind === 'began' && entry.cancels !== undefined) await this.#cancelChild(entry.cancels)

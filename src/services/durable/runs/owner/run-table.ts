@@ -1,9 +1,9 @@
 /**
  * The runs that this member owns or is claiming. The table is bounded; runs that find no room stay in the engine as ready.
  *
- * Every run comes here in the same way. It gets a place with a slot, a compare-and-set on its row makes this member its owner,
- * and only then does its function begin. That write is a transaction of its own (`commitClaims`), or part of one of this
- * member that would otherwise make the run ready (`withClaims`).
+ * Every run enters the table in the same way. It reserves a place and a slot, a compare-and-set on its row makes this
+ * member its owner, and only then does its function begin. The claim is either a separate transaction (`commitClaims`)
+ * or part of a transaction in which this member would otherwise make the run ready (`withClaims`).
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import { Counters } from '../../../../base/counters.ts'
@@ -41,30 +41,30 @@ import type { RunContext } from './run-record.ts'
 import type { Slots } from './slots.ts'
 import { type Trial, Trials } from './trial.ts'
 
-/** A queue may fill this many places for each that stays free. So one takes at most 7/8 of them, and any number leave some. */
+/** A queue may fill this many places per free place. So one queue takes at most 7/8, and several still leave room. */
 const placesPerFreePlace = 7
-/** The times after which a worker looks at a run again that it could not execute. */
+/** Delays before a worker retries a run that it could not claim. */
 const obstacleRetryMs = 200
 const referralRetryMs = 1_000
 const earlyRetryMsMax = 1_000
 
 interface Claimed extends ClaimedRun {
   readonly code: OfferedCode
-  /** Undefined if it must still be read. */
+  /** Undefined if the inbox must still be read. */
   readonly inbox: readonly InboxItem[] | undefined
 }
 
 /** A place in the table, with a slot of the run's work. */
 export interface Reservation {
   readonly queue: string | undefined
-  /** Executes the run, or without one frees the place. Only the first call counts. */
+  /** Executes the claimed run, or frees the place if given undefined. Only the first call counts. */
   fill(this: void, claimed: Claimed | undefined): void
   slots: Slots | undefined
   trial: Trial | undefined
   run: OwnedRun | undefined
-  /** A notification can come before the answer to the claim. */
+  /** A notification arrived before the reply to the claim. */
   isInboxStale: boolean
-  /** So can a pause of its queue. */
+  /** The queue was paused, possibly before the reply to the claim. */
   wasPaused: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
@@ -174,14 +174,14 @@ export class RunTable implements OwnRuns {
       if (place.trial === undefined) return { retryMs: obstacleRetryMs }
     }
     const row = this.#asOwn(run.row, 'claim', code, place)
-    // A job that cleans up has left its queue, and keeps its slot all the same.
+    // A job that has left its queue to clean up still keeps its slot.
     if (row.job === undefined || !(keepsSlot || row.keepsSlot === true)) return { place, run, code, row }
-    // The slot may have been freed while the queue had no `keepSlot`, so its row is written again.
+    // The slot may have been freed while the queue had no `keepSlot`, so the slot's row is written again.
     const before = keepsSlot ? { ...run, row: { ...run.row, keepsSlot: false } } : run
     return { place, run: before, code, row: { ...row, keepsSlot } }
   }
 
-  /** Claims all of the runs or none, and executes them. It waits for an engine that is away, since no claim may stay in doubt. */
+  /** Claims all of the runs or none, and executes them. Retries through an outage, since no claim may stay in doubt. */
   async commitClaims(claims: readonly RunClaim[], also: Transaction): Promise<ClaimResult> {
     const { member, engine, retry } = this.#context
     const { conditions = [], then, otherwise = [] } = also
@@ -202,7 +202,7 @@ export class RunTable implements OwnRuns {
       // After a failure, the run is this member's if an earlier attempt was committed.
       if (!this.#isOwn(run)) continue
       const wasUntouched = isUntouched(before.row)
-      // A run that has never had a child has an empty inbox, unless one of its two signs exists.
+      // A run that never had a child has an empty inbox, unless it has a message counter or a request to cancel.
       const hasNoSigns = succeeded && (reads[2 * index] ?? reads[2 * index + 1]) === undefined
       const inbox = hasNoSigns && wasUntouched && run.row.continuation === undefined ? [] : undefined
       place.fill({ run, code, wasUntouched, inbox, sentAtMs })
@@ -221,7 +221,7 @@ export class RunTable implements OwnRuns {
     }
   }
 
-  /** Keeps a place for a run until it is known whether the row that this returns was written. */
+  /** Returns the row that claims the run, and reserves a place until it is known whether that row was written. */
   async #claimBeside(
     key: string,
     before: RunRow,
@@ -230,21 +230,25 @@ export class RunTable implements OwnRuns {
   ): Promise<RunRow | undefined> {
     const { member, workers, offer } = this.#context
     const { module } = before
-    // A job must wait for those before it, and for the limits of its queue.
+    // A queued job must wait for earlier jobs, and for the limits of its queue.
     if (before.job !== undefined || isSuspect(before) || !workers.takes(module)) return undefined
     const code = await offer.codeOf(module)
     if (code === undefined || code.kind === 'absent' || !workers.isUsual(before, code.version)) return undefined
     if (this.has(key) || !this.hasRoomFor(module, undefined) || !this.#mayKeep(key, before, item)) return undefined
     const place = this.reserve(key, module, undefined)
     const row = this.#asOwn(before, item === undefined ? 'start' : 'claim', code, place)
-    const facts = { code, wasUntouched: isUntouched(before), sentAtMs: member.clock.now() }
+    const wasUntouched = isUntouched(before)
+    const sentAtMs = member.clock.now()
     void this.#outcomeOfClaim(key, row, item, written)
       .catch(reportAs(member, 'settle a claim'))
-      .then((found) => place.fill(found && { ...found, ...facts }))
+      .then((found) => place.fill(found && { ...found, code, wasUntouched, sentAtMs }))
     return row
   }
 
-  /** A run costs less where it is started. It is left to the worker to which it falls only if that has less than half as many. */
+  /**
+   * A run is cheapest on the member that starts it. It is left to the worker that its key hashes to only if that worker
+   * has fewer than half as many runs as this member.
+   */
   #mayKeep(key: string, { module, parent }: RunRow, item: InboxItem | undefined): boolean {
     const otherRuns = this.#places.size - Number(parent !== undefined)
     if (item !== undefined || otherRuns <= 0) return true
@@ -261,11 +265,12 @@ export class RunTable implements OwnRuns {
     written: Promise<Written | undefined>,
   ): Promise<Pick<Claimed, 'run' | 'inbox'> | undefined> {
     const { member, engine, retry } = this.#context
-    // The inbox can be read beside the commit: an item that comes before that fails it, and a later one notifies.
+    // The inbox can be read during the commit: an earlier item fails the commit, and a later item sends a notification.
     const [result, inbox] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
     if (result !== undefined && result.wasInDoubt !== true)
       return result.succeeded ? { run: { key, row, revision: result.revision }, inbox } : undefined
-    // Only a write keeps the one in doubt from being committed later. This one is harmless, as the inbox is read next.
+    // Only another write keeps the write in doubt from committing later. Deleting the notification is harmless, because
+    // the inbox is read next.
     const settling: Operation = { kind: 'delete', key: notificationPrefixOf(member.address) + key }
     const { reads } = await retry(() => engine.transact({ then: [settling, getOf(runKeyOf(key))] }))
     const run = reads[0] && readableRunOf(reads[0])
@@ -278,7 +283,7 @@ export class RunTable implements OwnRuns {
       ...(row.state.kind === 'ready' && row.state.sinceMs !== row.startedAtMs && { sinceMs: row.state.sinceMs }),
       ...(trial !== undefined && { isOnTrial: true }),
     })
-    // A job does its work outside of steps, so no record would tell that it has begun.
+    // A job may work outside of steps and leave no record, so the claim records the version that begins it.
     const isFirst = row.job !== undefined && code.kind !== 'absent' && row.pin === undefined
     const versions = isFirst && (row.versions.length === 0 || isUntouched(row)) ? [code.version] : row.versions
     return memory.withStepsFlag({ ...row, versions, state }, code)
@@ -323,8 +328,10 @@ export class RunTable implements OwnRuns {
       }
       place.trial?.end()
       freeSlot()
-      // The map's former tables still refer to the place, and would keep all of the run until V8's next full collection.
-      place.run = place.outcome = undefined
+      // V8's discarded hash tables of the map still refer to the place, and would retain the run until a full
+      // collection.
+      place.run = undefined
+      place.outcome = undefined
       place.fill = fillAgain
     }
   }
@@ -375,18 +382,21 @@ export class RunTable implements OwnRuns {
   }
 }
 
-/** Only the workers with the newest code look for ready runs, so they notify one that has the code which a run needs. */
+/** Notifies a worker that has the code the run needs, since only workers with the newest code look for ready runs. */
 async function refer({ engine, random }: Member, run: StoredRun, workers: readonly KnownWorker[]): Promise<void> {
   if (workers.length === 0) return
   const { address, level, lease, client } = workers[random.below(workers.length)] as KnownWorker
   // Fallback for level 4: its workers take such a run only from a call.
-  if (level < ownLevel) return void (await client.takeOver(run.key, { timeoutMs: referralRetryMs }))
+  if (level < ownLevel) {
+    await client.takeOver(run.key, { timeoutMs: referralRetryMs })
+    return
+  }
   const key = notificationPrefixOf(address) + run.key
   const notification: Operation = { kind: 'put', key, value: new Uint8Array(0), ...(lease && { lease }) }
   await engine.transact({ conditions: [unchanged(run)], then: [notification] })
 }
 
-/** The inbox with an item that may not be stored yet. Undefined if it cannot be read; the owner then reads it again. */
+/** The inbox plus an item that may not be stored yet. Undefined if the read fails; the owner then reads again. */
 async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<InboxItem[] | undefined> {
   const others = (await readInbox(engine, key).catch(() => undefined))?.filter(({ id }) => id !== item.id)
   return others?.toSpliced(others.findLastIndex(({ id }) => id < item.id) + 1, 0, item)

@@ -130,7 +130,9 @@ async function standBy({ member, engine, closed, workers, offer }: RunContext): 
       const code = workers.takes(module) ? await offer.codeOf(module) : undefined
       if (code?.kind !== 'module' || tried.get(module) === code.version) continue
       tried.set(module, code.version)
-      void offer.threads?.load(code.url).then((isLoaded) => isLoaded && tried.delete(module))
+      void offer.threads?.load(code.url).then((isLoaded) => {
+        if (isLoaded) tried.delete(module)
+      })
     }
     await sleep(member.clock, sampleEveryMs, closed, { background: true })
   }

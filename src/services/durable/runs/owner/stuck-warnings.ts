@@ -1,6 +1,7 @@
 /**
- * Warns of runs that no member can take, and of awaited runs that a child or a paused queue holds up. They wait without an error, so a program would
- * otherwise hang in silence. The warnings are a courtesy: a look that fails is not repeated.
+ * Warns of runs that no member can take, and of awaited runs that a child or a paused queue holds up. Such runs wait
+ * without an error, so a program would otherwise hang silently. Warnings are best effort: a failed check is not
+ * retried.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import { anyOutage, unreadableCodes } from '../../../../base/temporary-errors.ts'
@@ -25,7 +26,7 @@ import { holdupOf } from '../read/stuck-children.ts'
 /** Members that are just starting get this long to take a module. */
 const graceMs = 3_000
 const runsPerLookMax = 16
-/** An awaited run is looked at again for as long as the wait lasts, at intervals that double up to this. */
+/** An awaited run is checked repeatedly while the wait lasts, at intervals that double up to this limit. */
 const lookAgainMsMax = 60_000
 
 type QueueReader = (id: string) => Promise<{ readonly path: string; readonly isPaused: boolean } | undefined>
@@ -35,7 +36,7 @@ export class StuckWarnings {
   readonly #workers: KnownWorkers
   readonly #warn: (text: string) => void
   readonly #readQueue: QueueReader
-  /** The runs and modules for the next look. */
+  /** The runs and modules for the next check. */
   readonly #keys = new Set<string>()
   readonly #modules = new Set<string>()
   readonly #warned = new Set<string>()
@@ -49,7 +50,7 @@ export class StuckWarnings {
     this.#warn = warn
   }
 
-  /** A caller waits for the result of this run, until it calls the function that this returns. */
+  /** Call this when a caller begins to wait for the run's result. Call the returned function when the wait ends. */
   onAwaited(key: string): (() => void) | undefined {
     if (this.#keys.size < runsPerLookMax) this.#keys.add(key)
     this.#lookLater()
@@ -89,7 +90,7 @@ export class StuckWarnings {
     }
   }
 
-  /** This member would take the module's runs, but has no copy of it. */
+  /** Call this when this member would take the module's runs, but has no copy of the module. */
   onMissing(module: string): void {
     this.#modules.add(module)
     this.#lookLater()

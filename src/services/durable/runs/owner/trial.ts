@@ -1,9 +1,9 @@
 /**
- * Finds the run that keeps ending its members, for example by a crash in native code.
+ * Finds the run that keeps crashing its members, for example in native code.
  *
- * A member's end says nothing about which of its runs caused it. So the closer a run is to being stopped, the fewer other
- * suspects begin beside it, and the last time none does. Its row says that it is on trial, and only then does the next crash
- * count against it (`../state/decisions.ts`). A run that outlives its trial continues beside the next ones.
+ * A crash does not show which of a member's runs caused it. So the closer a suspect is to being stopped, the fewer
+ * other suspects run beside it, and on its last chance none does. A crash counts against a suspect only while its row
+ * marks it as on trial (`../state/decisions.ts`). A run that survives its trial continues beside the next suspects.
  */
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { Clock } from '../../../../platform/clock.ts'
@@ -14,12 +14,12 @@ import type { RunRow } from '../state/rows.ts'
 const trialMsMin = 3_000
 /** A longer run is more likely to meet a deployment than to cause a crash. */
 const trialMsMax = 600_000
-/** Each crash leaves this fraction of the suspects: one in six. */
+/** Each crash divides the number of suspects that may run together by this factor. */
 const narrowing = 6
 const capacity = narrowing ** (trialsBeforeStop - 1)
 
 export interface Trial {
-  /** The run has outlived its trial. Its owner should remove the mark, and then call `end`. */
+  /** The run has survived its trial. Its owner should clear `isOnTrial`, and then call `end`. */
   isOver: boolean
   onOver: (() => void) | undefined
   end(): void
@@ -34,7 +34,7 @@ export class Trials {
     this.#clock = clock
   }
 
-  /** Undefined if the suspect must wait for others. */
+  /** Undefined if the suspect must wait for other trials to end. */
   begin(row: RunRow): Trial | undefined {
     const nowMs = this.#clock.now()
     const weight = capacity / narrowing ** (crashesLeftOf(row) - 1)

@@ -41,7 +41,7 @@ const orphansAtOnce = 512
 export class RunUpkeep {
   readonly #context: RunContext
   readonly #setModules = dutySetter((module, signal) => this.#followTimers(module, signal))
-  /** By module, how long this member leaves a due run to another. */
+  /** By module, how long this member waits for another worker to wake a due run. */
   #lagsMs = new Map<string, number>()
   /** Set while this member is the oldest worker. */
   #asOldest: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
@@ -50,7 +50,7 @@ export class RunUpkeep {
     this.#context = context
   }
 
-  /** Call this at the beginning too: a lease may have ended while no member lived. */
+  /** Call this at startup too: a lease may have ended while no member was alive. */
   onWorkersChanged(): void {
     const { member, workers } = this.#context
     const all = workers.all()
@@ -164,7 +164,7 @@ export class RunUpkeep {
   }
 }
 
-/** Makes those of the runs ready whose wait is over by this member's clock. Resolves to their number. */
+/** Wakes the runs whose wait is over by this member's clock. Resolves to the number of runs woken. */
 export async function wakeRuns({ engine, clock }: Member, keys: readonly string[]): Promise<number> {
   const runs = await readableRunsAt(engine, keys)
   const wakes = runs.map(async (run) => {

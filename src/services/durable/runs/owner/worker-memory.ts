@@ -1,4 +1,4 @@
-/** What a worker remembers from one execution to the next. It only saves work: a worker that forgets it is still right. */
+/** A worker's cache between executions. It only saves work, so losing it is harmless. */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
 import type { OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'
@@ -6,7 +6,7 @@ import { journalIdOf, type RunRow } from '../state/rows.ts'
 const functionsMax = 1_024
 const warmRunsMax = 4_096
 
-/** The end of a run's journal at the time when a thread kept its function. */
+/** The end of a run's journal when its function was suspended and kept in a thread's memory. */
 export interface WarmPosition {
   readonly executionId: number
   readonly pages: number
