@@ -2,9 +2,9 @@
  * The code that this member offers to durable runs. It keeps the member's row as a worker up to date, and gives owners the
  * code of a module.
  *
- * A member that offers its threads has every module, and any other those that it has imported; `own-code.ts` says in
- * which version. A work goes to the members that serve it. Nothing here reads, writes or watches until the system's first
- * run is started, or a work is served.
+ * A member that offers its threads has every module. Any other member has the modules that it has imported.
+ * `own-code.ts` chooses the versions. A work goes to the members that serve it. Nothing here reads, writes or watches
+ * until the system's first run is started, or a work is served.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
@@ -31,7 +31,7 @@ import { PinnedBundles } from './pinned-bundles.ts'
 import { type KnownWorkers, servingFor, type WorkerLimits } from './workers.ts'
 import type { Versions } from './versions.ts'
 
-/** How often a member looks whether the files of a module that it lacks have arrived. */
+/** How often a member checks whether the files of a missing module have arrived. */
 const filesPollMs = 2_000
 
 export interface OfferOptions {
@@ -39,7 +39,7 @@ export interface OfferOptions {
   readonly versions: Versions
   readonly workers: KnownWorkers
   readonly warnings: StuckWarnings | undefined
-  /** Confined code must not run with its few rights what other members could run with theirs. */
+  /** A confined member has few rights, so it must not take runs that other members could execute. */
   readonly isConfined: boolean
   /** The threads that the member has for its own jobs. */
   ownThreads(): Promise<Threads>
@@ -48,7 +48,7 @@ export interface OfferOptions {
 interface Parts extends OfferOptions {
   readonly closed: Signal
   readonly retry: Retry
-  /** Called before the member's row is first written, and again if it has failed. */
+  /** Called before the member's row is first written. A failed call is retried. */
   serveWorker(): Promise<Capability>
   onWorkersChanged(): void
 }
@@ -56,7 +56,7 @@ interface Parts extends OfferOptions {
 export class CodeOffer {
   readonly row: OwnRow
   readonly bundles: PinnedBundles
-  /** The threads that execute modules. Undefined until the code of one was asked for. */
+  /** The threads that execute modules. Undefined until a module's code is first requested. */
   threads: Threads | undefined
   readonly #member: Member
   readonly #options: Parts
@@ -65,7 +65,7 @@ export class CodeOffer {
   readonly #importedUrls = new Map<string, boolean>()
   /** The works that are not closed, in the order in which they were served. */
   readonly #servedWorks = new Set<LocalWork>()
-  /** The work of each module. If a work is served with other code, as after a hot reload, the later counts until it is closed. */
+  /** The work of each module. If a work is served twice, as after a hot reload, the later wins until it is closed. */
   #works: ReadonlyMap<string, LocalWork> = new Map()
   /** The modules of which runs were started. */
   readonly #modules = new Set<string>()
@@ -73,7 +73,7 @@ export class CodeOffer {
   readonly #ownCode: OwnCode
   /** By module, the digest of the files from which this member has last started a run. */
   readonly #starting = new Map<string, string>()
-  /** The modules of which this member would execute bundles. */
+  /** The modules whose bundles this member would execute. */
   #bundled: ReadonlySet<string> = new Set()
   #published: string | undefined
   #moduleRows: Following | undefined
@@ -106,7 +106,7 @@ export class CodeOffer {
     member.onceInUse(durableFeature, () => this.#onInUse())
   }
 
-  /** Whether it offers code that runs on threads, and not only works. */
+  /** Whether this member offers code that runs on threads, and not only works. */
   get hasModules(): boolean {
     return this.#chosen.size > 0
   }
@@ -122,7 +122,7 @@ export class CodeOffer {
     void this.review()
   }
 
-  /** Resolves when the other members can see that this one takes its runs. @throws CardumenError what the engine throws. */
+  /** Resolves when other members can see that this member serves the work. @throws CardumenError from the engine. */
   async add(work: LocalWork): Promise<void> {
     await request(this.#member, { subject: `serve ${work.url}` }, (progress) =>
       progress.transact({ then: [inUseMark(durableFeature)] }),
@@ -143,7 +143,7 @@ export class CodeOffer {
     )
   }
 
-  /** The servings with the same code as this one, the latest last. */
+  /** The served works with the same name and version as the given work, oldest first. */
   #servingsOf({ url, version }: LocalWork): LocalWork[] {
     return [...this.#servedWorks].filter((each) => each.url === url && each.version === version)
   }
@@ -164,7 +164,10 @@ export class CodeOffer {
     return this.review()
   }
 
-  /** Call this before a start. Resolves when the other members can see that this one has the files, so older code does not get the run. */
+  /**
+   * Call this before a start, so that older code does not get the run. Resolves when other members can see that this
+   * member has the files.
+   */
   async beforeStart(module: string, url: string): Promise<void> {
     const files = this.#importedUrls.has(url) ? this.#options.versions.filesAt(url) : undefined
     if (files === undefined || this.#starting.get(module) === files.digest) return
@@ -189,7 +192,7 @@ export class CodeOffer {
     void this.review()
   }
 
-  /** Resolves when the other members can see that this one cannot load the module. */
+  /** Resolves when other members can see that this member cannot load the module. */
   async onLoadFailed(module: string, code: Code): Promise<void> {
     this.#ownCode.onLoadFailed(module, code)
     await this.review()
@@ -307,7 +310,7 @@ export class CodeOffer {
     if (!this.#chosen.has(module)) return this.#isLeaving ? undefined : this.workOf(module, queue)
     const { versions } = this.#options
     let owned = this.#chosen.get(module)
-    // The watch may be late, and a run would then begin on the files that its own start has just replaced.
+    // Read the latest start directly. If the watch lags, a run could begin on files that its own start has replaced.
     const start =
       owned?.startRevision === undefined
         ? undefined

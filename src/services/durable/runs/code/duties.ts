@@ -1,7 +1,6 @@
 /**
- * Which worker goes first for the timers of a queue or module, and which fires its schedules.
- * Each member computes this from the
- * workers' rows. Members may disagree for a moment, so a duty either is harmless twice, or also has a claim.
+ * Assigns duties to workers: the timers of a queue or module, and the firing of schedules. Each member computes the
+ * assignment from the workers' rows. Members may briefly disagree, so a duty must be safe to do twice, or have a claim.
  */
 import { crc32 } from '../../../../base/crc32.ts'
 import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
@@ -27,14 +26,14 @@ function fittestOf(workers: readonly KnownWorker[]): readonly KnownWorker[] {
   return preferences.reduce(preferring, sharing)
 }
 
-/** The worker that has the duties of which a system has only one: the oldest that is fit. */
+/** The oldest of the fittest workers. It has the duties that exist once per system. */
 export function oldestAmong(workers: readonly KnownWorker[]): Address | undefined {
   const fittest = fittestOf(claiming(workers))
   const ages: number[] = fittest.map(({ address }) => incarnationOf(address))
   return fittest[ages.indexOf(Math.min(...ages))]?.address
 }
 
-/** Tells by the name of a duty whether it falls to this member. */
+/** Returns a function that tells, by a duty's name, whether the duty is assigned to this member. */
 export function shareOf(member: Address, workers: readonly KnownWorker[]): (duty: string) => boolean {
   const able = fittestOf(workers)
   if (!able.some(({ address }) => address === member)) return () => false
@@ -45,23 +44,23 @@ export function shareOf(member: Address, workers: readonly KnownWorker[]): (duty
   }
 }
 
-/** For a duty that every worker does: how long this member leaves it to the one to which it falls. */
+/** For a duty that every worker does: how long this member waits for the preferred worker to do it first. */
 export function lagMsOf(
   { address }: { readonly address: Address },
   duty: string,
   workers: readonly KnownWorker[],
 ): number {
   if (shareOf(address, claiming(workers))(duty)) return 0
-  // If that one has died, the others should not all step in at once.
+  // If the preferred worker has died, the others should not all step in at once.
   return lagMsMin + (Math.abs(scoreOf(0, address)) % lagMsMin)
 }
 
-/** Fallback for level 4: its workers hand runs to each other, and to none of this release. */
+/** Fallback for level 4: excludes workers of that level, which hand runs only to each other. */
 function claiming(workers: readonly KnownWorker[]): readonly KnownWorker[] {
   return workers.filter(({ level }) => level >= ownLevel)
 }
 
-/** Returns a function that takes the duties which a member has now. It begins new ones, and aborts those that are gone. */
+/** Returns a function that sets a member's current duties. It begins the new duties, and aborts the dropped ones. */
 export function dutySetter(begin: (duty: string, signal: Signal) => void): (duties: readonly string[]) => void {
   const stoppers = new Map<string, SignalSource>()
   return (duties) => {

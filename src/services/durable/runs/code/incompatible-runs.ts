@@ -1,6 +1,6 @@
 /**
- * Makes runs ready again that did not fit the code, as soon as code is alive that they have not tried. The oldest worker
- * does this, so a deployment that mends or undoes a change needs no retry.
+ * Makes incompatible runs ready again as soon as a live worker has code that they have not tried. The oldest worker
+ * does this, so a deployment that fixes or reverts a change needs no manual retry.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import type { Signal } from '../../../../base/signal.ts'
@@ -25,10 +25,10 @@ import { coalesced } from '../../../../base/coalesced.ts'
 import { type Engine } from '../../../../platform/engine.ts'
 
 const runsPerRead = 64
-/** With more rows than this to look at, all are listed instead. */
+/** When more rows than this are waiting to be checked, the whole index is listed instead. */
 const notedMax = 4_096
 
-/** Continues until the signal aborts. Call the result when the live code has changed; a spurious call costs a listing. */
+/** Runs until the signal aborts. Call the returned function when live code changes; a spurious call costs a listing. */
 export function resumeIncompatibleRuns({ clock, engine }: Member, workers: KnownWorkers, signal: Signal): () => void {
   const noted = new Set<string>()
   let mustList = false
@@ -63,7 +63,7 @@ export function resumeIncompatibleRuns({ clock, engine }: Member, workers: Known
     },
     reportAs(engine, 'resume the runs that wait for other code'),
   )
-  /** Without a key, all rows are looked at. */
+  /** Schedules a check of one index row, or of all rows if no key is given. */
   function note(indexKey?: string): void {
     if (indexKey !== undefined && noted.size < notedMax) noted.add(indexKey)
     else mustList = true

@@ -1,8 +1,9 @@
 /**
- * The modules and works that have another name now: the row `durable/moved/FROM` says which.
+ * Renamed modules and works. The row `durable/moved/FROM` holds the new name.
  *
- * A member that has the new module also takes the runs of its former names, as their newest code. So that one row moves
- * everything at once, including what an old release still starts. `moveRuns` only renames the stored runs afterwards.
+ * A member that has the new module also takes the runs of its former names, as their newest code. So a single row moves
+ * all runs at once, including runs that an old release still starts. `moveRuns` only renames the stored runs
+ * afterwards.
  */
 import { attempt } from '../../../../base/thrown.ts'
 import { entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
@@ -43,7 +44,7 @@ export async function readMoves(engine: Engine): Promise<Moves> {
   return moves
 }
 
-/** The names that a module has had since, in order. */
+/** The names that the module has had after this name, oldest first. */
 export function laterNamesOf(moves: Moves, module: string): readonly string[] {
   const names = new Set([module])
   for (const name of names) names.add(moves.get(name) ?? name)
@@ -60,7 +61,7 @@ export function namesOf(moves: Moves, module: string): readonly string[] {
   return [latest, ...[...moves.keys()].filter((name) => name !== latest && latestNameOf(moves, name) === latest)]
 }
 
-/** `wanted` with the module of `stored`, if both are names of one module. It reads nothing if they are equal. */
+/** Returns `wanted` under the stored run's module name, if both name the same module. Equal names cost no read. */
 export async function underNameOf<Call extends { readonly module: string }>(
   engine: Engine,
   { module }: { readonly module: string },
@@ -70,7 +71,7 @@ export async function underNameOf<Call extends { readonly module: string }>(
   return { ...wanted, module }
 }
 
-/** A move back to a former name ends the move away from it. Safe to repeat. */
+/** A move back to a former name deletes the earlier move from that name. Safe to repeat. */
 export async function recordMove(engine: Engine, from: string, to: string): Promise<void> {
   const isReturn = laterNamesOf(await readMoves(engine), to).includes(from)
   await engine.transact({
@@ -101,8 +102,8 @@ export async function* runsOfModule(engine: Engine, module: string): AsyncGenera
 }
 
 /**
- * Resolves to the number of runs that it has renamed. It leaves out those that a member is executing, which a write would
- * interrupt, and those that are pinned, whose code is kept under the former name.
+ * Resolves to the number of runs renamed. Skips running runs, which a write would interrupt, and pinned runs, whose
+ * code is kept under the former name.
  */
 export async function moveRuns(member: Participant, runs: readonly StoredRun[], to: string): Promise<number> {
   if (runs.length === 0) return 0
@@ -118,7 +119,7 @@ export async function moveRuns(member: Participant, runs: readonly StoredRun[], 
       const { state, job } = run.row
       if (state.kind === 'running') return false
       if ((pinOf(run.row) ?? run.segment) !== undefined) return false
-      // Index rows are rewritten only with a new state, and only these have the module in their key.
+      // Only in these states does the index key contain the module. A copy of the state makes `writesOf` move the row.
       const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)
       const change = updateOf(run, { module: to, state: isIndexed ? { ...state } : state })
       const hold = state.kind === 'ready' && job !== undefined ? await holdOf(job.queue) : noChange
@@ -126,7 +127,7 @@ export async function moveRuns(member: Participant, runs: readonly StoredRun[], 
       if ((await engine.transact(together(change, { conditions: hold.conditions, then: [] }))).succeeded) return true
       const revision: number = run.revision
       run = await readRun(engine, run.key).catch(unlessUnreadable)
-      // The jobs of a segment that was unpacked meanwhile are left for the next attempt, as are those whose hold has ended.
+      // If the segment was unpacked meanwhile, or the hold has ended, the jobs are left for the next attempt.
       if (run === undefined ? isSegment(first) : run.revision === revision) return false
     }
     return true

@@ -1,9 +1,10 @@
 /**
  * Which version of each module and work this member has, and whether it takes their runs.
  *
- * A program has the files that it has imported. It stands by while members that offer threads have them too, and steps in
- * if none has. A member that offers threads runs the code of other programs: the newest that it can load, among those of live
- * programs and that of the last start. Failing that, or if it is itself a deployment, it has the files of its own project.
+ * A program has the files that it has imported. It stands by while a member that offers threads has them too, and
+ * otherwise takes the runs itself. A member that offers threads runs the code of other programs: it picks the newest
+ * version that it can load from a live program or from the last start. If there is none, or if the member is itself a
+ * new deployment, it uses the files of its own project.
  *
  * A member also takes runs under the former names of its code (`module-moves.ts`).
  */
@@ -23,13 +24,13 @@ const stepInMs = 5_000
 /** After a module has failed to load, other members are preferred for this long, and twice as long each time. */
 const failingMsMin = 10_000
 const failingMsMax = 300_000
-/** Puts every version of a later name above those of an earlier one. */
+/** Ranks every version under a module's later name above all versions under an earlier name. */
 const rankPerMove = 2 ** 24
 
 export interface ChosenCode {
   readonly live: LiveCode
   readonly files: Files
-  /** The revision of the module's row, if that had a say in the choice. */
+  /** The revision of the module's row, if the choice depended on that row. */
   readonly startRevision?: number | undefined
 }
 
@@ -45,7 +46,7 @@ interface Parts {
 
 export class OwnCode {
   readonly #parts: Parts
-  /** By module, since when no member that offers threads has had this member's version. */
+  /** By module, the time since which no member that offers threads has had this member's version. */
   readonly #uncoveredSince = new Map<string, number>()
   readonly #failures = new Map<string, { readonly version: string; readonly count: number; readonly untilMs: number }>()
   /** By module, the version that this member has last announced by itself. */
@@ -120,7 +121,7 @@ export class OwnCode {
     return await readMoves(member.engine)
   }
 
-  /** Moves each module that an earlier release has stored under another identifier than it has now. */
+  /** Records a move for each module whose identifier has changed since an earlier release stored it. */
   async takeOver(modules: readonly string[], importedUrls: readonly string[]): Promise<void> {
     const { engine } = this.#parts.member
     for (const module of modules) {
@@ -194,7 +195,7 @@ export class OwnCode {
     return chosen && { ...chosen, startRevision }
   }
 
-  /** Under other loaders the very same files may have another digest. They then take the rank of the source. */
+  /** With a different loader, the same files may have a different digest. The copy then takes the rank of its source. */
   async #copyOf(module: string, source: Omit<LastStart, 'format' | 'revision'>): Promise<ChosenCode | undefined> {
     const { versions } = this.#parts
     const { url, host, digest, release } = source

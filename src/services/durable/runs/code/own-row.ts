@@ -1,8 +1,8 @@
 /**
  * Writes this member's row as a worker, and has the engine mark it if the member's event loop gets blocked.
  *
- * The mark takes the member's duties away. Its condition is the row's value, which is never the same twice: a late mark
- * cannot replace a later row.
+ * A marked member loses its duties. The mark is conditional on the row's value, which is never the same twice, so a
+ * late mark cannot overwrite a newer row.
  */
 import { ownLevel } from '../../../../base/version.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
@@ -11,11 +11,11 @@ import type { Entry, StandingWrite } from '../../../../platform/engine.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { workerKeyOf, type WorkerRow } from './workers.ts'
 
-/** After a block, others have the duties for this long, so that a member which blocks often does not stall them each time. */
+/** A member that was blocked leaves its duties to others for this long, so that frequent blocks do not stall them. */
 const probationMs = 30_000
 
 export class OwnRow {
-  /** Tells that the row may have been marked, and must be written again. */
+  /** Fires when the row may have been marked, and must be written again. */
   readonly marked: Listeners<void>
   readonly #member: Member
   readonly #key: string
@@ -39,7 +39,6 @@ export class OwnRow {
     return this.#isMarked
   }
 
-  /** The rest of the probation. */
   get probationLeftMs(): number {
     return Math.max(0, this.#markedAtMs + probationMs - this.#member.clock.now())
   }
@@ -48,10 +47,11 @@ export class OwnRow {
   async write(content: WorkerRow): Promise<Pick<Entry, 'key' | 'value' | 'lease'>> {
     const { engine, ownership } = this.#member
     const edition = ++this.#edition
-    // Fallback for level 4: its members hand neither runs nor duties to a worker with `blockedAfter`, and need `hasChannel`.
+    // Fallback for level 4: `blockedAfter` keeps members of that level from handing this worker runs or duties. They
+    // also require `hasChannel`.
     const row = { ...content, edition, level: ownLevel, isBlocked: false, blockedAfter: 0, hasChannel: true }
     const written = { row, value: encodeRow(row) }
-    // Many failed writes in a row are an outage, in which no mark could be written either.
+    // Three candidates are enough: more failed writes in a row mean an outage, in which no mark can be written either.
     this.#candidates = [...this.#candidates.slice(0, 1), ...this.#candidates.slice(1).slice(-1), written]
     this.#renewMarks()
     await engine.put(this.#key, written.value, { lease: ownership.leaseId })

@@ -33,14 +33,14 @@ import { noChange, type RunChange } from '../state/changes.ts'
 import type { Code } from './code.ts'
 import { workerKeyOf, type KnownWorkers } from './workers.ts'
 
-/** Another member that is storing the same version gets this long. */
+/** How long to wait for another member that is storing the same version. */
 const storingMsMax = 60_000
 const storingPollMs = 100
 /** A module that could not be stored is not packed again for this long. */
 const obstacleKeptMs = 5_000
 const obstaclesKeptMax = 256
 
-/** `changed`: the files are no longer those of the version. */
+/** `changed`: the files no longer match the version. */
 type Refusal = { readonly obstacle: string } | 'changed'
 type LocalFiles = Pick<Code, 'url' | 'version'>
 
@@ -87,7 +87,7 @@ export class PinnedBundles {
     return Object.fromEntries(byModule.map(([module, all]) => [module, all.map(({ version }) => version)]))
   }
 
-  /** Stores the bundle of this code, unless it is there. Resolves to what must be committed with a pin to it. */
+  /** Stores the bundle of this code unless it exists. Resolves to the change that must be committed with the pin. */
   async keep(module: string, code: LocalFiles): Promise<RunChange | Refusal> {
     const { retry, isConfined } = this.#parts
     if (isConfined) return noChange
@@ -111,7 +111,7 @@ export class PinnedBundles {
     return execute
   }
 
-  /** Removes the bundles to which no run is pinned. That of a live version stays for its next run. */
+  /** Removes the bundles to which no run is pinned. The bundle of a live version is kept for future runs. */
   async collect(): Promise<void> {
     const { member, workers } = this.#parts
     for (const bundle of Array.from(this.#known.values()))
@@ -133,7 +133,8 @@ export class PinnedBundles {
     const { engine, clock, address } = member
     const of = { module, version: code.version }
     const key = bundleKeyOf(of)
-    for (const untilMs = clock.now() + storingMsMax; ; ) {
+    const untilMs = clock.now() + storingMsMax
+    for (;;) {
       const entry = await engine.get(key)
       const found = entry && bundleOf(entry)
       if (found?.state === 'stored') return found
@@ -153,7 +154,7 @@ export class PinnedBundles {
     }
   }
 
-  /** The bundle is loaded once, so that a file which it lacks shows now, and not after the next deployment. */
+  /** Loads the bundle once as a test, so that a missing file is noticed now and not after the next deployment. */
   async #pack(module: string, { url, version }: LocalFiles): ReturnType<Bundles['packPinned']> {
     const packed = await this.#parts.bundles.packPinned(url)
     if ('obstacle' in packed) return packed

@@ -1,8 +1,8 @@
 /**
  * Which of the live versions of a module gets a run. These functions only choose; `workers.ts` knows what is alive.
  *
- * Work goes to the newest version. A run that does not fit it goes to the newest that it has not tried, but never to an
- * older one than it has seen while one as new as that is alive.
+ * A run goes to the newest version. If it is incompatible with that version, it goes to the newest version that it has
+ * not tried. It goes to a version older than the last that executed it only if all live versions are older.
  */
 import type { Address } from '../../../../base/identifiers.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
@@ -13,13 +13,13 @@ export interface LiveCode {
   /** The rank is greater for newer versions, and 0 if the version's place is unknown (`release-order.ts`). */
   readonly rank: number
   readonly release?: string | undefined
-  /** The place from which a program has imported it. Members on that host that offer threads load it from there. */
+  /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
-  /** The member leaves the runs to those that offer threads, unless no other has this version. */
+  /** The member leaves the runs to members that offer threads, unless no other member has this version. */
   readonly isStandby?: boolean | undefined
-  /** The code is that of this module, to which the runs have moved (`module-moves.ts`). */
+  /** Set under a former name: the module to which the runs have moved, and whose code this is (`module-moves.ts`). */
   readonly movedTo?: string | undefined
-  /** The module has failed to load there a short while ago. */
+  /** The module recently failed to load on the member. */
   readonly isFailing?: boolean | undefined
 }
 
@@ -40,7 +40,7 @@ export function newestOf<Each extends Candidate>(candidates: readonly Each[]): r
 
 export interface Route<Each> {
   readonly eligible: readonly Each[]
-  /** If false, the run has failed to fit all code that may have it. The eligible workers can then only end it, or set it aside again. */
+  /** If false, the run has tried all code that may execute it. Eligible workers can only end it or set it aside. */
   readonly mayFit: boolean
 }
 
@@ -55,7 +55,7 @@ export function routeAmong<Each extends Candidate>(
   return { eligible: newestOf(untried.length > 0 ? untried : allowed), mayFit: untried.length > 0 }
 }
 
-/** The name under which a run notes code that it does not fit. A work's version omits its helpers, so it names the member. */
+/** The item of `misfits` for this code. A work's version does not cover its helpers, so its item includes the member. */
 export function incompatibilityOf(module: string, version: string, member: Address): string {
   return workNameOf(module) === undefined ? version : `${version} ${member}`
 }

@@ -38,39 +38,39 @@ export interface OwnRuns {
    * @param write - must have the condition `whileWorker` if it claims a run.
    */
   withClaims<Result extends Written>(write: (claim: ClaimRun) => Promise<Result>): Promise<Result>
-  /** Resolves when the run is no longer executed here: to its outcome, if it has ended. */
+  /** Resolves when this member has given the run up. The value is the run's outcome, if it has ended. */
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined
 }
 
 /** The options with which a work is served. */
 export interface WorkerLimits {
-  /** The ids of the queues whose jobs it takes. */
+  /** The ids of the queues whose jobs the worker takes. Undefined for all queues. */
   readonly queues?: readonly string[] | undefined
-  /** The slots of each serving. A change makes the worker look for runs. */
+  /** The number of slots of each `serve` call. A change makes the worker look for runs. */
   readonly slots?: readonly number[]
 }
 
 export interface WorkerRow {
   readonly capability: Capability
-  /** The modules for which it does not only stand by. Empty while it is leaving. */
+  /** The modules whose runs the worker takes, without those for which it stands by. Empty while it is leaving. */
   readonly modules: readonly string[]
   /** The version of each module. */
   readonly code?: Readonly<Record<string, LiveCode>>
   readonly offersThreads?: boolean
-  /** By module, the versions that it would execute from their bundles. */
+  /** By module, the versions that the worker would execute from bundles. */
   readonly bundles?: Readonly<Record<string, readonly string[]>> | undefined
   /** The limits of each work, by its module. */
   readonly limits?: Readonly<Record<string, WorkerLimits>>
   /** Counts the writes of the row. */
   readonly edition?: number
-  /** Set while its event loop is blocked (`own-row.ts`). */
+  /** True while the worker's event loop is blocked (`own-row.ts`). */
   readonly isBlocked?: boolean
-  /** The same in 0.2.1. This release always sets it. */
+  /** Marks a blocked worker in 0.2.1. This release always sets it, so that members of 0.2.1 hand it no work. */
   readonly blockedAfter?: number
-  /** The level of its release. Read it with `levelOf`. */
+  /** The level of the worker's release. Read it with `levelOf`. */
   readonly level?: number
   readonly hasChannel?: boolean
-  /** Its event loop was blocked a short while ago. */
+  /** The worker's event loop was blocked recently. */
   readonly wasBlocked?: boolean
 }
 
@@ -86,7 +86,7 @@ export interface KnownWorker {
   readonly wasBlocked: boolean
   readonly level: number
   readonly lease: LeaseId | undefined
-  /** Its release is too old. It counts as having no code, so it gets no work and no duty, but keeps the runs that it has. */
+  /** The worker's release is too old. It keeps its runs, but counts as having no code, so it gets no work or duty. */
   readonly isOutdated: boolean
   isUnreachable(): boolean
 }
@@ -107,14 +107,14 @@ export function whileWorker(address: Address): RunChange {
   return { conditions: [{ kind: 'present', key: workerKeyOf(address) }], then: [] }
 }
 
-/** Fallback for level 4: the row that it writes with the mark of a blocked worker. It has `StoredWorker.held` as JSON. */
+/** Fallback for level 4: the row written when a worker of that level blocks. It holds `StoredWorker.held` as JSON. */
 function heldKeyOf(address: Address): string {
   return `durable/held/${address}`
 }
 
 interface StoredWorker extends WorkerRow {
   readonly level: number
-  /** While it is blocked: by name, the index keys of the batches that it has got in sessions. */
+  /** For a blocked worker: the index keys of the jobs that it was handed, by the name of their batch. */
   readonly held: Readonly<Record<string, readonly string[]>> | undefined
 }
 
@@ -122,13 +122,16 @@ interface StoredWorker extends WorkerRow {
 export async function readWorkerRow(engine: Engine, address: Address): Promise<StoredWorker | undefined> {
   const entry = await engine.get(workerKeyOf(address))
   const row = entry && attempt(() => decodeRow(entry) as WorkerRow)
-  // A later mark lists fewer batches, but only those that have ended are missing.
+  // The list may be newer than the row. That is safe, since it then lacks only batches that have ended.
   const list = row?.blockedAfter === undefined ? undefined : await engine.get(heldKeyOf(address))
   const held = list && attempt(() => JSON.parse(fromUtf8(list.value) ?? '') as StoredWorker['held'])
   return row && { ...row, level: levelOf(row), held }
 }
 
-/** The serving that gets a job: the latest that names its queue, or else the latest that names none, or else the latest. */
+/**
+ * Chooses the `serve` call that gets a job: the latest that names the job's queue, or else the latest that names no
+ * queues, or else the latest of all.
+ */
 export function servingFor<Serving extends Pick<WorkerLimits, 'queues'>>(
   servings: readonly Serving[],
   queue: string | undefined,
@@ -147,7 +150,7 @@ export class KnownWorkers {
   readonly #known = new Map<string, KnownWorker>()
   readonly #following = new Lazy(() => this.#follow())
   readonly #order: ReleaseOrder
-  /** The answers of `of` until the next change, by module and queue. */
+  /** Caches the results of `of` until the workers change, by module and queue. */
   readonly #eligible = new Map<string, readonly KnownWorker[]>()
 
   constructor(member: Member | Participant, order: ReleaseOrder) {
@@ -160,7 +163,7 @@ export class KnownWorkers {
     })
   }
 
-  /** May be called again, also after it has failed. @throws CardumenError what the engine throws. */
+  /** Safe to call again, even after a failure. @throws CardumenError from the engine. */
   async start(): Promise<void> {
     if (this.#caller !== undefined) {
       await this.#following.get()
@@ -232,7 +235,7 @@ export class KnownWorkers {
     })
   }
 
-  /** Members that would execute a bundle of the module. Those that have the module in any version have its environment. */
+  /** Members that would execute a bundle of the module. Prefers members with the module, which have its environment. */
   #withBundles(module: string, version?: string): readonly LiveCandidate[] {
     const able = this.all().filter(({ bundles }) => bundles.get(module)?.some((each) => each === (version ?? each)))
     const chosen = preferring(
@@ -248,9 +251,12 @@ export class KnownWorkers {
     return live.length > 0 ? live : this.#withBundles(module, version)
   }
 
-  /** The members with the newest version. Without any, pinned runs may still have bundles; the others are then set aside. */
+  /**
+   * The members with the newest version. If no member has the module, the members with bundles of it: they execute its
+   * pinned runs, and set its other runs aside.
+   */
   #firstOf(module: string, queue: string | undefined): readonly LiveCandidate[] {
-    // Fallback for level 4: one release at a time executes a queue, and this one goes first.
+    // Fallback for level 4: only one release at a time executes a queue, and this release has priority.
     const candidates = preferring(
       this.candidatesOf(module, queue),
       ({ worker }) => queue === undefined || worker.level >= ownLevel,
@@ -258,7 +264,7 @@ export class KnownWorkers {
     return candidates.length > 0 ? newestOf(candidates) : this.#withBundles(module)
   }
 
-  /** The members that claim runs of the module. Empty while they only stand by. */
+  /** The members that claim runs of the module. Members that only stand by are left out. */
   of(module: string, queue?: string): readonly KnownWorker[] {
     const id = queue === undefined ? module : `${queue} ${module}`
     let eligible = this.#eligible.get(id)
@@ -296,7 +302,7 @@ export class KnownWorkers {
     return routeAmong(candidates, row, seenRank || Math.max(0, ...liveRanks))
   }
 
-  /** The members that should have the run; undefined if this is one of them. */
+  /** The members that should execute the run. Undefined if this member is one of them. */
   async othersFor(row: RoutedRun): Promise<readonly KnownWorker[] | undefined> {
     const eligible = (await this.routeOf(row)).eligible.map(({ worker }) => worker)
     return eligible.some(({ address }) => address === this.#member.address) ? undefined : eligible
