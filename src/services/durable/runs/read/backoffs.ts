@@ -26,7 +26,7 @@ export function openAttemptsOf(journal: readonly StoredEntry[]): Attempt[] {
   return [...open.values()]
 }
 
-/** Like `openAttemptsOf` the whole journal: other branches may have added many pages since a step's last attempt. */
+/** Applies `openAttemptsOf` to the whole journal: other branches may have added many pages since a step's attempt. */
 export async function readOpenAttempts(engine: Engine, { key, row }: StoredRun): Promise<Attempt[]> {
   let open: Attempt[] = []
   for await (const entries of journalParts(engine, key, row)) open = openAttemptsOf([...open, ...entries])
@@ -38,7 +38,7 @@ export function mayBeRetrying({ state }: RunRow): boolean {
   return state.kind === 'waiting' ? state.wakeAtMs !== undefined : state.kind === 'ready' || state.kind === 'running'
 }
 
-/** Whether the run waits for its first or next attempt as a whole. One in the backlog of a schedule waits for another run. */
+/** Whether the whole run waits for its first or next attempt. A run in the backlog of a schedule does not count. */
 export function isDelayed(row: RunRow): boolean {
   const { state, failures, delayMs, deadlineAtMs = Infinity } = row
   if (state.kind !== 'waiting' || state.trouble !== undefined) return false

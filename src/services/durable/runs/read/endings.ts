@@ -1,15 +1,16 @@
 /**
  * Tells callers when runs have ended or stopped. Its watches exist only while callers wait.
  *
- * While few runs are awaited, each has a watch of one row that changes with its state: its entry in the index of running
- * runs while it runs, since every step rewrites its own row, and otherwise that row. Many runs share one watch on the
- * index of ended runs, which carries a key for every run of the system.
+ * While few runs are awaited, each run has its own watch. A running run is watched through its index row, since every
+ * step rewrites the run's own row. Any other run is watched through its own row. When many runs are awaited, they share
+ * one watch on the index of ended runs, which reports every run that ends in the system.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Revision } from '../../../../base/identifiers.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
+import { Wakeup } from '../../../../base/wakeup.ts'
 import { untilChanged, watchFromNow } from '../../../../kernel/follow.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { sleep, timerMsMax } from '../../../../kernel/sleep.ts'
@@ -43,7 +44,7 @@ const retryDelayMs = 200
 const deadlineGraceMs = 1_000
 /** With more awaited runs than this, they share a watch. They stop sharing it at half as many. */
 export const ownWatchesMax = 16
-/** The index of running runs does not show that a run's row was damaged, or then removed. */
+/** A running run is read again this often, since its index row does not show that its row was damaged or removed. */
 const rereadMs = 10_000
 
 interface Awaited {
@@ -72,15 +73,15 @@ export class Endings {
   async wait(key: string, signal: Signal, runId?: string): Promise<FinalState> {
     const { engine } = this.#member
     let cancelTimer: Cancel | undefined
-    let onWake = (): void => {}
-    const wake = (): void => onWake()
+    const wakeup = new Wakeup()
+    const wake = (): void => wakeup.wake()
     const awaited: Awaited = this.#awaited.get(key) ?? { waiters: new Set() }
     awaited.waiters.add(wake)
     this.#awaited.set(key, awaited)
     signal.addEventListener('abort', wake)
     try {
       for (;;) {
-        const woken = new Promise<void>((resolve) => (onWake = resolve))
+        const woken = wakeup.next()
         if (signal.aborted) throw signal.reason
         if (this.#member.endError !== undefined) throw this.#member.endError
         const run = await readRun(engine, key)
@@ -111,7 +112,11 @@ export class Endings {
 
   #ensureWatch(awaited: Awaited, run: StoredRun): void {
     if (this.#sharedWatch !== undefined) return
-    if (this.#awaited.size > ownWatchesMax) return void this.#watchAll((this.#sharedWatch = signalSource()).signal)
+    if (this.#awaited.size > ownWatchesMax) {
+      this.#sharedWatch = signalSource()
+      void this.#watchAll(this.#sharedWatch.signal)
+      return
+    }
     // A watch that began at a later revision would not report what has happened since this read.
     if (awaited.watch !== undefined && (awaited.revision ?? 0) <= run.revision) return
     const { state } = run.row
@@ -167,7 +172,7 @@ export class Endings {
     }
   }
 
-  /** The last few of many runs keep the shared watch for as long as it brings nothing else. */
+  /** When few awaited runs are left, the shared watch ends as soon as it reports a run that is not awaited. */
   #onEnded(keys: readonly string[]): void {
     const awaited = keys.filter((key) => this.#awaited.has(key))
     for (const key of awaited) this.#wake(key)
@@ -204,8 +209,9 @@ export class Endings {
 }
 
 /**
- * A watch of a run's row may leave out large arguments, and a read does not. So the watch goes on when the run wakes, until it has
- * brought as many bytes as they have. A deadline needs a new timer with each state.
+ * Tells which changes of a run's row need not wake the callers. A watch may omit large arguments, but a read does not.
+ * So after the run wakes, the watch continues until it has delivered as many bytes as the arguments have. No change of
+ * a run with a deadline is ignored, since each state needs a new timer.
  */
 function ignorableChangesOf({ row: first, revision }: StoredRun): (change: Change) => boolean {
   const inputBytes = first.input instanceof Uint8Array ? first.input.length : 0
@@ -220,7 +226,7 @@ function ignorableChangesOf({ row: first, revision }: StoredRun): (change: Chang
   }
 }
 
-/** A stopped or damaged run counts as finished: it waits for an operator, and other runs must not. */
+/** A stopped or damaged run counts as finished: it waits for an operator, and must not hold up other runs. */
 export async function unfinishedRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
   const run = await readRun(engine, key).catch(recoverWith(undefined, 'state-damaged'))
   return run === undefined || hasEnded(run.row.state) || run.row.state.kind === 'stopped' ? undefined : run

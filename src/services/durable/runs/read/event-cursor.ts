@@ -17,13 +17,13 @@ export class EventCursor {
   /** Set until an event of this step has come. */
   #fromStep: string | undefined
   #needsSeek: boolean
-  /** The step is not among the latest, so removed events need not be of interest. */
+  /** The head does not say where `#fromStep` begins, so the step may begin after any removed events. */
   #isSearching = false
-  /** Whether the reader holds events, so that a gap would spoil them. */
+  /** Whether the reader has received events, so that a gap is an error. */
   #hasBegun: boolean
   #missed = 0
   #hasSeenGap = false
-  /** The steps of which a new reader has events. They are unknown for a reader that resumes. */
+  /** The steps whose events the reader has received. Undefined for a reader that resumes. */
   readonly #seen: Set<string> | undefined
 
   /** @param mayHoldEvents - the reader begins at the start, but needs every drop. */
@@ -31,7 +31,8 @@ export class EventCursor {
     this.#offset = offsetOf(after)
     this.#hasBegun = this.#offset > 0
     this.#seen = this.#hasBegun || mayHoldEvents ? undefined : new Set()
-    // A child's event can have the offset 0. Since then the tail has moved, but the start of a step has not.
+    // A reader may resume after offset 0, which a child's event can have. It must not seek the tail again, since the
+    // tail has moved. The start of a step has not moved.
     this.#needsSeek = tail === undefined ? !this.#hasBegun && fromStep !== undefined : (after ?? '') === ''
     if (!this.#needsSeek) return
     this.#tail = tail
@@ -85,7 +86,7 @@ export class EventCursor {
   #onRemoved(count: number): void {
     this.#missed += count
     this.#hasSeenGap = true
-    // The step's first event was among them, so all that is left comes after it.
+    // The step's first event was removed, so all remaining events come after it.
     if (!this.#isSearching) this.#fromStep = undefined
   }
 
@@ -98,7 +99,7 @@ export class EventCursor {
     this.#fromStep = undefined
     this.#hasBegun = true
     this.#seen?.add(step)
-    // The value may have views of these bytes, which other readers get too.
+    // Decode a copy: the value may contain views of these bytes, which other readers share.
     return { kind: 'event', ...place, value: decode(item.value.slice()), ...(missed > 0 && { missed }) }
   }
 }

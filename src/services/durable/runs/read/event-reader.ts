@@ -8,6 +8,7 @@
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { checkFlag, checkOptionNames, checkWait } from '../../../../base/options.ts'
 import { linkedSignal, type Signal, whenAborted } from '../../../../base/signal.ts'
+import { Wakeup } from '../../../../base/wakeup.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { checkEventsChoice } from '../../../../platform/run-output.ts'
 import { request } from '../../../../store/request.ts'
@@ -36,7 +37,7 @@ interface Followed {
   /** The run as of the latest round that looked at it. */
   run: StoredRun
   readonly cursor: EventCursor
-  /** Set if the reader may hold events of this child from before: the steps that it has been told to drop. */
+  /** The steps that the reader has been told to drop. Set only if it may hold earlier events of this child. */
   readonly cleared: Set<string> | undefined
 }
 
@@ -70,7 +71,7 @@ class FamilyReader {
   readonly #changed = new Set<string>()
   /** The offset of the parent's latest event that the reader has got or skipped. */
   #offset: number
-  #wake: (() => void) | undefined
+  readonly #wakeup = new Wakeup()
 
   constructor(source: OutputSource, options: EventsOptions, signal: Signal) {
     this.#source = source
@@ -81,7 +82,7 @@ class FamilyReader {
     this.#offset = offsetOf(options.after)
     whenAborted(signal, () => {
       for (const stop of this.#watches.values()) stop()
-      this.#wake?.()
+      this.#wakeup.wake()
     })
   }
 
@@ -89,12 +90,13 @@ class FamilyReader {
     const { member, find } = this.#source
     const cursor = new EventCursor(this.#options)
     const isLate = !this.#isResumed && (this.#options.tail ?? this.#options.fromStep) !== undefined
-    for (let before: StoredRun | undefined; ; ) {
+    let before: StoredRun | undefined
+    for (;;) {
       const keys = new Set(this.#changed)
       this.#changed.clear()
       const nowMs = member.clock.wallMs()
       const run = await this.#request(find)
-      // The parent may have got an outcome of which no watch has told yet.
+      // The parent may have received a child's outcome that no watch has reported yet.
       if (isFinal(run)) for (const key of this.#watches.keys()) keys.add(key)
       for (const key of await this.#request(() => calledSince(member.engine, run, before))) keys.add(key)
       this.#watch(run)
@@ -107,8 +109,7 @@ class FamilyReader {
       if (this.#follows && run.row.state.kind === 'stopped') throw stoppedRun(run.row.state.message)
       if (!this.#follows || isFinal(run)) return
       before = run
-      if (this.#changed.size === 0 && !this.#signal.aborted)
-        await new Promise<void>((resolve) => (this.#wake = resolve))
+      if (this.#changed.size === 0 && !this.#signal.aborted) await this.#wakeup.next()
     }
   }
 
@@ -178,7 +179,7 @@ class FamilyReader {
       const watch = new OutputWatch(this.#source.member, this.#source.endings, key, [headKeyOf(key), runKeyOf(key)])
       const onChange = (): void => {
         this.#changed.add(key)
-        this.#wake?.()
+        this.#wakeup.wake()
       }
       watch.listen(onChange, runIdOf(row))
       this.#watches.set(key, () => watch.remove(onChange))
@@ -195,7 +196,7 @@ async function feedOf(events: Feed['events']): Promise<Feed | undefined> {
   return done === true ? undefined : { events, next: value, atMs: value.atMs }
 }
 
-/** Finds the runs that a run has called with `step.call`, for a reader that follows it. The keys of those that it has called since it was `known`. A key may come again. */
+/** The keys of the children that the run has called with `step.call` since the state `known`. Keys may repeat. */
 async function calledSince(engine: Engine, run: StoredRun, known: StoredRun | undefined): Promise<string[]> {
   const before = known && runIdOf(known.row) === runIdOf(run.row) ? known.row : undefined
   const keys: string[] = []
@@ -217,7 +218,7 @@ async function calledSince(engine: Engine, run: StoredRun, known: StoredRun | un
     for (const entry of entries.slice(read?.tail.length))
       if (entry.kind === 'child' && entry.type === 'call') keys.push(entry.key)
   } catch (error) {
-    // Pages go when the run continues or is removed, which the next look finds.
+    // Pages are deleted when the run continues or is removed. The next round handles both cases.
     const latest = await readRun(engine, run.key)
     if (latest !== undefined && latest.row.isBeingRemoved !== true && journalIdOf(latest) === journalIdOf(run))
       throw error

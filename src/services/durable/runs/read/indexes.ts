@@ -54,7 +54,7 @@ const segmentsPerRead = 32
 /** A survey looks at this many of the modules, functions or queues that an index is divided into. */
 const partsMax = 200
 const indexRowsMax = 1_000
-/** A filter by queue or time passes over this many index rows, which cost far less than their runs. */
+/** A filter by queue or time may scan this many index rows, which cost far less to read than their runs. */
 const markedRowsMax = 200_000
 const headRowsMax = 32
 const rowsReadMax = 256
@@ -113,7 +113,7 @@ function fitsMarks(row: Entry, criteria: Criteria): boolean {
   )
 }
 
-/** The runs and segments that are ready, running, waiting or set aside. With `select`, all are of one moment. */
+/** The runs and segments that are ready, running, waiting or set aside. With `engine.select`, this is one snapshot. */
 export async function unfinishedKeys(engine: Engine): Promise<string[]> {
   const prefixes = [asidePrefix, statePrefixOf('waiting'), timerPrefix, queuesPrefix, readyPrefix, livePrefix]
   const ranges = prefixes.map((prefix) => ({ prefix, isFiltered: false }))
@@ -123,7 +123,7 @@ export async function unfinishedKeys(engine: Engine): Promise<string[]> {
   return [...new Set(rows.filter((row) => mayLeadTo(row, undefined)).map(({ key }) => runOfIndexKey(key)))]
 }
 
-/** An earlier release removes a run without its row by state, as does the removal of a damaged run. */
+/** Deletes leftover rows of the index by state. Earlier releases leave them, as does the removal of a damaged run. */
 export async function forgetCandidates(engine: Engine, gone: readonly Candidate[]): Promise<void> {
   const indexKeys = [...new Set(gone.map(({ indexKey }) => indexKey))].filter((key) => key.startsWith(statePrefix))
   await repairIndexRows(engine, indexKeys.map(runOfStateKey), indexKeys).catch(
@@ -146,7 +146,7 @@ async function rowsOf(
   return rows.length > max ? undefined : rows
 }
 
-/** The indexes of a state, in the order in which a run can move between them. Those of all states end with `done`. */
+/** The indexes of a state, in the order in which a run can move between them. Without a state, `done` comes last. */
 async function prefixesOf(engine: Engine, state: RunState | undefined, name: string | undefined): Promise<string[]> {
   const own = (each: RunState): string => statePrefixOf(each, name)
   if (state === undefined) {
@@ -168,7 +168,7 @@ async function rowsUnder(engine: Engine, prefixes: readonly string[], max: numbe
   return rows
 }
 
-/** A run can move from any state but `done` to any other, so those indexes must be of the same moment. */
+/** A run in any state but `done` can move to any other, so those indexes must be read at the same revision. */
 async function rowsOfOneMoment(engine: Engine, prefixes: readonly string[], max: number): Promise<Entry[] | undefined> {
   const list = (prefix: string): Promise<Listing> => engine.list(prefix, { entriesMax: max })
   for (let attempt = 0; attempt < snapshotAttempts; attempt++) {
@@ -181,7 +181,9 @@ async function rowsOfOneMoment(engine: Engine, prefixes: readonly string[], max:
   return undefined
 }
 
-/** These indexes are ordered by time. A row lacks the name if an earlier release or a repair has written it. */
+/**
+ * The indexes ordered by time have the function's name as their value, unless an earlier release or a repair wrote it.
+ */
 function hasFunctionAsValue(key: string): boolean {
   return [queuesPrefix, readyPrefix, timerPrefix].some((prefix) => key.startsWith(prefix))
 }
@@ -206,7 +208,8 @@ async function withKeysOfJobs(engine: Engine, found: readonly Candidate[]): Prom
   const keysOf = ({ key }: Candidate): string[] | undefined => (isSegmentKey(key) ? drawnKeysOf(key) : [key])
   const jobs = found.flatMap((each) => keysOf(each)?.map((key) => ({ ...each, key })) ?? [])
   const listing = new Map(found.filter((each) => keysOf(each) === undefined).map((each) => [each.key, each]))
-  for (const unread = [...listing.keys()]; unread.length > 0; )
+  const unread = [...listing.keys()]
+  while (unread.length > 0)
     for (const entry of await readRunEntries(engine, unread.splice(-segmentsPerRead))) {
       const own = listing.get(entry.key.slice(runPrefix.length)) as Candidate
       const segment = readableRunOf(entry)
@@ -225,7 +228,7 @@ export interface ProblemRuns {
   readonly count: number
   readonly isCut: boolean
   readonly sinceMs: number | undefined
-  /** The latest of them, and its error or its problem. */
+  /** The key of the latest of these runs. `cause` is that run's error or problem. */
   readonly key: string
   readonly cause: string
 }
@@ -237,7 +240,7 @@ export interface RunCounts {
   readonly cutStates: ReadonlySet<RunState>
 }
 
-/** Leaves out a child whose parent has awaited it: that has either handled the failure, or failed too. */
+/** Leaves out awaited children, since their parent has either handled the failure or failed too. */
 export async function failedRuns(engine: Engine): Promise<ProblemRuns[]> {
   const found: ProblemRuns[] = []
   const parts = await headsOfParts(engine, statePrefixOf('failed'), indexRowsMax)
@@ -264,7 +267,7 @@ export async function failedRuns(engine: Engine): Promise<ProblemRuns[]> {
   return found
 }
 
-/** Reads only the first runs of each module and queue, since a cause that holds up one run mostly holds up those too. */
+/** Reads only the first runs of each module and queue: whatever blocks a later run usually blocks the first runs too. */
 export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<ProblemRuns[]> {
   const queues = (await idsWithRows(engine)).slice(0, partsMax)
   const jobsPerQueue = Math.max(4, Math.floor(rowsReadMax / queues.length))
@@ -306,7 +309,10 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
   })
 }
 
-/** The runs that keep failing and have attempts left, among those that are running, are due first, or are named by their workers. */
+/**
+ * The runs that keep failing and have attempts left. Checks only the running runs, the runs that are due first, and the
+ * runs that workers have `named`.
+ */
 export async function failingRuns(engine: Engine, named: readonly string[]): Promise<ProblemRuns[]> {
   const queues = (await idsWithRows(engine)).slice(0, partsMax)
   const listings = await Promise.all([
@@ -342,7 +348,7 @@ export async function failingRuns(engine: Engine, named: readonly string[]): Pro
   )
 }
 
-/** Undefined for a run that waits as it should. */
+/** The time since which the run has made no progress. */
 function standsSinceMs({ state, tail, startedAtMs, loadFailures }: RunRow, nowMs: number): number | undefined {
   if (state.kind === 'ready') return state.sinceMs
   if (state.kind === 'waiting' && state.trouble === undefined && (state.wakeAtMs ?? Infinity) <= nowMs)
@@ -350,7 +356,7 @@ function standsSinceMs({ state, tail, startedAtMs, loadFailures }: RunRow, nowMs
   return 'atMs' in state ? state.atMs : (tail.at(-1)?.atMs ?? loadFailures?.atMs ?? startedAtMs)
 }
 
-/** Counts the runs that are not done or cancelled. @param entriesMax - the rows that are read of each index. */
+/** Counts the runs that are not done or cancelled. @param entriesMax - limits the index rows read for each state. */
 export async function countRuns(engine: Engine, entriesMax: number): Promise<RunCounts> {
   const queues = await idsWithRows(engine)
   const indexes: Partial<Record<RunState, readonly string[]>> = {

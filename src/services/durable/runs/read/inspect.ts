@@ -1,4 +1,4 @@
-/** What tools may read of runs, and their purge. It needs only the engine, so it also works when that is too full to join. */
+/** Reads and purges runs for tools. It needs no member, so it works even when the engine is too full to join. */
 import { type Address, memberOf } from '../../../../base/identifiers.ts'
 import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
@@ -75,9 +75,8 @@ export {
   recordMove,
   runsOfModule,
 } from '../code/module-moves.ts'
-export { countRuns, failedRuns, headsOfParts, type RunCounts, stuckRuns } from './indexes.ts'
+export { countRuns, failedRuns, failingRuns, headsOfParts, type RunCounts, stuckRuns } from './indexes.ts'
 export { isDelayed } from './backoffs.ts'
-export { failingRuns } from './indexes.ts'
 export { wholeValueOf } from './whole-values.ts'
 export { holdupBy } from './stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
@@ -87,7 +86,8 @@ const membersPerRunMax = 4
 
 /** Why the run cannot continue, as far as its own row tells. */
 export function storedProblemOf({ state }: Pick<RunRow, 'state'>): string | undefined {
-  return state.kind === 'stopped' ? state.message : 'trouble' in state ? state.trouble : undefined
+  if (state.kind === 'stopped') return state.message
+  return 'trouble' in state ? state.trouble : undefined
 }
 
 /** @throws CardumenError `run-unknown`, `option-invalid`; `state-damaged` or `state-newer` for the run's own row. */
@@ -192,13 +192,11 @@ export async function summariesOf(
   return await Promise.all(
     runs
       .filter((_, at) => verdicts[at] === 'match')
-      .map(async ({ entry, run }) =>
-        run === undefined
-          ? summaryOfUnreadable(entry)
-          : hasEnded(run.row.state)
-            ? summaryOf(run)
-            : { ...summaryOf(run), ...(await problemFieldsOf(engine, run, problemOf)) },
-      ),
+      .map(async ({ entry, run }) => {
+        if (run === undefined) return summaryOfUnreadable(entry)
+        if (hasEnded(run.row.state)) return summaryOf(run)
+        return { ...summaryOf(run), ...(await problemFieldsOf(engine, run, problemOf)) }
+      }),
   )
 }
 
@@ -240,13 +238,13 @@ export interface IndexedRun {
   /** The revision at which the run was created, or has ended. */
   readonly since: number
   readonly segment?: string | undefined
-  /** False if its row shows that it only sleeps or awaits something. The pages of a long journal are not read. */
+  /** False if the row shows that `runNow` would have no effect. The pages of a long journal are not read. */
   readonly mayRunNow?: boolean
-  /** The id of its queue. */
+  /** The id of the run's queue. */
   readonly queue?: string | undefined
-  /** The key of the run that has started it, if that wants its outcome. */
+  /** The key of the run's parent, if the parent awaits the outcome. */
   readonly awaiter?: string | undefined
-  /** The last members that were seen to work on it, in order. */
+  /** The last members that were seen to work on the run, in order. */
   readonly members: readonly string[]
   /** Undefined once the run has ended. Runs with the same `id` have the same problem, or none. */
   readonly situation: (Situation & { readonly id: string }) | undefined
@@ -263,12 +261,13 @@ export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
   const isEnded = hasEnded(state)
   const owner = state.kind === 'running' ? state.owner : undefined
   const cause = storedProblemOf(run.row) ?? owner
+  const createdRevision = before?.situation === undefined ? entry.createdRevision : before.since
   const recorders = before?.members.length ? [...before.members, tail.at(-1)?.member] : tail.map(({ member }) => member)
   const members = [...recorders, owner && memberOf(owner)].filter((member) => member !== undefined)
   return {
     summary: summaryOf(run),
     atMs: isEnded ? state.atMs : startedAtMs,
-    since: isEnded ? entry.revision : before?.situation === undefined ? entry.createdRevision : before.since,
+    since: isEnded ? entry.revision : createdRevision,
     mayRunNow: state.kind === 'waiting' && (isDelayed(run.row) || run.row.pages > 0 || openAttemptsOf(tail).length > 0),
     segment: run.segment,
     queue: (job ?? formerJob)?.queue,
@@ -345,7 +344,7 @@ export interface SavedRun
   readonly functionName: string
 }
 
-/** The runs that have not ended, in the order of their rows. For a row that cannot be read, only the key of its run. */
+/** Yields the runs that have not ended, in the order of their rows. For an unreadable row, yields only the run's key. */
 export async function* liveRuns(engine: Engine): AsyncGenerator<StoredRun | string> {
   for await (const entry of entriesOf(engine, runPrefix)) {
     if (pointerOf(entry) !== undefined) continue

@@ -31,7 +31,7 @@ const runsPerPage = 128
  * first few of many matches is served sooner by the scan.
  */
 const candidatesMaxAfterPages: Readonly<Record<number, number>> = { 0: 1_000, 4: 20_000 }
-/** A filter by queue or time reads the same index rows whatever the limit, so it asks once. */
+/** A filter by queue or time reads the same index rows whatever the limit, so it tries the indexes only once. */
 const markedMaxAfterPages: typeof candidatesMaxAfterPages = { 0: 100_000 }
 /** The scan of a tag or a prefix may end with its first page. */
 const narrowedMaxAfterPages: typeof candidatesMaxAfterPages = { 0: runsPerPage, 1: 1_000, 4: 20_000 }
@@ -83,7 +83,7 @@ async function withTag(engine: Engine, all: Candidate[], tag: string | undefined
 async function pageOfCandidates(engine: Engine, all: readonly Candidate[], start: number): Promise<ListedPage> {
   const end = start + runsPerPage
   const some = all.slice(start, end)
-  // The segments come first: once one is gone, its jobs have their own rows.
+  // Read the segments first: if a segment is gone, its jobs already have their own rows.
   const segments = await readRunEntries(engine, [...new Set(some.flatMap(({ key }) => segmentOfDrawnKey(key) ?? []))])
   const runs = new Map(segments.flatMap(runEntriesOf).map((entry) => [keyOfRun(entry), entry]))
   const others = some.map(({ key }) => key).filter((key) => !runs.has(key))
@@ -111,7 +111,7 @@ export async function pageOfRuns(engine: Engine, filter: RunFilter): Promise<Run
   if (tag === undefined || keys.length === 0)
     return { entries: (await withJobs(engine, entries)).filter((entry) => isInRange(filter, keyOfRun(entry))), last }
   const runs = (await readRunEntries(engine, keys)).filter((entry) => pointerOf(entry) === undefined)
-  // An earlier release removes a run without these rows, as does the removal of a damaged run.
+  // An earlier release leaves a removed run's tag rows behind, as does the removal of a damaged run.
   const found = new Set(runs.map(keyOfRun))
   const gone = keys.filter((key) => !found.has(key))
   const indexKeys = gone.map((key) => table + key)
@@ -120,7 +120,7 @@ export async function pageOfRuns(engine: Engine, filter: RunFilter): Promise<Run
   return { entries: runs, last }
 }
 
-/** The rows of the runs that a row holds: its own, those of a segment's jobs, or none for a pointer. */
+/** Expands a stored row into runs: the run itself, the jobs of a segment, or nothing for a pointer. */
 export function runEntriesOf(entry: Entry): RunEntry[] {
   if (!isSegmentKey(keyOfRun(entry))) return pointerOf(entry) === undefined ? [entry] : []
   const segment = readableRunOf(entry)
@@ -131,7 +131,7 @@ function entryOf({ key, row, revision, segment }: StoredRun, source: Entry): Run
   return { ...source, key: runKeyOf(key), value: encodeRun(row), revision, segment }
 }
 
-/** Keeps the order of keys: the jobs of a segment come in its place, or in those of their pointers. */
+/** Expands segments in key order: a job takes the position of its pointer, or else of its segment. */
 async function withJobs(engine: Engine, entries: readonly Entry[]): Promise<RunEntry[]> {
   const segments = await readableRunsAt(engine, [...new Set(entries.flatMap((entry) => pointerOf(entry) ?? []))])
   const jobs = new Map(segments.flatMap(jobsOf).map((job) => [job.key, job]))

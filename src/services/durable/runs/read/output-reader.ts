@@ -1,9 +1,9 @@
 /**
  * Reads the events or the log of a run, in any process. It needs only the engine, and holds one page at a time, so a
  * slow reader delays nothing but itself. Once it has caught up, it watches the head and waits for the run's end.
- * The readers of one stream share their pages. The run's row has its arguments, so it is read only at the start and the end.
+ * The readers of one stream share their pages. The run's row may be large, so it is read only at the start and the end.
  *
- * Stored offsets count from 1. Callers get them with the run's instance added, so one of another run is out of range.
+ * Stored offsets count from 1. Callers get them with the run's instance added, so another run's offset is out of range.
  */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { withColours } from '../../../../base/colours.ts'
@@ -11,6 +11,7 @@ import { checkFlag, checkOptionNames, checkWait } from '../../../../base/options
 import { safeText } from '../../../../base/safe-text.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import { Wakeup } from '../../../../base/wakeup.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
 import { isOfStep, type LineItem, shownTagOf } from '../../../../platform/run-output.ts'
@@ -38,7 +39,7 @@ export interface OutputSource {
   readonly member: Participant
   readonly endings: Endings
   readonly key: string
-  /** Reads the run, also one whose start is still staged. */
+  /** Reads the run, even if its start is still staged. */
   readonly find: () => Promise<StoredRun>
 }
 
@@ -47,13 +48,13 @@ interface Page<Item> {
   readonly items: readonly Item[]
   readonly after: number
   readonly head: Head | undefined
-  /** The run that is being read, of all that have had the key. */
+  /** The run that is being read. Other runs may have had the same key. */
   readonly run: StoredRun
   readonly hasMore: boolean
   readonly sizeBytes: number
 }
 
-/** `counts` are from before the read. */
+/** `counts` are the watch's counts from before the page was read. */
 type WatchedPage<Item> = Page<Item> & Pick<OutputWatch, 'counts'>
 
 interface SharedStream {
@@ -101,17 +102,18 @@ export async function* pagesOf<Item>(
     pages: new SharedReads(({ sizeBytes }) => sizeBytes),
     watch: new OutputWatch(member, endings, key),
   }
-  let wake = (): void => {}
-  const reader = (): void => wake()
+  const wakeup = new Wakeup()
+  const reader = (): void => wakeup.wake()
   using reading = linkedSignal(signal)
   if (!reading.signal.aborted) {
-    sharedStreams.set(endings, streams.set(name, { pages, watch }))
+    streams.set(name, { pages, watch })
+    sharedStreams.set(endings, streams)
     pages.join(reader)
     reading.signal.addEventListener('abort', () => {
       pages.leave(reader)
       watch.remove(reader)
       if (!pages.hasReaders) streams.delete(name)
-      wake()
+      wakeup.wake()
     })
   }
   const pageAfter = (last: WatchedPage<Item> | undefined): Promise<WatchedPage<unknown>> => {
@@ -130,7 +132,7 @@ export async function* pagesOf<Item>(
   for (let page: WatchedPage<Item> | undefined; ; ) {
     page = (await request(member, asked, () => pageAfter(page))) as WatchedPage<Item>
     if (page.run.key !== key) {
-      // The key was short, and a watch needs the stored one.
+      // The caller gave a short key, and a watch needs the stored key.
       const stored = page.run.key
       reading.abort()
       return yield* pagesOf({ ...source, key: stored, find: () => existingRun(member.engine, stored) }, stream, {
@@ -144,7 +146,7 @@ export async function* pagesOf<Item>(
     if (!follow || isFinal(page.run)) return
     if (page.counts.changes !== watch.counts.changes || reading.signal.aborted) continue
     watch.listen(reader, runIdOf(page.run.row))
-    await new Promise<void>((resolve) => (wake = resolve))
+    await wakeup.next()
   }
 }
 
@@ -153,8 +155,8 @@ export function isFinal({ row: { state } }: StoredRun): boolean {
 }
 
 /**
- * The head goes with its run. So if one that is no newer than the known run is still there after the rows, they are the run's own.
- * Otherwise the run is read after the rows. If it has ended by then, the head is final.
+ * The head is deleted with its run. So if the head still exists after the rows were read, and is no newer than the
+ * known run, the rows belong to that run. Otherwise the run is read again. If it has ended by then, the head is final.
  */
 async function readPage(
   engine: Engine,
@@ -201,7 +203,7 @@ async function readPage(
   }
   const isBehind = last === undefined ? page.items.length > 0 : end < last
   const isMissing = isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision
-  // Rows also go when the run is being removed, which only its own row tells.
+  // Rows also disappear while the run is being removed, which only the run's row shows.
   if (isKnown && (isMissing || page.after > after)) return await readPage(engine, stream, known, offset, () => true)
   if (isMissing) throw missingRow(chunkKeyOf(key, stream, last ?? 0))
   return { items: page.items, after: base + page.after, head, run, hasMore: isBehind, sizeBytes }

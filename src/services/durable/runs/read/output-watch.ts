@@ -11,7 +11,7 @@ import type { Endings } from './endings.ts'
 const retryDelayMs = 200
 
 export class OutputWatch {
-  /** How often anything may have changed, and how often the run may have ended. A spurious count is harmless. */
+  /** Counts the possible changes, and the possible ends of the run. A spurious increment is harmless. */
   counts = { changes: 0, ends: 0 }
   readonly #member: Participant
   readonly #endings: Endings

@@ -17,14 +17,17 @@ export interface VersionInUse {
   readonly version: string
   readonly release?: string | undefined
   readonly appearedAtMs?: number | undefined
-  /** The live members that have it, and those of them on which it has just failed to load. */
+  /** The live members that have this version. `failing` lists the members on which it recently failed to load. */
   readonly members: string[]
   readonly failing: string[]
   /** Whether new runs go to this version. */
   isCurrent: boolean
-  /** Its code is stored, so its pinned runs need no member that has it. */
+  /** The version's code is stored, so its pinned runs need no live member with that version. */
   hasBundle: boolean
-  /** The unfinished runs that it was the last to work on, how many of them cannot do without it, and the first of those. */
+  /**
+   * `runs` counts the unfinished runs that this version last worked on. `needed` counts the runs among them that cannot
+   * continue without it, and `neededBy` has their first keys.
+   */
   runs: number
   needed: number
   readonly neededBy: string[]
@@ -44,8 +47,19 @@ export async function versionsInUse(
   const found = new Map<string, VersionInUse>()
   const useOf = (module: string, version: string): VersionInUse => {
     const { release, appearedAtMs } = knownOf(module, version) ?? {}
-    const counts = { members: [], failing: [], isCurrent: false, hasBundle: false, runs: 0, needed: 0, neededBy: [] }
-    const use = found.get(`${version} ${module}`) ?? { module, version, release, appearedAtMs, ...counts }
+    const use = found.get(`${version} ${module}`) ?? {
+      module,
+      version,
+      release,
+      appearedAtMs,
+      members: [],
+      failing: [],
+      isCurrent: false,
+      hasBundle: false,
+      runs: 0,
+      needed: 0,
+      neededBy: [],
+    }
     found.set(`${version} ${module}`, use)
     return use
   }
@@ -69,16 +83,18 @@ export async function versionsInUse(
       const use = useOf(row.module, version)
       use.runs++
       if (row.pin === undefined && !needs(row, version, workers.candidatesOf(row.module, row.job?.queue))) continue
-      if (use.needed++ < keysNamedMax) use.neededBy.push(key)
+      if (use.needed < keysNamedMax) use.neededBy.push(key)
+      use.needed++
     }
     if ((count % runsPerReport) + entries.length >= runsPerReport) onRunsRead(count + entries.length)
     count += entries.length
   }
   const rankOf = ({ module, version }: VersionInUse): number => knownOf(module, version)?.rank ?? 0
   const listed = [...found.values()].filter((use) => use.runs > 0 || !ofFormerNames.has(use))
-  return listed.toSorted((left, right) =>
-    left.module === right.module ? rankOf(right) - rankOf(left) : left.module < right.module ? -1 : 1,
-  )
+  return listed.toSorted((left, right) => {
+    if (left.module === right.module) return rankOf(right) - rankOf(left)
+    return left.module < right.module ? -1 : 1
+  })
 }
 
 /** Whether the run has tried other code, and fits none of the other versions that are alive. */

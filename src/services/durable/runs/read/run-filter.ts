@@ -26,7 +26,7 @@ export interface Criteria extends Omit<RunFilter, 'queue' | 'redact'> {
   readonly hidden?: HiddenFields
 }
 
-/** It needs no member, and creates no queue. @throws CardumenError `option-invalid`, `name-unknown`. */
+/** Resolves a filter without a member, and creates no queue. @throws CardumenError `option-invalid`, `name-unknown`. */
 export async function criteriaOf(engine: Engine, filter: RunFilter): Promise<Criteria> {
   for (const name of ['queue', 'release', 'error', 'awaits', 'text'] as const)
     if (filter[name] !== undefined && (typeof filter[name] !== 'string' || filter[name] === ''))

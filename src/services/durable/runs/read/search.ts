@@ -1,9 +1,9 @@
 /**
  * Finds runs newest first, without an index of its own.
  *
- * If the indexes offer few runs, these are read and sorted. Otherwise only the unfinished runs are, and the others come from
- * walking the index of expiries backwards, which every release writes. Runs with the same retention are there in the
- * order of their ends.
+ * If the indexes yield few candidates, all of them are read and sorted. Otherwise only the unfinished runs are sorted.
+ * Ended runs then come from a backward walk over the index of expiries, which every release writes. In that index, runs
+ * with the same retention are in the order in which they ended.
  *
  * Each run has a position, `PHASE/TIME/KEY`, whose time counts down. A cursor is the last position that was passed.
  */
@@ -68,7 +68,7 @@ export async function* searchPages(
 
 /** The rows that may match, in no exact order, but recent ones early. A run may come twice. */
 export async function* recentPages(engine: Engine, criteria: Criteria): AsyncGenerator<readonly Entry[]> {
-  // A person may type what the engine refuses as part of a key.
+  // A user may type text that the engine refuses as part of a key.
   const isStorable = (text = ''): boolean => text.isWellFormed() && text.length <= typedCharactersMax
   if (isStorable(criteria.prefix) && isStorable(criteria.tag) && (await isNarrow(engine, criteria)))
     return yield* pagesOfRuns(engine, criteria)
@@ -103,7 +103,8 @@ async function* partsOf(engine: Engine, criteria: Criteria, cursor: string): Asy
   for (let start = 0; start < rest.length; start += rowsPerRead)
     yield { found: rest.slice(start, start + rowsPerRead), verdicts: [] }
   if (phase === 'all' || ['ready', 'running', 'waiting'].includes(criteria.state ?? '')) return
-  const [fromMs, after] = phase === 'ended' ? [timeMax - Number(countdown), cursor] : [timeMax, '']
+  const fromMs = phase === 'ended' ? timeMax - Number(countdown) : timeMax
+  const after = phase === 'ended' ? cursor : ''
   for await (const keys of endedKeys(engine, fromMs, criteria.sinceMs)) {
     const runs = await runsByRow(engine, keys.map(runOfEndedKey))
     const placed = keys.flatMap((indexKey) => {
@@ -135,11 +136,11 @@ function inOrderAfter<Run extends Placed>(runs: readonly Run[], cursor: string):
 }
 
 async function* unfinishedPages(engine: Engine): AsyncGenerator<readonly Entry[]> {
-  for (const keys = await unfinishedKeys(engine); keys.length > 0; )
-    yield [...(await runsByRow(engine, keys.splice(-rowsPerRead))).values()].flat()
+  const keys = await unfinishedKeys(engine)
+  while (keys.length > 0) yield [...(await runsByRow(engine, keys.splice(-rowsPerRead))).values()].flat()
 }
 
-/** By the key of a run or a segment. A segment that is gone may have been unpacked. */
+/** The runs behind each key of a run or a segment. A missing segment may have been unpacked, so its jobs are read. */
 async function runsByRow(engine: Engine, keys: readonly string[]): Promise<Map<string, readonly Entry[]>> {
   const runs = new Map((await readRunEntries(engine, keys)).map((entry) => [keyOfRun(entry), runEntriesOf(entry)]))
   for (const key of keys.filter((each) => isSegmentKey(each) && !runs.has(each)))
@@ -148,12 +149,14 @@ async function runsByRow(engine: Engine, keys: readonly string[]): Promise<Map<s
 }
 
 /**
- * Pages of the index from the expiry `fromMs` down. No run expires before its end, so it can stop at `sinceMs`.
- * An engine lists only upwards, so this looks for periods that fit in one read.
+ * Yields pages of the index of expiries, from `fromMs` backwards. No run expires before it ends, so the walk can stop
+ * at `sinceMs`. An engine lists only in ascending order, so this searches for periods that fit in one read.
  */
 async function* endedKeys(engine: Engine, fromMs: number, sinceMs = 0): AsyncGenerator<readonly string[]> {
   const floorMs = Math.max(0, Math.floor(sinceMs))
-  for (let [topMs, widthMs] = [fromMs, fromMs - floorMs + 1]; topMs >= floorMs; ) {
+  let topMs = fromMs
+  let widthMs = fromMs - floorMs + 1
+  while (topMs >= floorMs) {
     const bottomMs = Math.max(floorMs, topMs - widthMs + 1)
     const read = async (after: string): Promise<string[]> => {
       const { entries } = await engine.list(endedPrefix, { after, entriesMax: rowsPerRead })
@@ -173,7 +176,7 @@ async function* endedKeys(engine: Engine, fromMs: number, sinceMs = 0): AsyncGen
   }
 }
 
-/** NaN for the rows that are only kept below the same prefix. */
+/** NaN for the `~aside` and `~replaced` rows, which only share the prefix. */
 function expiryOf(indexKey: string): number {
   return Number(indexKey.slice(endedPrefix.length, endedPrefix.length + sortableDigits))
 }
