@@ -1,8 +1,8 @@
 /**
- * Starts a new run with the records that another had before one of its steps.
+ * Starts a new run with the records that another run had before one of its steps.
  *
- * A long journal takes several transactions. Meanwhile the key belongs to a run that counts as being removed, so nothing
- * executes half a copy, and the sweep removes what a crash leaves over.
+ * Copying a long journal takes several transactions. Meanwhile the new run is marked as being removed, so no worker
+ * executes a partial copy, and the sweep removes it after a crash.
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
@@ -57,7 +57,7 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     const source = await existingRun(engine, from.key)
     if (source.row.isBeingRemoved === true) throw unknownRun()
     const journal = await readJournal(engine, source.key, source.row)
-    // A run that continues as another call writes over its pages.
+    // The source may have called `continueAs` during the read, and overwritten its pages.
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
     const entries = recordsBefore(journal, from, clock.wallMs())
     await guard.write(() => versions.adopt(source.row.module))
@@ -75,7 +75,7 @@ function sameFork({ key, row }: StoredRun, { from, startId }: Fork): Started {
   })
 }
 
-/** The records of the steps that had ended before the first record of the chosen one, and before any cancellation. */
+/** The records of the steps that ended before the chosen step's first record, and before any cancellation. */
 function recordsBefore(
   journal: readonly StoredEntry[],
   { step, occurrence }: Fork['from'],
@@ -170,7 +170,10 @@ async function copy(
   const pageKeys = new Set(Array.from({ length: grown.row.pages }, (_, page) => pageKeyOf(key, page)))
   const pages = grown.writes.filter((write) => pageKeys.has(write.key))
   const change = (then: readonly Operation[]): RunChange => ({ conditions: [unchanged({ key, revision })], then })
-  while (pages.length > 0) if (!(await guard.transact(change(pages.splice(-pagesPerCommit)))).succeeded) return false
+  while (pages.length > 0) {
+    const written = await guard.transact(change(pages.splice(-pagesPerCommit)))
+    if (!written.succeeded) return false
+  }
   const row = { ...first, pages: grown.row.pages, tail: grown.row.tail, versions: entries.length > 0 ? versions : [] }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })
   return (await guard.transact(together(change(writesOf(key, unfinished, row)), note))).succeeded

@@ -1,8 +1,8 @@
 /**
  * Starts and messages that wait for a transaction of the program (`src/store/staged-writes.ts`).
  *
- * What can be refused already is refused before it is staged, so that the program can still roll back. A large value stays
- * in the staged row until that takes effect, so a rollback leaves nothing behind.
+ * A write that is bound to fail is refused before it is staged, so that the program can still roll back. A large value
+ * stays in the staged row until the write is applied, so a rollback leaves nothing behind.
  */
 import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import { toHex } from '../../../../base/bytes.ts'
@@ -64,7 +64,7 @@ export async function stageStart(
       const whole = await starts.templateOf(plan)
       // An earlier staged write may still change the run.
       if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)
-      // Fallback for level 4: its members may apply the write, and know only a delay.
+      // Fallback for level 4: a member of that level may apply the write, and knows `delayMs` but not `runAtMs`.
       const { input: bytes, ...template } = { ...whole, delayMs: delayMsOf(whole, claim.startedAtMs) }
       const write: StagedStart = { kind: 'start', subject: asked.subject, bytes, claim, template, message }
       return [lane, write] as const

@@ -1,7 +1,7 @@
 /**
- * Stores the runs that a program starts, each in a transaction of its own. The engine lets those share a commit.
+ * Stores the runs that a program starts, each in its own transaction. The engine may commit several together.
  *
- * The jobs of one queue are sent in the order of their starts, also if the program does not await each.
+ * The jobs of one queue are sent in the order of their starts, even if the program does not await each start.
  */
 import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Operation, TransactionResult } from '../../../../platform/engine.ts'
@@ -22,7 +22,7 @@ import {
   templateFor,
 } from './starts.ts'
 
-/** Further starts wait here, since the engine refuses writes when too many are unanswered. */
+/** Starts beyond these limits wait, since the engine refuses writes when too many are unanswered. */
 const startsAtOnce = 4_096
 const bytesAtOnce = 32 * 1_048_576
 
@@ -56,7 +56,7 @@ export class Starter {
     this.#sent.set(line, sent)
     const admitted = this.#enter(plan.input.length)
     try {
-      // The default time limit is for the engine, and not for the program's own backlog.
+      // The default timeout limits the wait for the engine, so it must not include the wait for admission.
       if ((asked.signal ?? asked.timeoutMs) === undefined) await admitted
       return await request(member, asked, async (guard) => {
         const [destination] = await Promise.all([this.#destinationOf(plan), earlier, admitted])
@@ -68,7 +68,7 @@ export class Starter {
         } catch (error) {
           if (!isCardumenError(error, 'run-cancelling')) throw error
         }
-        // The other jobs of its queue do not wait with it.
+        // Later jobs of the queue need not wait for this cleanup.
         onSent()
         return await this.#afterCleanup(plan.key, guard, () => this.#store(plan, template, startedAtMs, guard, onSent))
       })
@@ -107,11 +107,12 @@ export class Starter {
     const otherwise: Operation[] = [{ kind: 'get', key: runKeyOf(key) }]
     const send = (change: RunChange): Promise<TransactionResult> => {
       const committed = guard.transact({ ...change, otherwise })
-      // Of several starts that replace each other, the last must win.
+      // A start with `replace` holds back the next start until it has finished, so that the last start wins.
       if (plan.replace === undefined) onSent()
       return committed
     }
-    for (let existing: StoredRun | undefined; ; ) {
+    let existing: StoredRun | undefined
+    for (;;) {
       const spec = starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs, startId)
       const decision = await starts.decide(existing, spec, plan)
       if (decision.kind === 'existing') return decision

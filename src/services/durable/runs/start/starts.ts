@@ -40,7 +40,7 @@ import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import type { Versions } from '../code/versions.ts'
 import { unpack } from '../state/segments.ts'
 
-/** A job counts as begun if its worker has not told otherwise within this time, which outlasts the lease of a dead one. */
+/** A job counts as begun if no hold is granted within this time, which is longer than a dead worker's lease. */
 const holdMsMax = 15_000
 /** These options need a transaction of their own. */
 const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
@@ -76,7 +76,7 @@ export interface PlannedStart extends Call, Claim, RunCallOptions {
 /** The run that a start has created or found. */
 export interface Started {
   readonly isNew: boolean
-  /** The id of the run. Undefined if the key was drawn. */
+  /** The id of the run. Undefined if the key was generated. */
   readonly runId: string | undefined
 }
 
@@ -125,7 +125,7 @@ export class Starts {
   readonly #parts: StartParts
   /** The parts that all keys of one millisecond share. */
   #keyParts: { readonly atMs: number; readonly time: string; readonly drawer: string } | undefined
-  /** The options of the latest start, which the next one mostly has too. */
+  /** Caches the checked options of the latest start, since the next start usually has the same options. */
   #checked: CheckedOptions | undefined
   #keysDrawn = 0
   #jobsAdded = 0
@@ -197,7 +197,7 @@ export class Starts {
       replace: replaceablesOf(options),
     }
     warnOfTimeout(target.functionName, options)
-    // The program may change a list or an object between two starts.
+    // Options with a list or an object are not cached, since the program may mutate them between two starts.
     const isFixed =
       (options.tags ?? options.backoff ?? options.replace ?? options.runAt) === undefined &&
       typeof retentionMs !== 'object'
@@ -205,7 +205,7 @@ export class Starts {
     return checked
   }
 
-  /** @throws CardumenError `module-failed`, what refuses the queue, and what the engine throws. */
+  /** @throws CardumenError `module-failed`, or an error from opening the queue or from the engine. */
   async destinationOf({ url, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
     const { versions, queueIdOf } = this.#parts
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
@@ -237,7 +237,7 @@ export class Starts {
   /**
    * The change has at most two conditions and three operations, plus one for each tag. It is empty if the key has a run of the
    * same call. If a condition fails, call this again. One transaction must not have two changes for one key. Nothing is
-   * read if the key was drawn.
+   * read if the key was generated.
    * @throws CardumenError `run-exists`, `run-cancelling`, and what the engine throws.
    */
   async changeFor(template: RunTemplate, claim: Claim): Promise<RunChange> {
@@ -261,7 +261,7 @@ export class Starts {
     const { engine, clock } = member
     const { isKeyDrawn, startId, replace } = claim
     const { row } = existing
-    // An earlier attempt of this very start has succeeded without its knowledge.
+    // An earlier attempt of this start succeeded, but its reply was lost.
     if (isKeyDrawn === true || (startId !== undefined && startId === row.startId))
       return { kind: 'existing', isNew: true, runId: startId }
     if (isFree(existing, clock.wallMs(), replace)) {
@@ -324,7 +324,7 @@ export class Starts {
     return spec
   }
 
-  /** A run that no span has started, such as that of a schedule, still has one trace for all its executions. */
+  /** Gives a run that starts outside any span, such as a scheduled run, one trace for all its executions. */
   #newTrace({ module, functionName }: RunTemplate): TraceContext | undefined {
     const span = this.#parts.member.tracer?.startUnder(undefined, runSpan('producer', module, functionName))
     span?.end()
@@ -370,7 +370,7 @@ export function checkSameCall(
   { key, onConflict, replace }: Claim,
   isCancelling: boolean,
 ): void {
-  // Only the repetition of a start asks for no new work.
+  // A run that is being cancelled does no new work, so only an exact repeat of its start may return it.
   if (isCancelling && (replace !== undefined || !isSameCall(existing, wanted)))
     throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run that is being cancelled.`, {
       hint: 'With replace: "failed" or "ended", the start waits for the end of that run and takes its key.',
@@ -410,7 +410,7 @@ function checkOnConflict({ onConflict, key }: StartOptions): void {
   if (key === undefined) throw new CardumenError('option-invalid', 'The option "onConflict" needs the option "key".')
 }
 
-/** Beside the `attempts` of a step, `timeoutMs` does limit each attempt. */
+/** The mistake is easy to make: in the options of a step, `timeoutMs` does limit each attempt. */
 function warnOfTimeout(functionName: string, options: StartOptions & RunCallOptions): void {
   const { timeoutMs = Infinity, attempts, attemptTimeoutMs } = options
   if (timeoutMs === Infinity || attempts === undefined || attemptTimeoutMs !== undefined) return

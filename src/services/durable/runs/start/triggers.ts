@@ -1,9 +1,9 @@
 /**
- * Debounce and throttle: starts with one key share a run until that has begun, and it gets the arguments of the last.
+ * Debounce and throttle: starts with one key share a run until it begins. The run gets the last start's arguments.
  *
  *     durable/trigger/"MODULE"/"FUNCTION"/KEY    the latest run of the key; it is removed with that run
  *
- * Each run has a key of its own, so a trigger that comes while one is executing starts the next.
+ * Each run has its own run key, so a trigger that arrives while a run is executing starts the next run.
  */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../../../base/options.ts'
@@ -26,7 +26,7 @@ import { namesOf, readMoves } from '../code/module-moves.ts'
 import { readRun, runKeyOf, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import type { PlannedStart, Starts } from './starts.ts'
 
-/** If a worker does not tell within this time that it has not begun the run, the start gets a new one. */
+/** If a worker does not confirm within this time that the run has not begun, the trigger starts a new run. */
 const holdMsMax = 2_000
 
 export interface Trigger {
@@ -40,7 +40,7 @@ export interface Trigger {
 interface TriggerRow {
   readonly run: string
   readonly dueAtMs: number
-  /** The key that the latest start has drawn, by which a repeated attempt recognises its own write. */
+  /** The generated key of the latest start, by which a retried start recognises its own write. */
   readonly start: string
 }
 
@@ -119,7 +119,7 @@ function dueAtMsOf(
   return pending === undefined ? Math.max(nowMs, Math.min(last.dueAtMs, nowMs) + periodMs) : last.dueAtMs
 }
 
-/** A throttled run is kept for the period, since its key is forgotten with it. */
+/** A throttled run is kept for at least the period, since the trigger's row is deleted with the run. */
 function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, dueAtMs: number): RunSpec {
   const delayMs = dueAtMs - spec.startedAtMs
   const leastMs = kind === 'throttle' ? periodMs : 0
@@ -131,7 +131,7 @@ function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, d
   return { ...spec, retentionMs, retentionByOutcome, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
 }
 
-/** The run gets the deadline of the last start, with its arguments. One that stays due keeps its position in its queue. */
+/** Gives the run the arguments and deadline of the latest start. A run that stays due keeps its position in its queue. */
 function mergeInto(
   run: StoredRun,
   input: RunSpec['input'],
