@@ -34,7 +34,7 @@ import {
 import { unpackedRun } from './state/segments.ts'
 import { enter } from './state/transitions.ts'
 
-/** A cancellation waits this long for a worker if it is forced. */
+/** A forced cancellation waits at most this long for a worker. */
 const workerAwaitedMs = 1_000
 const notificationsMax = 64
 const trialMsMax = 10_000
@@ -47,7 +47,7 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
   for (;;) {
     const run = await unpackedRun(engine, key, ({ row }) => !hasEnded(row.state))
     const { state } = run.row
-    // Children come after their parent, which would otherwise take their cancellation for a failure and go on.
+    // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
     if (state.kind === 'cancelled')
       for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, guard)
     if (hasEnded(state)) return state.kind === 'cancelled'
@@ -63,7 +63,10 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
   }
 }
 
-/** Fallback for level 4: a job that is ready may have begun, or even have returned. Its row has then changed when this resolves. */
+/**
+ * Fallback for level 4: a job stored as ready may have begun or even returned. If so, its row changes before the hold
+ * is granted.
+ */
 async function holdIfReady(
   member: Participant,
   run: StoredRun,
@@ -89,14 +92,18 @@ async function endAtOnce(
   const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
   const { conditions, then } = together(updateOf(run, { state }), report, hold ?? noChange)
-  // A notification makes its member check the run and abort it. That member can no longer delete it, so this one does.
+  // A notification makes the executing member check the run and abort it. That member is fenced and cannot delete the
+  // notification, so this member deletes it.
   const keys = (hold?.isGranted === true ? [] : await executorsOf(engine, run)).map(
     (address) => notificationPrefixOf(address) + run.key,
   )
   const lease = ownership && { lease: ownership.leaseId }
   const notifications = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
   const { succeeded, revision } = await guard.transact({ conditions, then: [...then, ...notifications] })
-  if (!succeeded) return void (await hold?.release())
+  if (!succeeded) {
+    await hold?.release()
+    return
+  }
   for (const key of keys) {
     const isOwn = { kind: 'revision', key, equals: revision } as const
     if (ownership === undefined) await engine.transact({ conditions: [isOwn], then: [{ kind: 'delete', key }] })
@@ -111,7 +118,7 @@ async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): 
   return (await workersWithJobs(engine, job.queue)).slice(0, notificationsMax)
 }
 
-/** The run, once the code that has just been deployed has tried it. A retry that came in between would find nothing to do. */
+/** Reads the run after newly deployed code has tried it. A retry during that attempt would find nothing to do. */
 export function afterTrial(member: Participant, key: string): Promise<StoredRun> {
   return whileUnderWay(member, key, trialMsMax, ({ misfits }) => misfits !== undefined)
 }
@@ -122,7 +129,7 @@ export async function mayBeUndone(engine: Engine, { key, row }: StoredRun): Prom
   return row.state.kind === 'failed' || (await readJournal(engine, key, row)).some((entry) => 'undoes' in entry)
 }
 
-/** A retry that has no failed step to repeat only replays the run. Resolves to whether that has soon led to the same end. */
+/** A retry with no failed step to repeat only replays the run. Resolves to whether the run soon ends the same way. */
 export async function endsAsBefore(member: Participant, { key, row }: StoredRun): Promise<boolean> {
   if (row.state.kind !== 'stopped') {
     if (row.state.kind !== 'failed' || !hasRecords(row)) return false
@@ -134,7 +141,7 @@ export async function endsAsBefore(member: Participant, { key, row }: StoredRun)
   return later?.row.state.kind === row.state.kind && isUnchanged(later.row)
 }
 
-/** Only changed code can get past a child that is not retried. Resolves to whether the run has soon failed instead. */
+/** Whether a retried run soon fails again. Unless its code has changed, it cannot get past a child that cleaned up. */
 export async function failsAgain(member: Participant, key: string): Promise<boolean> {
   const later = await whileUnderWay(member, key, replayMsMax, () => true).catch(recoverWith(undefined, 'run-unknown'))
   return later?.row.state.kind === 'failed'
@@ -146,9 +153,11 @@ async function whileUnderWay(
   timeoutMs: number,
   holds: (row: RunRow) => boolean,
 ): Promise<StoredRun> {
-  for (const untilMs = clock.now() + timeoutMs; ; await sleep(clock, pollMs, undefined)) {
+  const untilMs = clock.now() + timeoutMs
+  for (;;) {
     const run = await existingRun(engine, key)
     if (!['ready', 'running'].includes(run.row.state.kind) || !holds(run.row) || clock.now() > untilMs) return run
+    await sleep(clock, pollMs, undefined)
   }
 }
 
@@ -169,9 +178,9 @@ export async function retryRun(
   }
   if (state.kind === 'running' || state.kind === 'ready' || run.segment !== undefined) return
   const isPostponed = run.row.failures?.postponedUntilMs !== undefined
-  // A replay would continue a sleep, but nothing would continue a delay.
+  // Do not wake a delayed run: a replay resumes a sleep, but the rest of a delay would be lost.
   if (state.kind === 'waiting' && state.trouble === undefined && (isJob(run.row) || isPostponed)) return
-  // Children that were cancelled with it come first, or it would fail with their error at once.
+  // Children that were cancelled with the run are retried first, or the run would fail with their error at once.
   if (hasEnded(state))
     for await (const child of awaitedChildren(engine, run, 'needed')) {
       const settled = await afterCleanup(engine, endings, child, guard)
@@ -198,7 +207,7 @@ async function afterCleanup(engine: Engine, endings: Endings, run: StoredRun, gu
   return await existingRun(engine, key)
 }
 
-/** Resolves to false if the run has no pin. Rewriting its row would cut off a running step, so this waits until it has no owner. */
+/** Resolves to false if the run has no pin. Waits until the run has no owner, since the write would cut off a step. */
 export async function unpinRun({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
   for (;;) {
     const run = await existingRun(engine, key)
@@ -220,7 +229,10 @@ export async function unpinRun({ engine, clock }: Participant, key: string, guar
   }
 }
 
-/** A replay takes a step's pause from its latest entry, in every release. So a copy of that entry can end the pause. */
+/**
+ * Ends a run's delay or backoff. Every release takes a step's backoff from the step's latest entry, so this appends a
+ * copy of that entry that is already due.
+ */
 export async function runNow({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
   for (;;) {
     const run = await unpackedRun(engine, key, ({ row }) => isDelayed(row))

@@ -178,7 +178,7 @@ export class DurableClient implements Runs {
   readonly #starter: Starter
   readonly #parts: DurableParts & { readonly starts: Starts }
   readonly #endings: Endings
-  /** The last message that is being sent to each run, or trigger of each key. The next one waits for it, so that they keep their order. */
+  /** By key, the latest message or trigger being sent. The next write for that key waits for it, to keep the order. */
   readonly #sending = new Map<string, Promise<unknown>>()
   /** Set once this process has staged a write. */
   #staged: StagedWrites | undefined
@@ -204,7 +204,7 @@ export class DurableClient implements Runs {
     span?.set('cardumen.run.key', plan.key)
     const { transaction } = options
     const message = options.message === undefined ? undefined : this.#firstMessageOf(plan, options.message)
-    // The plan has the key and the id by which a later member recognises this start.
+    // Repeating the call after a rejoin is safe: the new member recognises this start by the plan's key and id.
     return await this.#gate.call(
       plan,
       (rest) => this.#latest.#store(rest, message, transaction),
@@ -213,7 +213,7 @@ export class DurableClient implements Runs {
   }
 
   async #store(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
-    // A job that has such a key has no row of its own, so the condition of a start would not find it.
+    // A job in a segment may have this key but no row, and the start's condition would miss it. So unpack first.
     const segment = plan.isKeyDrawn ? undefined : segmentOfDrawnKey(plan.key)
     const { member } = this.#parts
     if (segment !== undefined)
@@ -230,7 +230,7 @@ export class DurableClient implements Runs {
   async #trigger(plan: PlannedStart, trigger: Trigger, span: Span | undefined): Promise<StartedRun> {
     const { signal, timeoutMs, url, functionName } = plan
     const asked = { subject: `${trigger.kind} ${JSON.stringify(trigger.key)}`, signal, timeoutMs }
-    // No key of a run begins with "/".
+    // No run key begins with "/", so this key cannot collide with a run's in `#sending`.
     const key = await this.#inOrder(`/${url} ${functionName} ${trigger.key}`, asked, (guard) =>
       startTriggered(this.#parts, plan, trigger, guard),
     )
@@ -325,7 +325,7 @@ export class DurableClient implements Runs {
     let { cursor, limit = Infinity } = search
     let pages: ReturnType<typeof searchRuns> | undefined
     const readPage = async (): Promise<RunSearchPage | void> => {
-      // A generator that has failed cannot continue, so the next attempt begins another at the cursor.
+      // A generator that has failed cannot continue, so the next attempt starts a new generator at the cursor.
       const current = pages ?? searchRuns(member.engine, { ...search, cursor, limit }, (row) => this.problemOf(row))
       pages = undefined
       const { value } = await current.next()
@@ -341,7 +341,7 @@ export class DurableClient implements Runs {
     }
   }
 
-  /** A handle calls the system's current member. A later member cannot use `start`. */
+  /** A handle always uses the system's current member. `start` is valid only on the member that staged it. */
   #handleOf(key: string, runId?: string, start?: Staged): RunHandle {
     const gate = this.#gate
     return {
@@ -379,7 +379,7 @@ export class DurableClient implements Runs {
     })
   }
 
-  /** Resolves to whether the change had an effect, and tells `onUnchanged` why not. */
+  /** Resolves to whether the change had an effect. If it had none, `onUnchanged` gets the reason. */
   async #explained<Options extends RunChangeOptions>(
     key: string,
     options: Options,
@@ -423,16 +423,19 @@ export class DurableClient implements Runs {
 
   async #loadStaging(): Promise<[StagedWrites, Awaited<ReturnType<typeof stagedRuns.get>>]> {
     const loaded = await Promise.all([this.#parts.staged(), stagedRuns.get()])
-    ;[this.#staged] = loaded
+    this.#staged = loaded[0]
     return loaded
   }
 
-  /** Asks about a run whose start may still be staged, or whose key may be short. */
+  /** Calls `ask` for a run whose start may still be staged, or whose key may be short (`read/short-keys.ts`). */
   #withRun<Answer>(key: string, ask: (storedKey: string) => Promise<Answer>): Promise<Answer> {
     return withStoredKey(this.#parts.member.engine, key, (stored) => this.#withStaged(stored, () => ask(stored)))
   }
 
-  /** Lets committed writes take effect that are still staged: at once if they are this process's, or else if the run is missing. */
+  /**
+   * Calls `ask`, and applies the run's committed staged writes as needed: beforehand if this process has staged any,
+   * and otherwise only if the run is missing.
+   */
   #withStaged<Answer>(key: string, ask: () => Promise<Answer>): Promise<Answer> {
     if (this.#parts.member.engine.staging === undefined) return ask()
     const lane = runLaneOf(key)
@@ -503,7 +506,10 @@ export class DurableClient implements Runs {
     })
   }
 
-  /** A run that this member is executing needs no watch. One that takes longer gets it, to warn if it stands still. */
+  /**
+   * Waits briefly for a run that this member is executing, which saves a watch. A longer run is watched after all, so
+   * that the caller is warned if it gets stuck.
+   */
   async #ownOutcome(key: string, runId: string | undefined): Promise<FinalState | undefined> {
     const { member, workers } = this.#parts
     const outcome = workers.own?.outcome(key)
@@ -547,9 +553,9 @@ export class DurableClient implements Runs {
       await earlier
       return await retryWhileCancelling(this.#parts.member.clock, guard, () => write(guard))
     })
-    const sending: Promise<unknown> = Promise.allSettled([earlier, sent]).then(
-      () => this.#sending.get(key) === sending && this.#sending.delete(key),
-    )
+    const sending: Promise<unknown> = Promise.allSettled([earlier, sent]).then(() => {
+      if (this.#sending.get(key) === sending) this.#sending.delete(key)
+    })
     this.#sending.set(key, sending)
     try {
       return await sent
@@ -595,7 +601,7 @@ export class DurableClient implements Runs {
       if (needsForce && options.force !== true) return hasUndoneChild ? 'child-cleaned-up' : 'cleaned-up'
       const isAdopted = await guard.write(() => versions.adopt(module))
       await retryRun(member, this.#endings, run, options.skipUnasked === true, guard)
-      // Only its code can help a run that lacks a worker, or is under way.
+      // If the run lacks a worker or is running, the retry has an effect only if it has adopted other code.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined))
         return isAdopted || 'no-worker'
       const endsAgain = await (hasUndoneChild ? failsAgain(member, run.key) : endsAsBefore(member, run))

@@ -1,7 +1,7 @@
 /**
  * Deletes ended runs with their descendants, for `runs.delete` and for a purge. It needs only the engine.
  *
- * Children go before their parent, so that a deletion that was interrupted finds the rest when it is repeated.
+ * Children are deleted before their parent, so that repeating an interrupted deletion finds the remaining runs.
  */
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
@@ -47,11 +47,11 @@ const notCriteria: readonly string[] = ['signal', 'timeoutMs', 'redact']
 type RunTest = (run: StoredRun) => boolean
 
 export interface DeletionRules {
-  /** Spares the ended runs that it refuses. */
+  /** Returns false for an ended run that must be kept. */
   readonly mayDelete?: (run: StoredRun, isChild: boolean) => boolean
   /** Ends the deletion between two groups of runs. */
   readonly isStopped?: () => boolean
-  /** Makes it a dry run, which deletes nothing. It may be called twice for one run. */
+  /** If set, nothing is deleted, and this is called for each run instead. It may be called twice for one run. */
   readonly onWouldDelete?: (key: string) => void
 }
 
@@ -97,12 +97,12 @@ export class Deletion {
     }
   }
 
-  /** @param ancestors - a key that was used again can make a run its own descendant. */
+  /** @param ancestors - guards against cycles: a reused key can make a run its own descendant. */
   async #delete(runs: readonly StoredRun[], isMeant: RunTest, ancestors: readonly string[]): Promise<void> {
     const isChosen: RunTest = (run) => isMeant(run) && this.#admit(run, ancestors.length > 0)
     let left = runs.filter(isChosen)
     const { onWouldDelete } = this.#rules
-    // Runs are removed in groups, and one that has changed holds back its group.
+    // Runs are removed in groups, and a single changed run fails its whole group.
     for (let attempt = 0; left.length > 0 && attempt < attemptsMax; attempt++) {
       const releases = await Promise.all(
         left.map(async (run) => {
@@ -119,7 +119,7 @@ export class Deletion {
         return
       }
       const isComplete = await this.#remove(left, isChosen)
-      // A full etcd refuses these, and leaves them to the collector.
+      // A full etcd refuses these writes. The file collector then releases the values.
       for (const release of releases.flat())
         await this.#engine.transact(release).catch(recoverWith(undefined, 'disk-full'))
       if (isComplete) return
@@ -134,7 +134,10 @@ export class Deletion {
     return false
   }
 
-  /** False if some are left. A segment that also has other jobs is only unpacked, and last, since that needs room. */
+  /**
+   * Returns false if some runs are left. A segment with jobs that must stay is only unpacked. That happens last,
+   * because it needs disk space.
+   */
   async #remove(runs: readonly StoredRun[], isChosen: RunTest): Promise<boolean> {
     const segments = await this.#read([...new Set(runs.flatMap(({ segment }) => segment ?? []))])
     const mixed = segments.filter((segment) => !jobsOf(segment).every(isChosen))
@@ -196,7 +199,7 @@ export class Deletion {
   }
 }
 
-/** Lets go of a run's large values once it is gone. A new run with its key would otherwise keep them. */
+/** The transactions that release a deleted run's large values, which a new run with its key would keep alive. */
 async function releasesOf(
   engine: Engine,
   { key, row, segment }: StoredRun,
@@ -235,14 +238,14 @@ export async function deleteRuns(
   return deletion.result
 }
 
-/** A listing ignores a field that is misspelt or has no value. Here, that would delete the runs of every customer. */
+/** Stricter than the check of a listing: ignoring a misspelt or empty field here could delete every customer's runs. */
 export function checkDeletionFilter(filter: RunFilter, names: readonly (keyof RunFilter)[]): void {
   if (Object(filter) !== filter) throw invalidOption('runs', filter, 'a key or a filter')
   checkOptionNames('runs.delete', filter, names)
   const criteria = Object.entries(filter).filter(([name]) => !notCriteria.includes(name))
   for (const [name, value] of criteria)
     if ((value ?? '') === '') throw invalidOption(name, value, 'a value that selects runs')
-  // An empty list would be read as the empty text.
+  // An empty array would be coerced to the empty string, which matches every key.
   for (const name of ['prefix', 'after'] as const)
     if (typeof (filter[name] ?? '') !== 'string') throw invalidOption(name, filter[name], 'a text')
   if (criteria.length === 0)

@@ -34,7 +34,7 @@ export function checkChangeOptions({ onUnchanged, unless = [] }: RetryOptions): 
   for (const each of unless) checkOneOf('unless', each, exclusions)
 }
 
-/** One of `unless` that applies to the run, or to a relative whose work its retry would continue. */
+/** The first exclusion in `unless` that applies to the run, or to a relative whose work a retry would continue. */
 export async function exclusionOf(
   engine: Engine,
   run: StoredRun,
