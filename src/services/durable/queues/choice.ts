@@ -1,22 +1,23 @@
 /**
  * Chooses the runs of one queue that a worker should claim next. It changes nothing in the engine.
  *
- * All workers see the same order, and would all claim the first run. So each run falls to one of them, and the others leave
- * it to that one for a moment. This only avoids failed claims and spreads the work: the engine decides who gets a run.
+ * All workers see the same order, and would all claim the first run. So each run has a preferred worker, and the other
+ * workers briefly leave the run to it. This only avoids failed claims and spreads the work: the engine decides who
+ * wins.
  */
 import type { Lane, PageRequest, ReadyRun } from './lane.ts'
 import type { Lanes } from './lanes.ts'
 import { Budget, type QueueLimits } from './limits.ts'
 
-/** A run is left to the workers before this one for this long, and as long again each time that their number doubles. */
+/** How long a worker leaves a run to the workers preferred to it. Each doubling of their number adds this time again. */
 const graceMs = 50
-/** While those workers keep claiming, and this one has other runs, it passes over theirs for up to this long. */
+/** A worker with other runs to claim skips a run for at most this long, even if the preferred workers are active. */
 const turnTimeoutMs = 500
 const passedMax = 2_048
 
-/** A worker's position among those that take a module's runs from a queue. */
+/** A worker's position among the workers that take a module's runs from a queue. */
 export interface Position {
-  /** -1 if it is not one of them. */
+  /** -1 if the worker does not take these runs. */
   readonly index: number
   readonly count: number
 }
@@ -25,9 +26,9 @@ export interface Position {
 export interface QueueFacts {
   readonly limits: QueueLimits | undefined
   readonly lanes: Lanes
-  /** The runs that go before all lanes, by their index keys: those with a slot, and those that need this worker's code. */
+  /** By index key, the runs that go before all lanes, because they have a slot already or need this worker's code. */
   readonly first: ReadonlyMap<string, ReadyRun & { readonly isReferred?: true }>
-  /** The time at which another worker was last seen to claim, or could first be expected to. */
+  /** The time of the latest claim by another worker, or the time from which such claims are expected. */
   readonly rivalAtMs: number
   positionOf(module: string): Position
 }
@@ -35,7 +36,7 @@ export interface QueueFacts {
 /** What a worker can take now. The answers may change after each run. */
 export interface Room {
   hasRoomFor(module: string): boolean
-  /** True while the worker is still giving the run up. */
+  /** Whether the run is still in this worker's table, for example while the worker is giving it up. */
   has(key: string): boolean
 }
 
@@ -97,13 +98,14 @@ export class Choice {
       this.#budget.take(run.group, 'new')
       if (!this.#isAvailable(run)) continue
       const waitMs = graceMs * Math.ceil(Math.log2(1 + ((run.number + index) % count)))
-      const reachedAtMs = (run.reachedAtMs ??= this.#nowMs)
+      run.reachedAtMs ??= this.#nowMs
+      const { reachedAtMs } = run
       const contestedUntilMs = Math.max(run.seenAtMs, this.#queue.rivalAtMs) + waitMs
       if (Math.min(contestedUntilMs, reachedAtMs + turnTimeoutMs) <= this.#nowMs) yield run
       else passed.push({ run, untilMs: Math.min(contestedUntilMs, reachedAtMs + waitMs) })
       if (passed.length === passedMax) break
     }
-    // The slot must not go to a lower priority, since the other worker may have none.
+    // Do not wait if this slot would go to a lower priority: the preferred worker may have no free slot.
     const isUrgent = hasLower && this.#budget.queueAdmits('new')
     for (const { run, untilMs } of passed) {
       if (!this.#room.hasRoomFor(lane.module)) return
@@ -119,7 +121,7 @@ export class Choice {
     for (const run of this.#admittedOf(lane)) {
       if ('onPage' in run) return yield run
       run.roomUntilMs ??= this.#nowMs + turnTimeoutMs
-      // Its workers had no slot then, but may have one now.
+      // The run's workers had no free slot when room was last left for it, but may have one now.
       if (run.roomUntilMs + turnTimeoutMs <= this.#nowMs) run.roomUntilMs = this.#nowMs + graceMs
       if (this.#hasCome(run.roomUntilMs) || ++passed > passedMax) return
       this.#budget.take(run.group, 'new')

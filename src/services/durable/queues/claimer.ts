@@ -1,8 +1,8 @@
 /**
  * Claims the runs of one queue for this worker.
  *
- * While it reads what it lacks, or sends claims that count against limits, it does nothing else, and changes from the watch
- * wait. Other claims do not depend on each other, and may overlap. What it knows may be out of date, which only fails a claim.
+ * Reads, and claims that count against limits, are exclusive: the claimer starts nothing else and buffers the changes
+ * from the watch. Other claims are independent and may overlap. An outdated view of the queue only makes a claim fail.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
@@ -33,23 +33,23 @@ import { QueueLimits, settingKeysOf } from './limits.ts'
 import { parseReadyKey, type ReadyKey, unpackRow } from './rows.ts'
 
 const claimsAtOnce = 128
-/** The claims of a queue with limits share a transaction. Each takes up to ten of its operations. */
+/** The claims in a queue with limits share a transaction, and each claim takes up to ten operations. */
 const limitedClaimsAtOnce = 12
 const readsAtOnce = 32
 /** Rows are read ahead for this many more rounds of claims. */
 const roundsAhead = 4
 const retryMsMin = 4
 const retryMsMax = 1_000
-/** An index row that the watch has not removed by then is checked for damage. */
+/** A stale index row is checked for damage if the watch has not reported its deletion within this time. */
 const staleMs = 1_000
 
 export interface ClaimerParts {
   readonly member: Member
   readonly workers: KnownWorkers
   readonly table: RunTable
-  /** Deals out the free slots at once. */
+  /** Distributes the free slots among the queues now. */
   deal(this: void): void
-  /** Gives the next turn to a queue that got no run in its last one. */
+  /** Gives the next turn to a queue that won no run in its last turn. */
   repeatTurn(claimer: Claimer): void
 }
 
@@ -70,11 +70,11 @@ export class Claimer implements QueueFacts {
   readonly #settingKeys: readonly string[]
   readonly #room: Room
   readonly #positions = new Map<string, Position>()
-  /** The jobs that keep a slot, and whose ready runs have not been looked for. */
+  /** The jobs that keep a slot and that `#findKeptRuns` has not examined yet. */
   #unsearched = new Set<string>()
   /** The index keys whose runs were found not to be ready. */
   readonly #stale = new Set<string>()
-  /** Set while it must do nothing else. */
+  /** The changes buffered during an exclusive operation. Undefined when there is no such operation. */
   #held: WatchBatch[] | undefined
   #openClaims = 0
   #wonClaims = 0
@@ -82,7 +82,7 @@ export class Claimer implements QueueFacts {
   #restsUntilMs = -Infinity
   #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined
 
-  /** @param id - undefined for the implicit queue of the runs that have none. */
+  /** @param id - undefined for the implicit queue, which has all runs that were started without a queue. */
   constructor(parts: ClaimerParts, id: string | undefined) {
     const { table } = parts
     this.#parts = parts
@@ -96,13 +96,16 @@ export class Claimer implements QueueFacts {
     return this.lanes.size + this.first.size + this.#stale.size === 0 && this.#held === undefined
   }
 
-  /** Takes a row that existed before the watch began. One of each lane is enough. */
+  /** Takes a row that existed before the watch began. One row per lane is enough. */
   onFound(key: string): void {
     if (key.startsWith(this.#readyPrefix)) this.lanes.open(parseReadyKey(key), 'unread')
   }
 
   onChanges(batch: WatchBatch): void {
-    if (this.#held !== undefined) return void this.#held.push(batch)
+    if (this.#held !== undefined) {
+      this.#held.push(batch)
+      return
+    }
     const nowMs = this.#parts.member.clock.now()
     this.limits?.apply(batch)
     for (const { kind, key } of batch.changes) {
@@ -146,7 +149,10 @@ export class Claimer implements QueueFacts {
     return position
   }
 
-  /** Takes one free slot at each step, so that queues can take turns. The caller must iterate to the end, where the claims are sent. */
+  /**
+   * Takes one free slot per iteration, so that queues can take turns. The caller must iterate to the end, where the
+   * claims are sent.
+   */
   *turns(): Generator<void> {
     const { member, table } = this.#parts
     const nowMs = member.clock.now()
@@ -166,7 +172,7 @@ export class Claimer implements QueueFacts {
       // A worker that leaves all jobs of a queue to others never reads its limits.
       if (id !== undefined && this.limits === undefined) return this.#read(module, [() => this.#readLimits(id)])
       if (!('onPage' in next) && isSegmentKey(next.key)) {
-        // No page of its lane may be read meanwhile.
+        // No page of the lane may be read while a segment is being unpacked.
         if (reads.length === 0) reads.push(() => this.#unpack(next))
         break
       }
@@ -176,7 +182,8 @@ export class Claimer implements QueueFacts {
         chosen.push({ ready: next, place: table.reserve(next.key, next.module, id) })
         yield
       }
-      if (chosen.length === chosenMax || (reads.length > 0 && ++lookedAhead === readsAtOnce)) break
+      if (reads.length > 0) lookedAhead++
+      if (chosen.length === chosenMax || lookedAhead === readsAtOnce) break
     }
     if (chosen.length > 0) void this.#perform(this.#claim(chosen, this.limits), this.limits?.isLimited === true)
     else if (reads.length > 0) this.#read(module, reads)
@@ -204,7 +211,7 @@ export class Claimer implements QueueFacts {
     this.lanes.get(lanePrefix)?.invalidate(group)
   }
 
-  /** Keeps a slot meanwhile, or the queue would lose its turn. */
+  /** Holds a slot during the reads, or the queue would lose its turn. */
   #read(module: string, reads: readonly (() => Promise<void>)[]): void {
     const slots = this.#parts.table.slotsOf(module, this.#id)
     slots?.take()
@@ -240,7 +247,7 @@ export class Claimer implements QueueFacts {
     this.rivalAtMs = member.clock.now()
   }
 
-  /** Such a run may be far back in a lane, behind jobs for which there is no slot. */
+  /** Finds the ready runs that already have a slot. They may be far back in a lane, behind jobs that cannot get one. */
   async #findKeptRuns(id: string): Promise<void> {
     const limits = this.limits as QueueLimits
     const page = [...this.#unsearched].slice(0, claimsAtOnce)
@@ -301,7 +308,7 @@ export class Claimer implements QueueFacts {
     limits?.onClaimSeen(result.reads[0]?.revision ?? 0)
     for (const [index, { ready }] of claims.entries()) ready.stored = Promise.resolve(result.runs[index])
     if (limits?.isBehind === true) {
-      // Workers that have lost together must not try again together.
+      // A random delay keeps the workers that lost this race from retrying at the same moment.
       this.#rest(retryMsMin * this.#parts.workers.all().length)
     } else if (claims.every(({ run }, index) => run.revision === result.runs[index]?.revision)) {
       if (this.limits !== limits) return
@@ -333,7 +340,7 @@ export class Claimer implements QueueFacts {
     }
   }
 
-  /** Usually another worker has the run, and the watch is about to say so. */
+  /** The run is no longer ready. Usually another worker has claimed it, and the watch is about to report that. */
   #onStale(ready: ReadyKey): void {
     const { clock } = this.#parts.member
     const wasFirst = this.first.has(ready.indexKey)

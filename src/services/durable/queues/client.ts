@@ -88,11 +88,11 @@ interface Parts {
   readonly contents: Values
   readonly resources: Resources
   readonly runs: Runs
-  /** The queues of the system's current member, which also serve the handles that were opened on an earlier one. */
+  /** The `Queues` of the system's current member. Handles that were opened on an earlier member use it too. */
   latest(this: void): Queues
 }
 
-/** What has become of a job when its queue was emptied. */
+/** The outcome for one job when its queue is emptied. */
 export interface EmptiedJob {
   readonly key: string
   /** Whether it was cancelled, or why its row cannot be read. */
@@ -116,7 +116,7 @@ const finders = new WeakMap<object, Finder>()
 
 export class Queues {
   readonly #parts: Parts
-  /** Each look-up gives a new object, so a queue that was destroyed meanwhile is entered again. */
+  /** Each lookup returns a new `Resource`, so a queue that was destroyed meanwhile is registered again. */
   readonly #entered = new WeakSet<Resource>()
   /** The latest declaration of each queue, while it is being stored. */
   readonly #declaring = new Map<ResourceTarget, Declaration>()
@@ -125,7 +125,7 @@ export class Queues {
     this.#parts = parts
   }
 
-  /** Limits are stored in the background. Every use waits for that, and repeats it if it has failed. */
+  /** Limits are stored in the background. Every use of the queue waits for that write, and retries it if it failed. */
   open(target: ResourceTarget, options: QueueOptions | undefined): Queue {
     checkTarget(target, 'queue')
     let limits = options === undefined ? undefined : encodeRow(checkedLimits(options))
@@ -148,7 +148,7 @@ export class Queues {
     return (await (find?.(enqueue, options) ?? this.#findDeclared(target as ResourceTarget, enqueue, options))).id
   }
 
-  /** For the command line: every queue, also one whose name was removed. */
+  /** For the command line: every queue, including queues whose name was removed. */
   async all(): Promise<readonly Queue[]> {
     return (await this.byPath()).map(([, queue]) => queue)
   }
@@ -161,7 +161,7 @@ export class Queues {
       .map((queue) => [queue.path, this.listed(queue)])
   }
 
-  /** For tools: a queue that they have found in the engine. */
+  /** For tools: a handle for a queue that was found in the engine. */
   listed(queue: ListedQueue): Queue {
     return new QueueClient(
       () => this.#parts,
@@ -169,7 +169,7 @@ export class Queues {
     )
   }
 
-  /** For the command line: `Queue.empty`, with the jobs of each page. */
+  /** For the command line: like `Queue.empty`, but yields the jobs of each page. */
   emptying(target: ResourceTarget, options: QueueEmptyOptions): AsyncIterable<readonly EmptiedJob[]> {
     return new QueueClient(
       () => this.#parts,
@@ -224,7 +224,8 @@ export class Queues {
       .then(
         () => true,
         (error: unknown) => {
-          // The next use of the queue gets the error, so this is no fault of a simulated program. But a worker may never use it.
+          // The next use of the queue gets the error, so it must not fail a simulation here. A notice is still needed,
+          // because a worker may never use the queue again.
           if (isUnexpected(error, []))
             this.#parts.member.notices.tell(
               `The limits of a queue are not stored; its next use tries again. ${error.message}`,
@@ -232,7 +233,9 @@ export class Queues {
           return false
         },
       )
-      .finally(() => this.#declaring.get(target)?.isStored === isStored && this.#declaring.delete(target))
+      .finally(() => {
+        if (this.#declaring.get(target)?.isStored === isStored) this.#declaring.delete(target)
+      })
     this.#declaring.set(target, { limits, isStored })
     return isStored
   }
@@ -312,7 +315,7 @@ class QueueClient implements Queue {
     const counts = noJobs()
     let isAsked = false
     let tally: QueueCounts | undefined
-    // One listing, so that the total is exact if it has a single page.
+    // All states are counted in one listing, so the total is exact if it fits on one page.
     for await (const { entries, more } of this.#pages(queue, queuePrefixOf(queue.id), options)) {
       for (const { key } of entries) countRow(counts, key)
       if (isAsked || !more) continue
@@ -381,7 +384,8 @@ class QueueClient implements Queue {
     checkFlag('all', all)
     const { id, ask } = await this.#open(steer, wait)
     const parts = this.#parts()
-    // A parent that is to be cancelled goes before its children, or it would take their end for a failure.
+    // With `all`, awaited children are left for the second pass. A parent must be cancelled before its children, or it
+    // would treat their cancellation as a failure.
     for await (const keys of new Removal(parts, id, ask).empty(({ parent }) => !all || parent?.awaits !== true))
       yield keys.map((key) => ({ key, outcome: true }))
     if (!all) return
@@ -413,7 +417,7 @@ class QueueClient implements Queue {
     checkDuration('olderThanMs', olderThanMs)
     const { id, ask } = await this.#open(steer, options)
     const parts = this.#parts()
-    // Without an age, it must not matter whether this clock is behind those of the workers.
+    // Without `olderThanMs`, every job qualifies, even if this clock is behind the workers' clocks.
     const untilMs = olderThanMs === 0 ? Infinity : parts.member.clock.wallMs() - olderThanMs
     return await new Removal(parts, id, ask).clean(state, untilMs)
   }
@@ -455,7 +459,10 @@ export async function* unfinishedJobs(engine: Engine, id: string): AsyncGenerato
 
 async function* inPages<Item>(items: Iterable<Item> | AsyncIterable<Item>, itemsMax: number): AsyncGenerator<Item[]> {
   const page: Item[] = []
-  for await (const item of items) if (page.push(item) === itemsMax) yield page.splice(0)
+  for await (const item of items) {
+    page.push(item)
+    if (page.length === itemsMax) yield page.splice(0)
+  }
   if (page.length > 0) yield page
 }
 
@@ -464,7 +471,7 @@ function ifUnreadable(error: unknown): CardumenError {
   throw error
 }
 
-/** Fallback for level 4: waits until such an owner knows of a new setting, and no job is left on its way to a worker. */
+/** Fallback for level 4: waits until the queue's owner knows a new setting, and no job is in transit to a worker. */
 async function untilInForce(member: Member, id: string, wait: Parameters<typeof holdQueue>[2]): Promise<void> {
   if ((await workersWithJobs(member.engine, id)).length > 0) await (await holdQueue(member, id, wait))?.release()
 }
@@ -501,7 +508,7 @@ function askAbout<Answer>(
 
 const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-newer')
 
-/** Leaves out what is unlimited. */
+/** Validates the limits, and omits those that are unset or Infinity. */
 function checkedLimits(options: QueueOptions): QueueOptions {
   checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
   const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = options

@@ -1,9 +1,9 @@
 /**
  * Keeps the workers of earlier releases out of a queue, since they execute jobs that they have not claimed.
  *
- * They need the row `queue-owner/ID` for that, so a worker writes it before its first claim. The row gives its writer no
- * role: every worker claims on the condition that it is unchanged, and writes it again if it is gone. It ends with its
- * writer's lease, so an earlier release takes the queue back after a rollback.
+ * Those workers need to own the row `queue-owner/ID`, so a worker of this release takes it before its first claim. The
+ * writer has no special role: every worker claims on the condition that the row is unchanged, and rewrites it if it is
+ * gone. The row expires with its writer's lease, so an earlier release takes the queue back after a rollback.
  */
 import { ownLevel } from '../../../base/version.ts'
 import { asRead, entriesBelow } from '../../../kernel/engine-rows.ts'
@@ -13,7 +13,7 @@ import { encodeRow } from '../../../store/rows.ts'
 import { readWorkerRow } from '../runs/client.ts'
 import { gateValueOf, isGate, ownerKeyOf, queuePrefixOf, workerOfMark } from '../runs/state/queue-rows.ts'
 
-/** Resolves to the condition for claims, or to undefined while such a worker still has jobs. Call it again then. */
+/** Resolves to the condition for claims. Undefined while a worker of an earlier release still has jobs: retry later. */
 export async function closeGate({ engine, address, ownership }: Member, id: string): Promise<Condition | undefined> {
   const key = ownerKeyOf(id)
   const lease = ownership.leaseId
@@ -29,14 +29,15 @@ export async function closeGate({ engine, address, ownership }: Member, id: stri
   }
   const marks = await entriesBelow(engine, queuePrefixOf(id, 'batch'))
   if (marks.length === 0) return asRead(key, row)
-  // An owner learns that it was replaced only from a write, and it writes to grant a hold. It then closes its sessions.
+  // The former owner notices that it was replaced only when it writes, and then closes its sessions. Asking for a hold
+  // makes it write.
   const hold = queuePrefixOf(id, 'hold') + address
   await engine.transact({
     conditions: [{ kind: 'absent', key: hold }],
     then: [{ kind: 'put', key: hold, value: encodeRow({}), lease }],
   })
   for (const { key: mark } of marks) {
-    // A dead worker leaves its batches, and one of this release executes none.
+    // Delete the batches that will never run: their worker is dead, or is of this release.
     const worker = await readWorkerRow(engine, workerOfMark(mark))
     if (worker === undefined || worker.level >= ownLevel)
       await engine.transact({ then: [mark, batchKeyOf(mark)].map((each) => ({ kind: 'delete', key: each })) })
@@ -44,7 +45,7 @@ export async function closeGate({ engine, address, ownership }: Member, id: stri
   return undefined
 }
 
-/** Removes this member's row. @param unless - a key whose row keeps it. */
+/** Removes the gate's row if this member wrote it. @param unless - the row stays if this key exists. */
 export async function openGate({ engine, address }: Member, id: string, unless?: string): Promise<void> {
   const key = ownerKeyOf(id)
   const conditions: Condition[] = [{ kind: 'value', key, equals: gateValueOf(address) }]

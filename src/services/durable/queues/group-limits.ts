@@ -4,8 +4,8 @@
  *     queue-group/ID/"GROUP"   its `QueueGroupLimits`
  *     queue/ID/groups          empty; present once a group has had limits, so that other queues need no listing
  *
- * They have their own rows, because every process that starts may declare the queue again. A change also writes the row
- * `limits` as it is. That fails the claims of the workers that do not know the change, and makes them read it.
+ * Group limits have their own rows, because any process may declare the queue again when it starts. A change also
+ * rewrites the row `limits` with the same value. Claims of workers that missed the change then fail, and they reload.
  */
 import { attempt } from '../../../base/thrown.ts'
 import { entriesOf } from '../../../kernel/engine-rows.ts'
@@ -16,7 +16,7 @@ import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import { settingKeyOf } from '../runs/state/queue-rows.ts'
 import type { QueueGroupLimits, QueueOptions } from '../types.ts'
 
-/** By the group, with its quotes. */
+/** The key is the group as a JSON string, with its quotes. */
 export type LimitsByGroup = ReadonlyMap<string, QueueGroupLimits>
 
 export function groupLimitsPrefixOf(id: string): string {

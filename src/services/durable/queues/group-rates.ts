@@ -3,8 +3,8 @@
  *
  *     queue-rate/ID/"GROUP"    written with each claim of a job of the group, and removed when its period is over
  *
- * A worker reads a group's row when it first has a job of it, and then counts the claims that it sees. The rows are outside
- * the queue's own prefix, which workers watch and `describe` reads.
+ * A worker reads a group's row when it first considers a job of that group, and then counts the claims that it sees.
+ * The rows are outside the queue's own prefix, which workers watch and `describe` reads.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { chunksOf } from '../../../base/chunks.ts'
@@ -53,7 +53,7 @@ export class GroupRates {
     known.starts = withStarts(known.starts, rate, this.#member.clock.now(), 1)
   }
 
-  /** @param groups - that of each job that is claimed. */
+  /** @param groups - the group of each claimed job. */
   writesOf(groups: readonly string[]): Operation[] {
     const { clock } = this.#member
     return [...Map.groupBy(groups, (group) => group)].flatMap(([group, { length }]) => {

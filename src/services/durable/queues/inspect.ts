@@ -1,4 +1,4 @@
-/** What tools may read of queues. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
+/** Reads queues for tools. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
 import type { Address } from '../../../base/identifiers.ts'
 import { signalSource } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -61,13 +61,13 @@ export async function surveyQueue({ engine, clock }: Reader, queue: ListedQueue,
   return {
     ...(await describeQueue(engine, queue, countsOf(listings))),
     id: queue.id,
-    /** The counts of these states are lower bounds; with `ready`, so is the oldest wait. */
+    /** The counts of these states are lower bounds. If `ready` is among them, so is `oldestWaitMs`. */
     cutStates: states.filter((_, index) => listings[index]?.more === true),
     oldestWaitMs: sinceMs === Infinity ? undefined : Math.max(0, clock.wallMs() - sinceMs),
   }
 }
 
-/** Whether a job runs or ends in this time. Returns as soon as a change shows that. */
+/** Whether a job runs or ends within `ms`. Returns as soon as the watch shows such a job. */
 export async function startsJobWithin(member: Reader, queue: ListedQueue, ms: number): Promise<boolean> {
   const ready = queuePrefixOf(queue.id, 'ready')
   const running = queuePrefixOf(queue.id, 'running')
@@ -85,14 +85,18 @@ export async function startsJobWithin(member: Reader, queue: ListedQueue, ms: nu
   return (isInTime && (await changed)) || (await surveyQueue(member, queue, 1)).running > 0
 }
 
-/** The first jobs of the next groups after a listing, and then of each later priority and module, which may be starving. */
+/**
+ * Samples the jobs beyond a truncated listing, which may be starving: the first job of each of the next groups, and
+ * then the first job of each of the next lanes.
+ */
 async function laterHeadsOf(engine: Engine, id: string, { entries, more }: Listing): Promise<Entry[]> {
   const prefix = queuePrefixOf(id, 'ready')
   const heads: Entry[] = []
-  for (let last = more ? entries.at(-1) : undefined; last !== undefined && heads.length < 2 * groupHeadsMax; ) {
+  let last = more ? entries.at(-1) : undefined
+  while (last !== undefined && heads.length < 2 * groupHeadsMax) {
     const { groupPrefix, lanePrefix } = parseReadyKey(last.key)
     const after = beyond(heads.length < groupHeadsMax ? groupPrefix : lanePrefix)
-    ;[last] = (await engine.list(prefix, { after, entriesMax: 1 })).entries
+    last = (await engine.list(prefix, { after, entriesMax: 1 })).entries[0]
     if (last !== undefined) heads.push(last)
   }
   return heads
@@ -125,7 +129,7 @@ export async function readQueueLevels(member: Member): Promise<readonly QueueLev
   )
 }
 
-/** For a large queue for which no worker answers, these are lower bounds. */
+/** The counts are lower bounds if the queue is large and no worker answers. */
 async function countJobs(member: Member, id: string): Promise<QueueCounts> {
   const list = (state?: keyof QueueCounts): Promise<Listing> =>
     member.engine.list(queuePrefixOf(id, state), { entriesMax: levelRowsMax })
@@ -143,7 +147,7 @@ function countsOf(listings: readonly Pick<Listing, 'entries'>[]): QueueCounts {
 
 export const queueTable = tableById(registryPrefix)
 
-/** Tells by a queue's id whether the member has code that is not limited to other queues. */
+/** Returns a function that tells, by a queue's id, whether the member has any code that may take the queue's jobs. */
 export async function queuesServedBy(engine: Engine, member: Address): Promise<(id: string) => boolean> {
   const { modules = [], limits = {} } = (await readWorkerRow(engine, member)) ?? {}
   return (id) => modules.some((module) => limits[module]?.queues?.includes(id) !== false)

@@ -1,6 +1,6 @@
 /**
- * What a worker knows of the ready runs of one module and priority in one queue: the first runs of each group, with the
- * groups in the order of their turns.
+ * A worker's view of the ready runs of one module and priority in one queue. It has the first runs of each group, with
+ * the groups in round-robin order.
  *
  * A lane takes changes from the watch, and asks for pages where it does not know enough. Its memory does not grow with the
  * backlog. The caller must apply no change while a page is being read; changes that the page already reflects do no harm.
@@ -11,7 +11,7 @@ import type { Listing } from '../../../platform/engine.ts'
 import type { StoredRun } from '../runs/client.ts'
 import { parseReadyKey, type ReadyKey } from './rows.ts'
 
-/** Beyond this number of runs, a change no longer makes a group's line longer. */
+/** When a lane holds this many runs, changes from the watch no longer lengthen a group's list. */
 export const runsMax = 4_096
 /** Beyond this number of groups, some are forgotten until the next pass over the index. */
 export const groupsMax = 16_384
@@ -22,13 +22,13 @@ const pageEntriesMax = 512
 /** A ready run, known by its index row. */
 export interface ReadyRun extends ReadyKey {
   readonly seenAtMs: number
-  /** The time at which it was first next in line at this worker. */
+  /** The time at which this worker first considered claiming the run. */
   reachedAtMs?: number
-  /** This worker cannot take it, and leaves room for it in the queue's limits until this time. */
+  /** This worker cannot take the run, and leaves room for it in the queue's limits until this time. */
   roomUntilMs?: number
-  /** This worker cannot execute it now, and looks again at this time. */
+  /** This worker cannot execute the run now, and tries again at this time. */
   notBeforeMs?: number
-  /** Its own row, once that has been asked for. It may be out of date, which fails the claim. */
+  /** The run's row, once it has been requested. If the row is out of date, the claim fails. */
   stored?: Promise<StoredRun | undefined> | undefined
 }
 
@@ -52,7 +52,7 @@ export class Lane {
   readonly prefix: string
   readonly module: string
   readonly priority: number
-  /** The turns go to the groups that a page has brought, then to those that are still unread, and then to the others. */
+  /** Groups take turns in this order: `#scanned`, which came from pages, then the unread groups, then `#others`. */
   readonly #scanned = new Map<string, Line>()
   #unreadAfter: string | undefined
   readonly #others = new Map<string, Line>()
@@ -61,7 +61,7 @@ export class Lane {
   #hasForgottenGroups = false
 
   /**
-   * @param start - `empty` if the watch will report all of its runs.
+   * @param start - `empty` if the watch will report all runs of the lane.
    * @param capacity - takes the place of `runsMax` in a queue with many lanes.
    */
   constructor({ lanePrefix, module, priority }: ReadyKey, start: 'empty' | 'unread', capacity = (): number => runsMax) {
@@ -80,7 +80,7 @@ export class Lane {
     return this.#scanned.size + this.#others.size
   }
 
-  /** Yields the runs in the order in which they should start. What follows a request may be out of order. */
+  /** Yields the runs in the order in which they should start. Runs after a `PageRequest` may be out of order. */
   *inOrder(admits: (group: string) => boolean): Generator<ReadyRun | PageRequest> {
     let round: Iterable<Line | PageRequest> = this.#firstRound()
     for (let depth = 0; ; depth++) {
@@ -121,7 +121,7 @@ export class Lane {
     this.#insert(line, ready, nowMs)
   }
 
-  /** Ends the turn of the run's group, whichever worker has taken it. Returns whether the run was known. */
+  /** Removes a run that any worker has claimed, and ends its group's turn. Returns whether the run was known. */
   remove(indexKey: string): boolean {
     const run = this.#runs.get(indexKey)
     const line = run && this.#lineOf(run.group)
@@ -137,7 +137,7 @@ export class Lane {
     return true
   }
 
-  /** Has the group's runs read again. The group keeps its turn. */
+  /** Forgets the group's runs, so that they are read again. The group keeps its turn. */
   invalidate(group: string): void {
     const line = this.#lineOf(group)
     if (line === undefined) return

@@ -2,7 +2,7 @@
 import { Lane, runsMax } from './lane.ts'
 import type { ReadyKey } from './rows.ts'
 
-/** More lanes than this share the memory that these would have. */
+/** However many lanes a queue has, they share the capacity of this many full lanes. */
 const fullLanesMax = 4
 
 export class Lanes {
@@ -26,7 +26,7 @@ export class Lanes {
     return this.#byPrefix.get(prefix)
   }
 
-  /** Returns the run's lane, which it creates if there is none. */
+  /** Returns the run's lane, creating it if necessary. */
   open(ready: ReadyKey, start: 'empty' | 'unread'): Lane {
     const known = this.get(ready.lanePrefix)
     if (known !== undefined) return known

@@ -1,8 +1,8 @@
 /**
- * The limits of one queue, and what counts against them, as a worker knows it. It turns them into conditions of a claim.
+ * A worker's view of one queue's limits and their current use, from which it builds the conditions of a claim.
  *
- * Every claim in a queue with limits writes the row `starts`, on the condition that this row is as the worker has last seen
- * it. So a claim succeeds only if its worker has seen all earlier claims. Any other change can only make room.
+ * Every claim in a queue with limits writes the row `starts`, on the condition that the row is unchanged since the
+ * worker last saw it. So a claim succeeds only if its worker has seen all earlier claims. Other changes only make room.
  *
  * A worker dates the starts that it sees by its own monotonic clock, so rates do not depend on the clocks of others. It
  * reads the stored times only when it begins to follow the queue or a group.
@@ -65,7 +65,7 @@ export class QueueLimits {
   readonly groupRates: GroupRates
   readonly groupPeriodMs: number | undefined
   readonly startsKey: string
-  /** By the monotonic clock. */
+  /** The queue's recent starts, timed by the monotonic clock. */
   starts: RecentStarts = []
   readonly #groups: LimitsByGroup
   readonly #clock: Clock
@@ -85,7 +85,7 @@ export class QueueLimits {
     const groups: LimitsByGroup = settings.length < rows.length ? await readGroupLimits(engine, id) : new Map()
     const limits = new QueueLimits(member, id, gate, settings, groups)
     if (!limits.isLimited || limits.isStopped) return limits
-    // In this order, no job that holds a slot is missed, unless a later claim shows it.
+    // Read `starts` first: a job that the listings miss was claimed later, so the watch will report it.
     const { entries, revision } = await engine.list(limits.startsKey, { entriesMax: 1 })
     for (const holders of [limits.running, limits.kept])
       for await (const { key } of entriesOf(engine, holders.prefix)) holders.apply({ kind: 'put', key })
@@ -124,12 +124,12 @@ export class QueueLimits {
     return group === ungrouped ? undefined : (this.#groups.get(group)?.rate ?? this.options.ratePerGroup)
   }
 
-  /** The watch has yet to report a claim, so the next one would fail. */
+  /** Whether the watch has yet to report a known claim. Until it does, another claim would fail. */
   get isBehind(): boolean {
     return this.#awaitedRevision > (this.#startsRevision ?? 0)
   }
 
-  /** @param revision - that of the row `starts`, as a claim has left or found it. */
+  /** @param revision - the revision of the row `starts` that a claim wrote or found. */
   onClaimSeen(revision: number): void {
     this.#awaitedRevision = revision
   }
@@ -167,7 +167,7 @@ export class QueueLimits {
     return false
   }
 
-  /** The part of the queue in the transaction that claims these jobs. If it fails, it reads the row `starts`. */
+  /** The queue's conditions and writes for a claim of these jobs. A claim that fails reads the row `starts`. */
   transactionFor(jobs: readonly ReadyKey[]): Transaction {
     if (!this.isLimited) return { conditions: this.#settings, then: [] }
     const { rate } = this.options
@@ -187,7 +187,7 @@ export class Budget {
   growsAtMs = Infinity
   readonly #limits: QueueLimits | undefined
   readonly #nowMs: number
-  /** By group. The empty text stands for the whole queue, since a group has quotes. */
+  /** The jobs chosen so far, by group. The key '' stands for the whole queue; a group's key always has quotes. */
   readonly #taken = { new: new Counters(), kept: new Counters() }
   #lentSlots = 0
 
@@ -228,7 +228,7 @@ export class Budget {
     const added = this.#taken.new.of(scope)
     const executing = running + added + this.#taken.kept.of(scope)
     if (kind === 'kept') return executing
-    // With `keepSlot`, a running job is also among the kept ones. Without it, those are the interrupted jobs.
+    // With `keepSlot`, `kept` includes the running jobs. Without it, `kept` counts only interrupted jobs.
     return this.#limits?.options.keepSlot === true ? Math.max(executing, kept + added) : running + kept + added
   }
 
@@ -242,7 +242,7 @@ export class Budget {
 
 export type JobKind = 'new' | 'kept'
 
-/** A change of one of these rows outdates a `QueueLimits`. */
+/** A `QueueLimits` must be read again when one of these rows changes. */
 export function settingKeysOf(id: string): string[] {
   return (['limits', 'paused', 'emptying'] as const).map((name) => settingKeyOf(id, name))
 }

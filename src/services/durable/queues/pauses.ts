@@ -1,4 +1,4 @@
-/** Stores the pause of a queue. Of several pauses the longest counts, and a worker ends it. */
+/** Stores the pause of a queue. If pauses overlap, the latest end wins. A worker ends a timed pause (`upkeep.ts`). */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkDuration, checkNumber } from '../../../base/options.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
@@ -10,7 +10,7 @@ import { pauseOf, settingKeyOf } from './rows.ts'
 
 /** The latest time that a `Date` can hold. */
 const timeMsMax = 8.64e15
-/** The pauses that are being stored. A 429 hits many jobs at once, and one write can then serve them all. */
+/** The pauses being stored. An HTTP 429 makes many jobs pause their queue at once, and one write can serve them all. */
 const pending = new WeakMap<Engine, Set<{ readonly id: string; readonly untilMs: number }>>()
 
 /** Infinity for a pause without an end. @throws CardumenError `option-invalid`. */
@@ -31,7 +31,8 @@ export async function storePause(engine: Engine, id: string, untilMs: number, gu
   }
   const own = { id, untilMs }
   const pauses = pending.get(engine) ?? new Set()
-  pending.set(engine, pauses.add(own))
+  pauses.add(own)
+  pending.set(engine, pauses)
   try {
     for (;;) {
       const stored = await engine.get(key)

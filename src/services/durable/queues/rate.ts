@@ -1,6 +1,6 @@
 /**
- * A limit on the starts within any period of a given length. The log of starts stays short because those of one slice of
- * the period count as if all had been at the time of the last, which errs on the slow side.
+ * Limits the number of starts in a sliding window. To keep the log short, the starts within one slice of the window are
+ * merged and get the time of the latest. This can delay a start, but never exceeds the rate.
  */
 import { attempt } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
@@ -33,7 +33,7 @@ export function withStarts(starts: RecentStarts, rate: Rate, nowMs: number, coun
     : [...kept, [nowMs, count]]
 }
 
-/** Reads stored starts into the monotonic clock. A row that cannot be read is written again with the next start. */
+/** Converts stored starts to the monotonic clock. An unreadable row counts as empty; the next start rewrites it. */
 export function startsIn(row: Row | undefined, clock: Clock): RecentStarts {
   return (row && attempt(() => onOtherClock(decodeRow(row) as RecentStarts, clock.wallMs(), clock.now()))) ?? []
 }
@@ -42,7 +42,7 @@ export function putStarts(key: string, starts: RecentStarts, clock: Clock): Oper
   return { kind: 'put', key, value: encodeRow(onOtherClock(starts, clock.now(), clock.wallMs())) }
 }
 
-/** Converts between two clocks, given what each shows now. A start in the future, after a clock was set back, is now. */
+/** Converts between two clocks, given their current times. A start that lies in the future counts as happening now. */
 function onOtherClock(starts: RecentStarts, fromMs: number, toMs: number): RecentStarts {
   return starts.map(([atMs, count]) => [toMs - Math.max(0, fromMs - atMs), count])
 }

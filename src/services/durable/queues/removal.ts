@@ -37,9 +37,9 @@ import { runOfJobKey } from './rows.ts'
 
 /** A row may be a segment with 64 KiB of inputs. */
 const rowsPerPage = 256
-/** Each job may have a log or a journal to delete, also in a segment. */
+/** Purges are bounded by jobs, not rows: even a job in a segment may have a log or a journal to delete. */
 const jobsPerPurge = 1_000
-/** An owner of 0.2.1 ends a hold after 10 s, so a page does not begin under one that is older than this. */
+/** An owner of 0.2.1 ends a hold after 10 s, so a hold older than this is renewed before the next page. */
 const holdAgeMsMax = 2_000
 
 interface Parts {
@@ -60,7 +60,7 @@ export class Removal {
     this.#ask = ask
   }
 
-  /** Cancels the chosen ones among the jobs that were queued when it began, and yields their keys. No job begins meanwhile. */
+  /** Cancels the chosen jobs that were queued before this call, and yields their keys. No job begins meanwhile. */
   async *empty(isChosen: (row: RunRow) => boolean): AsyncGenerator<readonly string[]> {
     const { engine, clock, ownership } = this.#parts.member
     const mark = settingKeyOf(this.#id, 'emptying')
@@ -100,7 +100,7 @@ export class Removal {
     }
   }
 
-  /** Deletes those of the jobs that are queued, stopped or have ended. Resolves to their number. */
+  /** Deletes the given jobs if they are queued, stopped or ended. Resolves to the number deleted. */
   async remove(keys: ReadonlySet<string>): Promise<number> {
     const { engine, clock } = this.#parts.member
     const mustEnd = (row: RunRow): boolean => this.#isOwn(row) && (isQueued(row) || row.state.kind === 'stopped')
@@ -150,7 +150,10 @@ export class Removal {
     return queueOf(row) === this.#id
   }
 
-  /** An index row without a run was just merged or unpacked, unless it is still there: its run is damaged then. */
+  /**
+   * Reads the runs of index rows. If a run is missing and its index row is gone too, it was just merged or unpacked,
+   * which sets `isAnyMoved`. If the index row remains, the run is damaged.
+   */
   async #runsOf(entries: readonly Entry[]): Promise<{ runs: StoredRun[]; isAnyMoved: boolean }> {
     const { engine } = this.#parts.member
     const jobKeys = entries.map(({ key }) => key)
@@ -161,7 +164,7 @@ export class Removal {
     return { runs: runs.filter(({ row }) => this.#isOwn(row)), isAnyMoved }
   }
 
-  /** A hold does not wait for a worker that is blocked, so the jobs that it has count as running. */
+  /** A hold does not wait for a blocked worker, so that worker's jobs count as running. */
   async #queuedAmong(runs: readonly StoredRun[]): Promise<StoredRun[]> {
     const { engine } = this.#parts.member
     const queued = runs.filter(({ row }) => isQueued(row))
@@ -200,7 +203,7 @@ export class Removal {
     this.#heldAtMs = member.clock.now()
   }
 
-  /** Does not wait, since the caller may have given up on an absent engine. Its later writes come after this one. */
+  /** Does not wait, since the caller may have given up during an outage. Later writes still follow the release. */
   #release(): void {
     void this.#hold?.release()
     this.#hold = undefined

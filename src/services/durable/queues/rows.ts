@@ -56,11 +56,11 @@ export interface ReadyKey {
   readonly groupPrefix: string
   readonly module: string
   readonly priority: number
-  /** With its quotes. */
+  /** The group as a JSON string, with its quotes. */
   readonly group: string
   /** The run's own key. */
   readonly key: string
-  /** Decides to which worker the run falls. Jobs that are added together have consecutive numbers. */
+  /** Selects the run's preferred worker (`choice.ts`). Jobs that are added together have consecutive numbers. */
   readonly number: number
 }
 
@@ -105,13 +105,13 @@ export function pauseOf(row: Row): { readonly untilMs: number; readonly value: U
   return { untilMs: attempt(() => (decodeRow(row) as { untilMs?: number }).untilMs) ?? Infinity, value: row.value }
 }
 
-/** Since when the job of a ready index row has waited to start. */
+/** The time at which the job of a ready index row became ready. */
 export function readySinceMs(jobKey: string): number {
   const start = jobKey.lastIndexOf('/', jobKey.length - runOfJobKey(jobKey).length - 2) + 1
   return Number(jobKey.slice(start, start + sortableDigits))
 }
 
-/** The index rows of the jobs that are still ready, of a ready segment that has been unpacked. */
+/** Given the index key of an unpacked ready segment, finds the index rows of its jobs that are still ready. */
 async function unpackedRowsOf(engine: Engine, segment: string): Promise<Entry[]> {
   const { prefix, after } = positionOf(segment)
   // Other members may have added jobs in the same millisecond.
@@ -127,13 +127,13 @@ export async function runsOfJobKey(engine: Engine, jobKey: string): Promise<read
   if (drawn !== undefined) return drawn
   const segment = await readRun(engine, key).catch(unlessUnreadable)
   if (segment !== undefined) return keysOfJobs(segment)
-  // Waiting jobs have no positions, so these are all that are due in the same millisecond.
+  // Waiting jobs have no positions, so a waiting segment yields all jobs that are due in the same millisecond.
   const isReady = jobKey.split('/', 3)[2] === 'ready'
   const rows = await (isReady ? unpackedRowsOf(engine, jobKey) : entriesBelow(engine, jobKey.slice(0, -key.length)))
   return rows.flatMap((row) => (jobCountAt(row.key) === 1 ? runOfJobKey(row.key) : []))
 }
 
-/** The keys of the jobs in an index. Its pages overlap, since a merge by 0.2.1 can move a job before the end of the last one. */
+/** The keys of the jobs in an index. Pages overlap, since a merge by 0.2.1 can move a job back into the previous page. */
 export async function* runsUnder(engine: Engine, prefix: string, entriesMax = 1_000): AsyncGenerator<string> {
   let seen = new Set<string>()
   for (let after: string | undefined = prefix; after !== undefined; ) {
@@ -146,16 +146,17 @@ export async function* runsUnder(engine: Engine, prefix: string, entriesMax = 1_
 }
 
 /**
- * Yields the rows of all queues by their ids, with one read for each page. It skips the remaining rows of the queue in which a
- * page ends, `cutId`. So small queues share a read, and a large one takes at most one.
- * @param ids - it reads the queues after the first of these, up to the last; `count` is about their number.
+ * Yields the rows of all queues, grouped by id, with one read per page. `cutId` is the queue in which a page ends; its
+ * remaining rows are skipped. So small queues share a read, and a large queue takes at most one.
+ * @param ids - the range of queues, from `after` (exclusive) to `last`. `count` estimates how many queues it has.
  */
 export async function* pagesOfQueues(
   engine: Engine,
   ids: { readonly after?: string | undefined; readonly last?: string | undefined; readonly count: number },
 ): AsyncGenerator<{ readonly byId: ReadonlyMap<string, readonly Entry[]>; readonly cutId: string | undefined }> {
   const after = ids.after === undefined ? '' : beyond(queuePrefixOf(ids.after))
-  for (let range = { after, entriesMax: Math.min(pageRowsMax, 2 * ids.count) }; ; ) {
+  let range = { after, entriesMax: Math.min(pageRowsMax, 2 * ids.count) }
+  for (;;) {
     const { entries, more } = await engine.list('queue/', range)
     const byId = Map.groupBy(entries, ({ key }) => key.split('/', 2)[1] ?? '')
     const cutId = more ? [...byId.keys()].at(-1) : undefined
@@ -171,7 +172,7 @@ export async function unpackRow(engine: Engine, jobKey: string): Promise<void> {
   if (result?.succeeded !== true) await repairJobRows(engine, [jobKey])
 }
 
-/** Takes those of a queue's index rows out that lead to no job. A spurious call is harmless. */
+/** Removes the given index rows if they lead to no job. A spurious call is harmless. */
 export function repairJobRows(engine: Engine, jobKeys: readonly string[]): Promise<number> {
   return repairIndexRows(engine, jobKeys.map(runOfJobKey), jobKeys)
 }

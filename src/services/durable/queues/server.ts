@@ -1,7 +1,7 @@
 /**
  * Finds work for this member's free slots. It follows the ready runs of all queues, and lets the queues take turns.
  *
- * The runs without a queue are in an implicit one. Nothing here reads or watches until this member has code for runs.
+ * Runs without a queue share an implicit queue. Nothing here reads or watches until this member has code for runs.
  */
 import { type Revision, revision } from '../../../base/identifiers.ts'
 import { signalSource } from '../../../base/signal.ts'
@@ -81,7 +81,7 @@ export class QueueServer {
     const { signal } = this.#closing
     const { rows, from } = await firstRowsOf(engine, prefix)
     if (signal.aborted) return
-    // An earlier watch has failed, so changes may have been missed.
+    // If an earlier watch has failed, changes may have been missed, so its queues are rebuilt.
     for (const id of this.#queues.keys()) if ((id === undefined) === (prefix === readyPrefix)) this.#forget(id)
     for (const row of rows) {
       const { claimer, upkeep } = this.#queueOf(queueIdIn(row.key))
@@ -121,7 +121,7 @@ export class QueueServer {
     if (this.#turns.has(claimer)) this.#turns = new Set([claimer, ...this.#turns])
   }
 
-  /** Waits for the other changes that have arrived with this one. */
+  /** Defers `#deal`, so that changes that arrive together are handled together. */
   #dealSoon(): void {
     if (this.#isDealDue || this.#turns.size === 0) return
     this.#isDealDue = true
@@ -131,7 +131,7 @@ export class QueueServer {
     })
   }
 
-  /** Deals within this turn of the event loop, so that a claim shares a commit with the outcome that has freed its slot. */
+  /** Calls `#deal` in a microtask, so that a claim shares a commit with the outcome that freed its slot. */
   #onRoom(): void {
     if (this.#hasNewRoom || this.#turns.size === 0) return
     this.#hasNewRoom = true
@@ -141,7 +141,7 @@ export class QueueServer {
     })
   }
 
-  /** Deals out the free slots, one to each queue in turn. */
+  /** Distributes the free slots, one to each queue in turn. */
   #deal(): void {
     if (this.#parts.member.endError !== undefined) return
     const round = new Map(Array.from(this.#turns, (claimer) => [claimer, claimer.turns()]))
@@ -164,7 +164,8 @@ async function firstRowsOf(engine: Engine, prefix: string): Promise<{ rows: Entr
   const rows: Entry[] = []
   let from: Revision | undefined
   let part = ''
-  for (let after = prefix; ; after = part.endsWith('/') ? beyond(part) : part) {
+  let after = prefix
+  for (;;) {
     const page = await engine.list(prefix, { after, entriesMax: scanEntries })
     from ??= revision(page.revision + 1)
     for (const entry of page.entries) {
@@ -176,5 +177,6 @@ async function firstRowsOf(engine: Engine, prefix: string): Promise<{ rows: Entr
       part = next
     }
     if (!page.more) return { rows, from }
+    after = part.endsWith('/') ? beyond(part) : part
   }
 }

@@ -22,7 +22,7 @@ import { registryPrefix, settingKeyOf } from './rows.ts'
 /** A queue that has grown by this many rows gets a tally before any question, while its scan is still short. */
 const grownRowsMin = 2_000
 const answerWaitMs = 1_000
-/** An outdated member does not mark an index row that it writes again, so that row counts twice until the next scan. */
+/** An outdated member does not mark the index rows that it rewrites, so they count twice until the next scan. */
 const rescanMs = 600_000
 
 type Counts = Record<keyof QueueCounts, number>
@@ -37,11 +37,11 @@ interface Answer {
 interface Scan {
   readonly beganAtMs: number
   readonly counts: Counts
-  /** The pages that the watch has not passed. They already reflect its changes. The last page has no `through`. */
+  /** The pages read at revisions that the watch has not passed yet. The last page has no `through`. */
   readonly ahead: { readonly revision: number; readonly through: string | undefined }[]
-  /** Changes apply to the keys up to this one, or to all if it is undefined. */
+  /** Changes apply to keys up to and including this key, or to all keys if it is undefined. */
   through: string | undefined
-  /** The changes that wait for the page that is being read. Undefined after the last page. */
+  /** The changes buffered while a page is being read. Undefined after the last page. */
   held: WatchBatch[] | undefined
 }
 
@@ -118,7 +118,8 @@ export class Tally {
     this.#scan = { beganAtMs, counts: noJobs(), ahead: [], through: '', held: [] }
     this.#grownRows = 0
     this.#read(this.#scan).catch((error: unknown) => {
-      this.#scan = this.#askedAt = undefined
+      this.#scan = undefined
+      this.#askedAt = undefined
       this.#parts.member.background.report('count the jobs of a queue', error, engineOutage)
     })
   }
@@ -152,7 +153,7 @@ export class Tally {
   }
 }
 
-/** Applies the changes of those keys whose page was read before them. Later pages reflect the others. */
+/** Applies a change only if its key's page was read before the change. A page read later already reflects it. */
 function apply(scan: Scan, batch: WatchBatch): void {
   while ((scan.ahead[0]?.revision ?? Infinity) < batch.revision) scan.through = scan.ahead.shift()?.through
   for (const change of batch.changes) {

@@ -1,8 +1,8 @@
 /**
- * What a queue needs besides claims: it wakes the jobs that are due, ends a pause in time, frees the slots of damaged jobs,
- * and answers questions for the numbers of jobs.
+ * The background work of a queue: wakes the jobs that are due, ends a timed pause, frees the slots of damaged jobs, and
+ * answers requests for job counts.
  *
- * Every worker does this, with conditional writes, so none waits for another. The one to which the queue falls goes first.
+ * Every worker does this, with conditional writes, so no worker depends on another. The preferred worker goes first.
  */
 import { ignoreStop, reportAs } from '../../../base/background-errors.ts'
 import { chunksOf } from '../../../base/chunks.ts'
@@ -30,7 +30,7 @@ const tickMs = 10_000
 /** A queue without jobs is forgotten this long after its last change. */
 const idleMs = 15_000
 const groupSweepMsMin = 60_000
-/** The wall clock may jump while a queue is paused until a time. */
+/** A timed pause checks the wall clock this often, since that clock may jump. */
 const wallClockTrustedMs = 1_000
 const slotsCheckedMax = 64
 
@@ -47,7 +47,7 @@ export class QueueUpkeep {
   #pause: SignalSource | undefined
   #changedAtMs: number
   #sweptAtMs: number
-  /** The longest period of a group's rate, once the queue has been seen with one. */
+  /** The longest period of any group's rate. Undefined until this worker has seen such a rate. */
   #groupPeriodMs: number | undefined
 
   constructor(parts: ClaimerParts, id: string, claimer: Claimer, onIdle: () => void) {
@@ -130,13 +130,13 @@ export class QueueUpkeep {
     }
     onIdle()
     await this.#sweepGroupStarts().catch(onError)
-    // Jobs can reach a queue that was destroyed, which must leave no row.
+    // Jobs can still reach a destroyed queue. Remove the gate that their claims wrote, so that no row is left.
     if (this.#claimer.limits !== undefined) await openGate(member, this.#id, registryPrefix + this.#id).catch(onError)
   }
 
   get #isIdle(): boolean {
     const quietMs = this.#parts.member.clock.now() - this.#changedAtMs
-    // A tally of failed jobs would take another scan.
+    // A queue with failed jobs is kept, since rebuilding its tally would take another scan.
     const hasWork = this.#due.hasEntries || this.#pause !== undefined || (this.#tally?.failedCount ?? 0) > 0
     return this.#claimer.isIdle && !hasWork && quietMs >= idleMs + (this.#groupPeriodMs ?? 0)
   }
@@ -148,7 +148,7 @@ export class QueueUpkeep {
     const id = this.#id
     if (clock.now() - this.#sweptAtMs >= Math.max(groupSweepMsMin, this.#groupPeriodMs ?? 0))
       await this.#sweepGroupStarts()
-    // Fallback for level 4: its workers get the queue if only they can execute some of its jobs.
+    // Fallback for level 4: workers of that level get the queue if only they can execute some of its jobs.
     const isLeftToThem = (module: string): boolean => workers.of(module, id).some(({ level }) => level < ownLevel)
     if (lanes.modules.some(isLeftToThem)) await openGate(member, id)
     if (limits === undefined || lanes.size === 0) return
