@@ -9,8 +9,8 @@ import type { RetentionByOutcome } from '../../platform/run-retention.ts'
 import type { Callable, Items, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
 
 /**
- * These limit how long the caller waits. They never affect the run. Within that time, a call waits for an engine that is
- * away. A full disk is reported at once.
+ * These options limit how long the caller waits. They never affect the run. Within that time, a call waits for an
+ * engine that is unavailable. A full disk is reported at once.
  */
 export interface RunCallOptions {
   readonly signal?: Signal | undefined
@@ -89,13 +89,13 @@ export interface Debounce {
   readonly key: string
   /** The run is due this long after the last start. */
   readonly periodMs: number
-  /** But no later than this long after the first. Default Infinity. */
+  /** The run is due at most this long after the first start. Default Infinity. */
   readonly maxWaitMs?: number | undefined
 }
 
 /** The options of `RunHandle.fork`. */
 export interface ForkOptions extends RunCallOptions {
-  /** The key of the new run. The same fork with the same key twice is one run. Default: a new key. */
+  /** The key of the new run. Repeating a fork with the same key returns the same run. Default: a new key. */
   readonly key?: string | undefined
   /** Which of the steps with that name, counted from 1. Default 1. */
   readonly occurrence?: number | undefined
@@ -310,7 +310,10 @@ export interface RunSearchPage {
   readonly runs: readonly RunSummary[]
   /** How many runs this call has read so far. */
   readonly scanned: number
-  /** Set once some of those could not be searched: their arguments or errors are over 64 KiB, or their rows cannot be read. */
+  /**
+   * Counts the runs that could not be searched: their arguments or errors are over 64 KiB, or their rows are
+   * unreadable.
+   */
   readonly skipped?: { readonly large: number; readonly unreadable: number }
   /** In a scan of ended runs, the end of the last one that was read. */
   readonly reachedMs: number | undefined
@@ -322,7 +325,7 @@ export interface RunSearchPage {
 export type RunState = (typeof runStates)[number]
 export const runStates = ['ready', 'running', 'waiting', 'stopped', 'done', 'failed', 'cancelled'] as const
 
-/** Times are milliseconds since 1970. */
+/** A run as listings show it. Times are milliseconds since 1970. */
 export interface RunSummary {
   readonly key: string
   /** Its path in the project, or its URL if it lies outside. */
@@ -353,17 +356,17 @@ export interface RunSummary {
   readonly failure?: string
   /** Set while a step, or else the whole run, has failed and has attempts left. `failure` is the last error, in one line. */
   readonly retrying?: { readonly step?: string; readonly failures: number; readonly failure: string }
-  /** Set if the problem is that of a run which this one awaits, directly or through others: the key of that run. */
+  /** The key of the run that has the `problem`, if this run only awaits it, directly or through others. */
   readonly stuckChild?: string
 }
 
-/** In place of a value over 64 KiB there is a text with its size and digest. */
+/** What `RunHandle.describe` reports. A value over 64 KiB is replaced by a text with its size and digest. */
 export interface RunDescription extends RunSummary {
   /** The list of arguments. */
   readonly input: unknown
   /** Set if its key may be used more than once. Its offsets count from this number instead of 0. */
   readonly instance?: number
-  /** How often it has gone on with `step.continueAs`, and the latest such call. `steps` are those of that call. */
+  /** How often the run has called `step.continueAs`, and the latest such call. `steps` lists only the steps since. */
   readonly continued?: { readonly count: number; readonly functionName: string; readonly input: unknown }
   readonly result?: unknown
   /** What it has last given to `reportProgress`. While it runs, this is up to a second old. */
@@ -409,7 +412,7 @@ export interface QueueOptions {
   readonly perGroup?: number | undefined
   /** At most `calls` jobs are started within any `perMs` milliseconds. */
   readonly rate?: { readonly calls: number; readonly perMs: number } | undefined
-  /** The same for each group. Does not apply to jobs without a group. */
+  /** Like `rate`, for each group. Does not apply to jobs without a group. */
   readonly ratePerGroup?: { readonly calls: number; readonly perMs: number } | undefined
   /**
    * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps, waits or backs off.
@@ -420,7 +423,7 @@ export interface QueueOptions {
   readonly keepSlot?: boolean | undefined
 }
 
-/** The limits of one group of a queue. For a limit that is left out, that of the queue applies. */
+/** The limits of one group of a queue. Where a limit is left out, the queue's limit applies. */
 export interface QueueGroupLimits {
   /** Takes the place of `perGroup`. May be Infinity. */
   readonly concurrency?: number | undefined
@@ -493,7 +496,7 @@ export interface QueueCleanOptions extends RunCallOptions {
   readonly olderThanMs?: number | undefined
 }
 
-/** In methods that read many jobs, `timeoutMs` applies to each page. */
+/** A queue of durable runs. In methods that read many jobs, `timeoutMs` applies to each page. */
 export interface Queue {
   /** Starts no more jobs. Running jobs continue, and new ones can be added. It never shortens an earlier pause. */
   pause(options?: QueuePauseOptions): Promise<void>
@@ -573,7 +576,7 @@ export interface Startable<Function extends Callable> {
 export interface EventsOptions {
   /**
    * Continues after this offset. The text of a `Last-Event-ID` header will do. Default: from the oldest that is kept.
-   * An offset that is not one of the run that has the key now is refused with `option-invalid`.
+   * An offset that does not belong to the key's current run is refused with `option-invalid`.
    */
   readonly after?: number | string | null | undefined
   /** Without `after`, begins this many offsets before the end. With 0 it yields only new events. */
@@ -601,12 +604,12 @@ export interface LogsOptions extends Pick<EventsOptions, 'after' | 'follow' | 's
 
 /** A value that a run has emitted, or the notice that a step begins again: forget the earlier events with its `step`. */
 export type RunEvent<Value = unknown> = {
-  /** Grows from one to the next, but a child's event repeats the one before it. Pass the last as `after` to continue. */
+  /** Grows with each event, but a child's event repeats the previous offset. Pass the last as `after` to continue. */
   readonly offset: number
   /** Tells the step from all others of the run: `ask`, or `ask#2` for the second of that name. Empty before the first step. */
   readonly step: string
   readonly atMs: number
-  /** Set on a reader's first event if older ones that it asked for are no longer kept: how many, with those that were dropped. */
+  /** On a reader's first event: how many of the requested events are no longer kept, including dropped events. */
   readonly missed?: number
   /** The key of the child that has emitted it. `step` then begins with this key and a slash. */
   readonly child?: string

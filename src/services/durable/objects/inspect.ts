@@ -47,7 +47,7 @@ export interface ObjectSummary extends Partial<ObjectActivity> {
   readonly version: number
   readonly sizeBytes: number
   readonly alarms: Alarms
-  /** Undefined while it is asleep. */
+  /** Undefined while the object is asleep. */
   readonly owner: string | undefined
   readonly problem: string | undefined
 }

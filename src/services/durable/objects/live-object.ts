@@ -23,7 +23,7 @@ import { nextAlarmOf } from './rows.ts'
 import { tooManyWait, type WaitingCalls } from './waiting-calls.ts'
 
 export const timeLimitMsDefault = 10_000
-/** The wall clock may jump, so the timer of an alarm looks at it this often. */
+/** The wall clock may jump, so an alarm's timer checks the time at this interval. */
 const alarmCheckMs = 1_000
 const alarmRetryMsMin = 1_000
 const alarmRetryMsMax = 3_600_000
@@ -44,13 +44,13 @@ export interface ObjectCall extends RecordedCall {
 
 /** An object that a transaction has to itself. Like a call, it has a time limit and can be skipped. */
 export interface ObjectTurn {
-  /** @throws CardumenError with the reason why it has ended. */
+  /** @throws CardumenError if the hold has ended, with the reason. */
   check(): void
   /** Runs on a copy, after the hold's earlier calls. @throws `guardIsFalse`, besides the errors of any call. */
   call(call: RecordedCall): Promise<Uint8Array>
   /** What the calls have done, under this owner's fence. If it writes, reads wait from now until the release. */
   change(): Promise<RunChange>
-  /** Call it whether or not the change was committed; afterwards it cannot be. Never rejects. */
+  /** Call this whether or not the change was committed. It cannot be committed afterwards. Never rejects. */
   release(): Promise<void>
 }
 
@@ -83,13 +83,13 @@ export class LiveObject {
   readonly #running = new Set<Running>()
   /** Calls with a key that have not been answered. A repetition waits for the first, and then finds its row. */
   readonly #keyed = new Map<string, Promise<unknown>>()
-  /** Counts the tasks that may have been long. A call that has waited for one checks whether its caller still does. */
+  /** Counts tasks that may have taken long. A call queued behind such a task checks that its caller is still waiting. */
   #longTasks = 0
   #guardTests = 0
   /** Transactions that hold the object or wait for it. */
   #holds = 0
   #isRunningTasks = false
-  /** Tasks that follow each other all run on behalf of the first one's call, so `task` need not be that of `call`. */
+  /** Consecutive tasks all run in the context of the first call, so `task` may belong to another call than `call`. */
   #turn: (Begun & { readonly call: ObjectCall | undefined }) | undefined
   #isClosed = false
   /** While set, a transaction may have committed a state that this member has not seen. */
@@ -251,7 +251,9 @@ export class LiveObject {
           isWaiting ||= waitingCalls.tryEnter(call.context.caller)
           if (!isWaiting) return task.fail(tooManyWait)
           this.#guarded.add(task)
-          onAbort ??= () => void (this.#guarded.has(task) && task.fail(callerLeft()))
+          onAbort ??= () => {
+            if (this.#guarded.has(task)) task.fail(callerLeft())
+          }
           signal?.addEventListener('abort', onAbort)
         },
       }

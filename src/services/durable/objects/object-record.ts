@@ -33,13 +33,13 @@ import { firstState, versionOf } from './state.ts'
 import { openState, unknownNamesOf } from './stored-state.ts'
 
 export const keyRetentionMsDefault = 86_400_000
-/** What calls may add to a commit. The rest is for the object's row, its alarm and its large state. */
+/** The rows that calls may add to a commit. The rest is reserved for the object's row, alarm and large state. */
 const rowsPerCommitMax = operationsPerTransactionMax - 8
 const bytesPerCommitMax = 512 * 1_024
-/** Other results get a row of their own, so that not every commit writes them again. */
+/** Results beyond these limits get their own row, so that they are not rewritten at every commit. */
 const inlineResultBytesMax = 256
 const inlineResultsMax = 2_048
-/** After writing this much into files, the owner removes those of earlier states. */
+/** After writing this many bytes into files, the owner removes the files of earlier states. */
 const fileBytesPerUpkeep = 256 * 1_048_576
 const empty = new Uint8Array(0)
 
@@ -102,14 +102,17 @@ export class ObjectRecord {
     return this.#stored?.row.count ?? 0
   }
 
-  /** Settles when `latest`, as it is now, is committed. Undefined if it is. */
+  /** Settles when the current value of `latest` is committed. Undefined if it is committed already. */
   get pending(): Promise<void> | undefined {
     return this.#failure === undefined ? (this.#open ?? this.#sent)?.done.promise : Promise.reject(this.#failure)
   }
 
   /** A new or migrated state is committed before any call sees it, because defaults may differ each time. */
   async load(created?: WrittenRow): Promise<void> {
-    if (created !== undefined) return void (await this.#adopt(created))
+    if (created !== undefined) {
+      await this.#adopt(created)
+      return
+    }
     const { member, service, path } = this.#parts
     const entry = await member.engine.get(this.#key)
     const row = entry && (await this.#adopt(entry))
@@ -196,7 +199,8 @@ export class ObjectRecord {
 
   async #adopt(entry: WrittenRow): Promise<ObjectRow> {
     const row = decodeRow(entry) as ObjectRow
-    this.latest = this.committed = { state: await this.#parts.contents.load(row.state), alarms: row.alarms }
+    this.committed = { state: await this.#parts.contents.load(row.state), alarms: row.alarms }
+    this.latest = this.committed
     this.#stored = { row, revision: entry.revision }
     this.#answers = new LatestAnswers(row.callers)
     return row
@@ -337,7 +341,7 @@ export class ObjectRecord {
     return { row, value, obsolete }
   }
 
-  /** Each large state has its own holder, so that the file of one that is never committed is collected. */
+  /** Each large state has its own holder, so that its file is collected if the state is never committed. */
   async #addFile(writes: Writes, after: Snapshot): Promise<{ state: StoredValue; holder?: string | undefined }> {
     const { member, contents, id } = this.#parts
     if (this.#stored !== undefined && equalBytes(after.state, this.committed.state)) return this.#stored.row
@@ -353,7 +357,7 @@ export class ObjectRecord {
     return { state, holder }
   }
 
-  /** What a failure leaves behind goes with the next sweep. */
+  /** If this fails, a later sweep removes the remaining answers. */
   async #removeAnswers(names: readonly string[], isSweepDue: boolean): Promise<void> {
     const { engine, clock } = this.#parts.member
     const prefix = answerPrefixOf(this.#parts.id)

@@ -185,9 +185,12 @@ class Replica {
   /** Undefined if the owner must answer: it creates and migrates the state, and reports what is wrong with it. */
   async load(): Promise<Snapshot | undefined> {
     try {
-      await (this.#catchingUp ??= this.#catchUp())
+      this.#catchingUp ??= this.#catchUp()
+      await this.#catchingUp
       const version = this.#version
-      return (version.snapshot = await (version.opening ??= this.#open(version)))
+      version.opening ??= this.#open(version)
+      version.snapshot = await version.opening
+      return version.snapshot
     } catch (error) {
       delete this.#version.opening
       this.invalidate()

@@ -27,7 +27,7 @@ import type { ObjectServeOptions, ServedObjects } from './types.ts'
 /** An owner that takes longer continues to open the object, but does not hold up other alarms. */
 const alarmAnswerMsMax = 1_000
 const passOnAnswerMsMax = 5_000
-/** How long to leave objects alone that could not be opened, unless the owners change. */
+/** How long alarms skip an object that could not be opened. A change of owners ends the pause early. */
 const brokenMs = 60_000
 
 export type OwnerParts = Omit<LiveObjectParts, 'id' | 'path' | 'owned' | 'onEnded'>
@@ -143,7 +143,7 @@ function unlessGuarded(error: unknown): undefined {
   return undefined
 }
 
-/** A read has neither key nor number, so as a change it could take effect twice. */
+/** Checks the rights, and refuses a change sent as a read: without a key or number it could take effect twice. */
 function checkAllowed(operation: ObjectOperation | undefined, held: number, isSentAsRead: boolean): void {
   if (operation === undefined) return
   const { rights, reads, refusal } = operation
@@ -177,7 +177,7 @@ function checkServeOptions({ service, handlers }: OwnerParts, options: ObjectSer
 interface Holder {
   readonly caller: Address
   readonly object: LiveObject
-  /** Undefined while it waits. */
+  /** Undefined while the transaction waits for the object. */
   hold?: ObjectTurn
 }
 
@@ -194,12 +194,16 @@ class Holds {
   constructor(member: Member, closing: Signal) {
     const stops = [
       member.left.add(({ address }) => this.#dropAllOf(address)),
-      member.silence.add((address) => void (member.isSilent(address) && this.#dropAllOf(address))),
+      member.silence.add((address) => {
+        if (member.isSilent(address)) this.#dropAllOf(address)
+      }),
     ]
     for (const stop of stops) closing.addEventListener('abort', stop)
   }
 
-  /** False if it would have to wait for another transaction and may not. It always waits for ordinary calls. */
+  /**
+   * Without `mayWait`, resolves to false rather than wait for another transaction. It always waits for ordinary calls.
+   */
   async take(object: LiveObject, token: string, mayWait: boolean, { caller, signal }: CallContext): Promise<boolean> {
     const count = this.#counts.get(object) ?? 0
     if (count > 0 && !mayWait) return false
@@ -268,8 +272,10 @@ function wakeOnAlarms(owners: ObjectOwners, service: string, closing: Signal): v
       )
     } catch (error) {
       if (!isCardumenError(error)) throw error
-      if (!isTemporary(error) && broken.add(id).size === 1)
-        member.clock.after(brokenMs, () => broken.clear(), { background: true })
+      if (!isTemporary(error)) {
+        broken.add(id)
+        if (broken.size === 1) member.clock.after(brokenMs, () => broken.clear(), { background: true })
+      }
       return false
     }
   }

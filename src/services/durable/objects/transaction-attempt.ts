@@ -2,8 +2,9 @@
  * One run of a transaction's function. It holds each object from its first call to the end (two-phase locking), and the
  * owners run its calls on copies.
  *
- * An attempt waits for other transactions only in the order of the objects' ids, so there is no deadlock. If an object
- * out of that order is taken, it ends, and the next attempt begins by queueing in order for all objects seen so far.
+ * An attempt waits for other transactions only in the order of the objects' ids, so there is no deadlock. If it needs
+ * an object out of that order and the object is taken, the attempt ends. The next attempt begins by queueing, in order,
+ * for all objects seen so far.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
@@ -155,11 +156,13 @@ export class TransactionAttempt {
     const resource =
       resources.cached(target, 'object', use) ?? (await resources.open(target, 'object', use, this.#options))
     this.used.set(resource.id, { service, resource })
-    if (this.used.size > objectsPerTransactionMax)
-      throw (this.failure = new CardumenError(
+    if (this.used.size > objectsPerTransactionMax) {
+      this.failure = new CardumenError(
         'transaction-too-large',
         `A transaction can use at most ${objectsPerTransactionMax} objects, and ${resource.path} is one more; split it.`,
-      ))
+      )
+      throw this.failure
+    }
     const { owner, token, service: actual } = this.#held.get(resource.id) ?? (await this.#hold({ service, resource }))
     if (actual.name !== service.name)
       throw new CardumenError(
@@ -176,10 +179,8 @@ export class TransactionAttempt {
         : within(span, () => owner.callHeld(request, optionsUnder(span, this.#options))),
     )
     if (result !== undefined) return resultOf(use, result)
-    throw (this.failure = new CardumenError(
-      'try-again',
-      `The guard of ${use.operation} of ${resource.path} did not hold.`,
-    ))
+    this.failure = new CardumenError('try-again', `The guard of ${use.operation} of ${resource.path} did not hold.`)
+    throw this.failure
   }
 
   async #hold({ service, resource }: Participant): Promise<Held> {
@@ -209,10 +210,11 @@ export class TransactionAttempt {
     } finally {
       this.awaited = undefined
     }
-    throw (this.failure = new CardumenError('try-again', `Another transaction was using ${path}.`))
+    this.failure = new CardumenError('try-again', `Another transaction was using ${path}.`)
+    throw this.failure
   }
 
-  /** The attempt cannot continue without the owner's answer, though that may be a refusal. */
+  /** Awaits a call to an owner. A temporary failure or a cancellation fails the whole attempt; a refusal does not. */
   async #vital<Answer>(call: Promise<Answer>): Promise<Answer> {
     try {
       return await call

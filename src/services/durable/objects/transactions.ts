@@ -48,7 +48,7 @@ const sweepEveryMs = 60_000
 export interface TransactionParts extends Omit<AttemptParts, 'drawToken' | 'queue'> {
   readonly member: Member
   readonly contents: Contents
-  /** The caller may now know a newer state of this object than the member's replica; without an id, of any object. */
+  /** Reports that the caller may have seen a newer state than the member's replica has. No id means any object. */
   onSeen(id?: string): void
 }
 
@@ -134,7 +134,8 @@ export class Transactions {
     progress.isCommitting = true
     if (await this.#commit(change, progress)) return result
     progress.isCommitting = false
-    throw (attempt.failure = new CardumenError('try-again', 'An object moved or changed before the commit.'))
+    attempt.failure = new CardumenError('try-again', 'An object moved or changed before the commit.')
+    throw attempt.failure
   }
 
   async #earlierResult({ key, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
@@ -147,7 +148,7 @@ export class Transactions {
     })
   }
 
-  /** The change that stores a result in the row with this key, unless that has one. */
+  /** The change that stores a result under this key, on condition that the row does not exist. */
   async #resultChange(key: string, bytes: Uint8Array, signal: Signal): Promise<RunChange> {
     const { member, contents } = this.#parts
     const result = await retryInBackground(member.clock, signal, () => contents.store(bytes, key, signal))

@@ -3,14 +3,14 @@
 export interface Activity {
   /** Such as "a timer". */
   readonly label: string
-  /** It may go on as long as the process does, like an interval, so no run stays awake for it. */
+  /** The activity may never end, like an interval, so it does not keep a run awake. */
   readonly isLasting: boolean
   isOver(): boolean
 }
 
 /** A run stays awake this long for code that takes no step. */
 export const awakeMsMax = 60_000
-/** The property of a `step` that takes the activities of its code. */
+/** The key of the method of `step` to which the host reports activities. */
 export const onActivityKey: unique symbol = Symbol.for('cardumen.step.activity')
 export type ActivityListener = { readonly [onActivityKey]?: (activity: Activity) => void }
 
@@ -25,7 +25,7 @@ export class Activities<Owner> {
     this.#owners.set(activity, owner)
   }
 
-  /** Forgets those that are over, and returns the others. */
+  /** Drops the activities that have ended, and returns the rest. */
   open(): ReadonlyMap<Activity, Owner> {
     for (const activity of this.#owners.keys()) if (activity.isOver()) this.#owners.delete(activity)
     return this.#owners

@@ -3,11 +3,11 @@ import { type Signal, type SignalSource, signalSource } from '../../../base/sign
 import type { StepIdentity } from '../../../platform/journal.ts'
 
 export interface Cancellable {
-  /** Set once it has been cancelled. */
+  /** Set once the run or branch has been cancelled. */
   cancellation?: Error
   /** Created when its code reads `step.signal`. */
   source?: SignalSource
-  /** The first step with an effect that it has asked for after its cancellation, outside of `step.cleanup`. */
+  /** The first step with an effect that was requested after the cancellation, outside of `step.cleanup`. */
   wentOnWith?: StepIdentity
 }
 
@@ -19,7 +19,7 @@ export function markCancelled(cancellable: Cancellable, error: Error): boolean {
   return cancellable.source !== undefined
 }
 
-/** @param cancellation - its own, or that of the code around it. */
+/** @param cancellation - the error that has cancelled `cancellable` or the code around it, if any. */
 export function signalOf(cancellable: Cancellable, cancellation: Error | undefined): Signal {
   cancellable.source ??= signalSource()
   if (cancellation !== undefined) cancellable.source.abort(cancellation)

@@ -1,9 +1,12 @@
-/** What an execution knows of its cleanup, from the moment at which the function has been cancelled. */
+/** Tracks what a function does after it has been cancelled. */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { hasEffect, labelOf, listOf } from './step-requests.ts'
 
-/** The time that aborted code gets to end. A cancelled run then says so, or ends without it if nothing depends on it. */
+/**
+ * The time that aborted code gets to end. After that, a cancelled run reports the code as a problem, or ends without
+ * waiting if nothing depends on the code.
+ */
 export const graceMs = 5_000
 const repetitionsReported = 10
 
@@ -12,16 +15,16 @@ export class Cleanup {
   repeated: StepIdentity | undefined
   /** Set if the run ends although its function has not. */
   cutShort: { readonly remark: string | undefined } | undefined
-  /** The function has asked for more than waits since. */
+  /** The function has asked for a step with an effect since it was cancelled. */
   mayHaveUndone = false
-  /** `overdue`: the cancelled code has had its grace. `reported`: the owner knows. */
+  /** `overdue`: the cancelled code has used up its grace. `reported`: the run's owner has been told so. */
   #stopping: 'due' | 'overdue' | 'reported' | 'over' = 'due'
   #repetitions = 0
   readonly close: Cancel
   readonly #stems: ReadonlySet<string>
   readonly #report: (problem: string | undefined) => void
 
-  /** @param names - those of the steps that were cancelled. */
+  /** @param names - the names of the steps that were cancelled. */
   constructor(
     names: readonly string[],
     clock: Clock,
@@ -67,7 +70,7 @@ export class Cleanup {
   }
 }
 
-/** The rounds of a loop often differ only in a number. */
+/** Masks the numbers in a name, since the step names in a loop often differ only in a number. */
 function stemOf(name: string): string {
   return name.replace(/\d+/g, '0')
 }

@@ -5,19 +5,19 @@
  * their data with sockets, functions and cycles. This copy leaves out only those parts. It goes breadth first and takes
  * large values last, so that a long body does not crowd out the status beside it.
  *
- * Such errors also hold the request, with its credentials. They are redacted in all fields that the codec would not
- * have carried whole: what a program attaches as plain data stays as it is.
+ * Such errors also hold the request, with its credentials. Credentials are redacted in all fields that the codec would
+ * not have carried whole. Plain data that a program has attached is left unchanged.
  */
 import { encode } from '../../../base/codec/codec.ts'
 import { isRefusedName } from '../../../base/codec/sendable.ts'
 import { errorClasses, isCarried } from '../../../base/codec/tagged.ts'
 import { attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf } from '../../../base/thrown.ts'
 
-/** These are a little below the codec's limits, which leaves room for the error that wraps a child's. */
+/** These limits are a little below the codec's, which leaves room for a parent to wrap its child's error. */
 const sizeMax = 1_000_000
 const levelsMax = 14
 const errorsMax = 30
-/** Instances of classes lead to the rest of the program, so only so many are followed in a row. */
+/** The maximum depth of nested class instances. Their references can lead to the whole rest of the program. */
 const instancesMax = 3
 const brandsMax = 16
 const brandLengthMax = 128
@@ -31,7 +31,7 @@ const secretName =
   /(^auth|authorization|^pass|passw(or)?d|passphrase|secret|token|credentials?|cookies?|cookiejar|signature|(api|access|private|secret|subscription)[-_]?key(id)?|connectionstring)$/i
 const secretRequestName = /^(key|pfx|sig)$/i
 const harmlessRequestHeader = /^(accept.*|content-.*|host|user-agent|idempotency-key|.*(request|correlation)-id)$/i
-/** All that is read of a stream, a socket or a client. Node's HTTP responses are streams. */
+/** The only fields that are copied from a stream, a socket or a client. Node's HTTP responses are streams. */
 const streamFields = 'status statusCode statusMessage ok method url host path headers body retryCount'.split(' ')
 const errorFields = ['name', 'message', 'code', 'cause', 'errors', 'error', 'suppressed', 'stack']
 
@@ -131,7 +131,8 @@ class Copier {
     for (const key of [...visible, ...hidden]) {
       const value = Object.hasOwn(known, key) ? known[key] : fieldOf(error, key)
       const isWhole = part.zone === 'whole' && visible.has(key) && isCarried(value)
-      const zone = isWhole ? 'whole' : part.zone === 'whole' ? 'data' : part.zone
+      let { zone } = part
+      if (zone === 'whole' && !isWhole) zone = 'data'
       this.#add({ ...part, level: part.level + 1, zone }, copy, key, value)
     }
     return copy
@@ -155,7 +156,7 @@ class Copier {
 
   #instance(part: Part, instance: object, classes: readonly unknown[]): unknown {
     const has = (method: string): boolean => typeof fieldOf(instance, method) === 'function'
-    // URLs, decimals and identifiers have a text.
+    // URLs, decimals and identifiers serialise to a string.
     const json = has('toJSON') ? attempt(() => (instance as { toJSON(): unknown }).toJSON()) : undefined
     if (typeof json === 'string' && part.parent !== undefined) return this.#text({ ...part, key: 'url' }, json)
     if (part.instances >= instancesMax || ['then', 'getReader', 'addEventListener'].some(has)) return undefined
@@ -184,8 +185,9 @@ class Copier {
     const value = found !== undefined && found !== null && isSecret(parent, key) ? redacted : found
     const size = attempt(() => sizeOf(value)) ?? 0
     const isLarge = size > smallSizeMax
-    if (!this.#fits((Array.isArray(into) ? 0 : key.length) + 2 + (typeof value === 'string' && !isLarge ? size : 0)))
-      return
+    const keySize = Array.isArray(into) ? 0 : key.length
+    const textSize = typeof value === 'string' && !isLarge ? size : 0
+    if (!this.#fits(keySize + 2 + textSize)) return
     const { level, instances } = parent
     const part = { value, key, into, parent, level: level + 1, instances, zone: zoneOf(parent, key) }
     this.#queues.find(({ limit }) => size <= limit)?.parts.push(part)
@@ -236,11 +238,12 @@ function pathOf({ parent, key }: Part): Path {
   return parent === undefined ? [] : [...pathOf(parent), key]
 }
 
-/** Without the last, which is `Object.prototype` of some realm. */
+/** The prototype chain without its last link, which is `Object.prototype` of some realm. */
 function prototypesOf(value: object): object[] {
   const prototypes: object[] = []
   attempt(() => {
-    for (let each = Reflect.getPrototypeOf(value); each !== null && prototypes.length < 32; ) {
+    let each = Reflect.getPrototypeOf(value)
+    while (each !== null && prototypes.length < 32) {
       prototypes.push(each)
       each = Reflect.getPrototypeOf(each)
     }
@@ -268,7 +271,7 @@ function inheritedFlagsOf(error: Error): string[] {
   )
 }
 
-/** The brands of Cardumen and of Node come with their classes. */
+/** Skips the brands of Cardumen and Node, which a revived error gets from its class. */
 function brandsOf(error: object): Brand[] {
   const symbols = attempt(() => [error, ...prototypesOf(error)].flatMap((each) => Object.getOwnPropertySymbols(each)))
   const brands: Brand[] = []

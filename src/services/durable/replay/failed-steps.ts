@@ -16,14 +16,15 @@ interface Ended {
   readonly identity: StepIdentity
   readonly isOnce: boolean
   readonly isMarkedCleanup: boolean
-  /** How many steps the function had asked for before this one, and before its outcome. */
+  /** How many steps the function had asked for before this step. */
   readonly number: number
+  /** How many steps the function had asked for before it got this step's outcome. */
   readonly askedCount: number
 }
 
 interface Failure extends Ended {
   readonly tracked: TrackedStep
-  /** It was cancelled, or left as a straggler, because a step beside it had failed. */
+  /** The step was cancelled, or left as a straggler, because a concurrent step had failed. */
   readonly isCollateral: boolean
   readonly isResumable: boolean
   /** The function had returned, or a scope has dropped the error. */
@@ -42,7 +43,10 @@ interface Circumstances {
 }
 
 export interface NextAttempt {
-  /** `manual`: it would repeat a `once` step, or retry a child whatever that failed at. Only `retry` does that. */
+  /**
+   * `manual`: only `retry` may start the attempt, since it would repeat a `once` step or retry a child regardless of
+   * why the child failed.
+   */
   readonly kind: 'sound' | 'manual' | 'unsound'
   /** The step whose error was thrown comes last. */
   readonly repeated: readonly StepIdentity[]
@@ -143,7 +147,7 @@ export class FailedSteps {
     )
     const later = [...this.#successes, ...this.#failures].filter(({ number }) => number >= from)
     const cleanup = later.filter(({ isMarkedCleanup }) => isMarkedCleanup || !areCleanupsDeclared)
-    // A wait that was under way at the failure belongs to another branch, whose later steps are no cleanup.
+    // A wait that was under way at the failure belongs to another branch, whose later steps are not a cleanup.
     const hasEarlier =
       this.#hasEarlierEffect ||
       this.#successes.some((step) => step.number < from && (hasEffect(step.identity) || step.askedCount >= from))

@@ -18,7 +18,10 @@ import { type Step, type StepContext, withStep } from './step.ts'
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
 
-/** By the clock of their thread, the calls that have returned in this turn. A timer for each costs a tenth of a null job. */
+/**
+ * The calls that have returned in this turn, keyed by their thread's clock. They share one timer, because a timer per
+ * call would add a tenth to the cost of an empty job.
+ */
 const returnedCalls = new WeakMap<object, FirstCall[]>()
 
 const lazyStep: ProxyHandler<(() => Replayer) & ActivityListener> = {
@@ -41,7 +44,7 @@ class FirstCall implements ThreadExecution {
   #timer: AttemptTimer | undefined
   #called: DurableFunction | undefined
   #returned: Returned | undefined
-  /** Those that have begun before there was a replayer. */
+  /** Activities that began before the replayer was created. */
   #activities: Activities<undefined> | undefined
   #isEnded = false
 
@@ -106,7 +109,11 @@ class FirstCall implements ThreadExecution {
 
   #concludeSoon(): void {
     const { clock } = this.#thread
-    if (returnedCalls.get(clock)?.push(this) !== undefined) return
+    const waiting = returnedCalls.get(clock)
+    if (waiting !== undefined) {
+      waiting.push(this)
+      return
+    }
     const calls = [this]
     returnedCalls.set(clock, calls)
     clock.soon(() => {
@@ -119,14 +126,18 @@ class FirstCall implements ThreadExecution {
     if (this.#isEnded || this.#replayer !== undefined) return
     const returned = this.#returned as Returned
     const value = 'result' in returned ? attempt(() => encode(returned.result)) : undefined
-    if (value === undefined || value.length > this.#history.valueBytesMax) return void this.#needReplayer()
+    if (value === undefined || value.length > this.#history.valueBytesMax) {
+      this.#needReplayer()
+      return
+    }
     this.close()
     this.#thread.onEnd({ kind: 'done', entries: [], value })
   }
 
   #needReplayer(): Replayer {
     if (this.#replayer !== undefined) return this.#replayer
-    const replayer = (this.#replayer = Replayer.of(this.#history, this.#thread))
+    const replayer = Replayer.of(this.#history, this.#thread)
+    this.#replayer = replayer
     if (this.#isEnded) replayer.close()
     for (const activity of this.#activities?.open().keys() ?? []) this.#onActivity(activity)
     if (this.#called !== undefined) replayer.onCalled(this.#called, this.#timer)

@@ -52,7 +52,7 @@ export interface Caller extends LiveContext {
   onAsked(step: PendingStep): void
 }
 
-/** A stored stack ends at this name (`run-ends.ts`). */
+/** `run-ends.ts` cuts stored stack traces at this function's name. */
 export function callDurableFunction(target: DurableFunction, input: Uint8Array): unknown {
   return target(...(decode(input.slice()) as unknown[]))
 }
@@ -88,7 +88,7 @@ export class FunctionCall {
   readonly #run: Step['run']
   readonly #caller: Caller
   #hasCausedRejection = false
-  /** By the key that was chosen for a child, the id of the latest step that has called it. */
+  /** Maps each explicit child key to the id of the latest step that has called that child. */
   #callsByKey: Map<string, string> | undefined
 
   constructor(history: RunHistory, caller: Caller) {
@@ -133,7 +133,10 @@ export class FunctionCall {
     this.failed.onDropped(this.#caller.errors.stepThatCaused(error))
   }
 
-  /** The function has succeeded with these records from its path of failure. Only its author knows whether they are the same steps. */
+  /**
+   * Reports steps that a successful attempt replayed from records made after an earlier failure. Only the function's
+   * author knows whether they are really the same steps.
+   */
   noteSkipped(steps: readonly StepIdentity[]): void {
     const labels = steps.filter(hasEffect).map(labelOf)
     if (labels.length === 0 || !this.live.areCleanupsDeclared) return
@@ -142,7 +145,7 @@ export class FunctionCall {
     )
   }
 
-  /** The run fails without an error of its function, for example at a limit. Fixed code may still continue it. */
+  /** Reports that no undos ran, because the run failed without its function throwing, for example at a limit. */
   noteNotUndone(): void {
     const latest = this.undos?.latest
     if (latest === undefined) return
@@ -151,7 +154,7 @@ export class FunctionCall {
     )
   }
 
-  /** Steps after a cancellation pass for a cleanup if their code then throws that cancellation on. */
+  /** Reports code that swallowed its cancellation. If the code rethrows it, the later steps count as a cleanup. */
   #noteSwallowed(subject: string, { wentOnWith }: Cancellable, end: Returned): void {
     if (wentOnWith === undefined) return
     if ('error' in end && this.#isCancellation(end.error)) return
@@ -205,7 +208,10 @@ export class FunctionCall {
     })
   }
 
-  /** The cancelled ones among the run and the branches around a site, the innermost first. A cleanup hides those around it. */
+  /**
+   * The cancelled branches and run that enclose a site, innermost first. `step.cleanup` shields a site from the
+   * cancellations outside it.
+   */
   #cancelledAround({ branch, cleanupDepth }: Site): Cancellable[] {
     const around: Cancellable[] = [...(branch?.lineage ?? []), this.#root]
     if (cleanupDepth !== undefined) around.length -= cleanupDepth + 1
@@ -229,7 +235,7 @@ export class FunctionCall {
     return promise
   }
 
-  /** Where cleanups are not declared, this step may be the branch's next or the first of its `finally`. */
+  /** Rejects a cancelled branch's next step, with a remark: without declared cleanups, it may belong to a `finally`. */
   #tellCancelled(branch: Branch, name: string, cancellation: Error): Promise<unknown> {
     branch.isUnaware = false
     branch.cancelled?.add(name)
@@ -239,7 +245,10 @@ export class FunctionCall {
     return this.#refuse(name, cancellation)
   }
 
-  /** A loop that swallows every error may have no end. It is left where it is after as many rounds as a run can record. */
+  /**
+   * Rejects a step of cancelled code. After `entriesMax` refusals the step hangs instead, which stops a loop that
+   * swallows every error.
+   */
   #refuse(name: string, cancellation: Error): Promise<unknown> {
     if (++this.#refusals === entriesMax)
       this.remarks.push(`It was left at "${name}", in a loop that kept catching its cancellation: throw that error on.`)
@@ -274,7 +283,7 @@ export class FunctionCall {
     signalOf(this.#root, reason)
   }
 
-  /** The function's pending steps never settle. */
+  /** Abandons the function: its pending steps never settle. */
   leave(): void {
     if (!this.isLeft && this.returned === undefined)
       this.#noteSwallowed('Its function', this.#root, { result: undefined })
@@ -325,7 +334,7 @@ export class FunctionCall {
     return { step, promise }
   }
 
-  /** The outcome of a child reaches only one step, and another start would discard it. */
+  /** Refuses a key in use: a child's outcome reaches only one step, and a second start would discard it. */
   #useKey(key: string, callId: string | undefined): void {
     if (key === this.#run.key || this.pending.get(this.#callsByKey?.get(key) ?? '') !== undefined)
       throw new CardumenError(

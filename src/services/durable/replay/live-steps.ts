@@ -34,11 +34,11 @@ export interface PendingStep extends Located {
   readonly number: number
   readonly tracked: TrackedStep
   readonly branch: Branch | undefined
-  /** Set for a step of a cleanup: the number of branches around that cleanup, whose cancellation does not concern it. */
+  /** Set for a step of a cleanup: the number of branches around the cleanup. Cancelling them spares the step. */
   readonly cleanupDepth: number | undefined
   resolve(value: unknown): void
   reject(error: unknown): void
-  /** Its body waits until this many entries are durable: those that decide its occurrence, and so its key. */
+  /** The body waits until this many entries are durable, because they decide the step's occurrence and so its key. */
   needsLength: number
   /** Its latest entry, and whether an earlier execution wrote that. */
   latest: Extract<StepEntry, { kind: 'began' | 'child' | 'attempt' }> | undefined
@@ -50,9 +50,9 @@ export interface PendingStep extends Located {
   abortedCount: number
   /** The journal says that its child is to be cancelled. */
   isChildCancelled?: boolean
-  /** A crash may have cut its body off. Its `undo` needs a result, so it gets one more attempt even if it is cancelled. */
+  /** A crash may have cut the body off. Its `undo` needs a result, so even a cancelled step gets one more attempt. */
   mustResume?: boolean
-  /** Records the result of an attempt that had timed out, if the one that has followed it fails. */
+  /** Records the late result of an attempt that timed out. Called if the following attempt fails. */
   succeedLate?: () => void
 }
 
@@ -60,7 +60,7 @@ export interface PendingStep extends Located {
 export interface Branch extends Cancellable {
   /** All branches of its scope. */
   readonly siblings: readonly Branch[]
-  /** The branch itself, and then those around it. */
+  /** The branch itself, followed by the branches that enclose it. */
   readonly lineage: Branch[]
   /** Its pending steps, with those of the branches inside of it. */
   readonly steps: Set<PendingStep>
@@ -69,17 +69,17 @@ export interface Branch extends Cancellable {
   state: 'running' | 'returned' | 'closed'
   /** Its code has returned or thrown. */
   hasEnded?: true
-  /** It was cancelled in a plain await, with no step or signal to tell it. Its next step has to. */
+  /** The branch was cancelled in a plain await, with no step or signal to notify it. Its next step is rejected. */
   isUnaware?: boolean
-  /** Set once it has been cancelled: the names that were pending. Its later steps are its cleanup. */
+  /** The names of the steps that were pending when the branch was cancelled. Later steps are its cleanup. */
   cancelled?: Set<string>
 }
 
-/** A step that is cancelled by itself fails with this error, once all that were cancelled together with it have ended. */
+/** A cancelled step fails with `error` once all the steps in `together` have ended. */
 export interface StepCancellation {
   readonly error: Error
   readonly together: readonly PendingStep[]
-  /** It has lost a `step.race`, or was left over. Otherwise a step beside it has failed. */
+  /** True if the step has lost a `step.race` or was left over; false if, for example, a concurrent step failed. */
   readonly isLoser: boolean
   /** The whole run is cancelled. */
   readonly isOfRun?: true
@@ -108,8 +108,8 @@ interface Activity {
 const activityKey = Symbol('activity')
 
 /**
- * `signal` is an own property, so that a copy of the context has it. All contexts share its getter: with one in an object
- * literal, V8 would keep the whole execution until its next full collection.
+ * `signal` is an own property, so that a copy of the context has it. All contexts share one getter: a getter in an
+ * object literal would make V8 keep the whole execution until the next full garbage collection.
  */
 class BodyContext implements StepContext {
   static readonly #signal = {
@@ -132,7 +132,7 @@ class BodyContext implements StepContext {
     Object.defineProperty(this, 'signal', BodyContext.#signal)
   }
 
-  /** Programs store and send copies of the context without its signal, so a copy gets nothing else that cannot travel. */
+  /** On the prototype, so that copies omit it: programs store and send copies of the context, minus its signal. */
   get system(): System {
     return this[activityKey].context.system
   }
@@ -165,14 +165,14 @@ export interface LiveContext {
 }
 
 export class LiveSteps {
-  /** A step is in one of these three until its outcome is delivered. */
+  /** Until its outcome is delivered, a step is in `waiting`, `running` or `ended`. */
   readonly waiting = new Set<PendingStep>()
   readonly running = new Map<PendingStep, Activity>()
   readonly ended = new Map<PendingStep, Outcome>()
   /** Whether the function states that all its cleanups are declared. */
   areCleanupsDeclared = false
   readonly values: RunValues
-  /** The bodies that were aborted and have not ended. Their steps wait for them, until these timers end their grace. */
+  /** Aborted bodies that still run, each with the timer that ends its grace. Their steps wait until then. */
   readonly #aborted = new Map<Activity, Cancel>()
   readonly #key: string
   readonly #context: LiveContext
@@ -223,7 +223,8 @@ export class LiveSteps {
 
   /** The children that have not ended since they were cancelled. */
   get stoppingChildren(): readonly string[] {
-    return (this.#stoppingChildren = this.#stoppingChildren.filter((key) => !this.#children.has(key)))
+    this.#stoppingChildren = this.#stoppingChildren.filter((key) => !this.#children.has(key))
+    return this.#stoppingChildren
   }
 
   /** Whether each child that was cancelled with the run has succeeded, or can continue. */
@@ -260,7 +261,10 @@ export class LiveSteps {
     else this.#children.set(arrival.key, arrival)
   }
 
-  /** Children come first. Then the waits follow in the order of their ends, since a run may continue long after a race was decided. */
+  /**
+   * Children without an outcome come first, then bodies, then waits in the order in which they end. The order matters
+   * because a run may resume long after a race was decided.
+   */
   waitingByTime(): PendingStep[] {
     const steps = [...this.waiting]
     if (steps.length < 2) return steps
@@ -311,7 +315,7 @@ export class LiveSteps {
     if (this.#interrupt(activity, cancellation.error)) this.#fail(step, cancellation.error)
   }
 
-  /** For a rehearsal. */
+  /** Ends the step without executing it, for a rehearsal. */
   skip(step: PendingStep): void {
     this.#end(step, 'done', encode(undefined))
   }
@@ -332,7 +336,8 @@ export class LiveSteps {
       if (activity === undefined) continue
       activity.isCancelled = true
       if (activity.cancelTimer !== undefined) this.#context.send({ kind: 'timed', id: step.id })
-      ;(activity.source ??= signalSource()).abort(reason)
+      activity.source ??= signalSource()
+      activity.source.abort(reason)
     }
   }
 
@@ -349,7 +354,8 @@ export class LiveSteps {
   #interrupt(activity: Activity, reason: Error): boolean {
     const { step } = activity
     if (!hasUndo(step) && step.cancellation?.isOfRun !== true) return this.#abandon(activity, reason)
-    ;(activity.source ??= signalSource()).abort(reason)
+    activity.source ??= signalSource()
+    activity.source.abort(reason)
     return false
   }
 
@@ -371,7 +377,7 @@ export class LiveSteps {
     return activity.hasReturned !== true
   }
 
-  /** @param context - that of a body. */
+  /** @param context - the `StepContext` that a body was given. */
   originOf(context: object): Origin {
     const { [activityKey]: activity, attempt } = context as BodyContext
     return { step: activity.step.identity, attempt, isOver: this.running.get(activity.step) !== activity }
@@ -427,7 +433,7 @@ export class LiveSteps {
       const timing: Timing = {
         kind: 'timing',
         id: step.id,
-        // If the thread is stuck, the owner makes the entry of the attempt from this.
+        // If the thread is stuck, the run's owner builds the attempt's journal entry from these fields.
         step: { ...step.identity, ...step.location, ...(patches && { patches }) },
         attempt,
         timeoutMs,
@@ -452,7 +458,10 @@ export class LiveSteps {
     this.#forget(activity)
   }
 
-  /** A body has returned after it was aborted. In a work that declares nothing, one that knows its signal may only have given up. */
+  /**
+   * Handles a body that returns after it was aborted. A body that has read its signal may just have given up, so its
+   * result is dropped unless cleanups are declared or the step has an undo.
+   */
   #onLateResult({ step, hasReadSignal, hasStrayError }: Activity, result: unknown, details: Details): void {
     const mayHaveGivenUp = hasReadSignal === true && !this.areCleanupsDeclared && !hasUndo(step)
     const earlier = this.ended.get(step)
@@ -499,7 +508,8 @@ export class LiveSteps {
     // A message that was sent in time counts, however late the run continues.
     if (kept !== undefined && Math.min(kept.message.atMs, nowMs) <= dueMsOf(step)) {
       kept.isTaken = true
-      return void this.#accept(step, request, kept.message)
+      void this.#accept(step, request, kept.message)
+      return
     }
     const { token, timeoutMs = Infinity, schemas } = request
     if (token !== undefined && token.runKey !== this.#key) {
@@ -572,7 +582,7 @@ export class LiveSteps {
     })
   }
 
-  /** A retry also covers the children whose failures the function had not got yet. Calling one again retries it. */
+  /** A retry also covers children whose failures the function had not seen yet. Calling them again retries them. */
   #hasFailedBeforeRetry({ latest, cancellation, tracked }: PendingStep): boolean {
     if (latest?.kind !== 'child' || this.#retriedCalls?.entries.has(latest) !== true) return false
     const outcome = this.#children.get(latest.key)
@@ -613,7 +623,7 @@ export class LiveSteps {
     return activity.isCancelled !== true
   }
 
-  /** A body has done its work even if its result cannot be stored, so its step is done, though the function gets the error. */
+  /** If a body's result cannot be stored, the function gets an error, but the step is done: it has had its effect. */
   #succeed(step: PendingStep, result: unknown, details: Details): void {
     const { bytes, error } = this.values.ofStep(result, () => `The result of ${labelOf(step.identity)}`, 'yes')
     if (error === undefined) this.#end(step, 'done', bytes, details)
@@ -635,7 +645,7 @@ export class LiveSteps {
       if (kept !== undefined) kept.isTaken = false
       if (type === 'step' && kind === 'done') {
         details = token === undefined ? { attempt } : { attempt, token }
-        // Otherwise the function would go on, and its next steps would pass for its cleanup.
+        // Without the error the function would go on, and its next steps would be mistaken for a cleanup.
         if (!this.areCleanupsDeclared) details = { ...details, abort: error }
       } else if (type === 'call' && kind === 'done' && !step.cancellation.isLoser) {
         details = { ...details, abort: error }

@@ -2,7 +2,7 @@
 import { invalidOption } from '../../../base/cardumen-error.ts'
 import type { ResultClasses } from './result-copy.ts'
 
-/** They are global, because a module may use another copy of the package than the member that executes it. */
+/** The symbols are global, because a module may use another copy of the package than the member that executes it. */
 const pinnedKey = Symbol.for('cardumen.pinned')
 const cleanupsKey = Symbol.for('cardumen.cleanups')
 const classesKey = Symbol.for('cardumen.classes')

@@ -24,9 +24,9 @@ import {
   stepTagOf,
 } from '../../../platform/run-output.ts'
 
-/** Code that computes never returns to its event loop, so items leave at once, but not more often than this. */
+/** Busy code does not yield to the event loop, so an item is sent at once, but at most once in this interval. */
 const urgentEveryMs = 50
-/** The lines of all runs of a thread share this limit, or each would cost a message of its own. */
+/** A further limit for log lines, shared by all runs of a thread. Without it, each run would send its own message. */
 const urgentLineEveryMs = 5
 const urgentLinesAtMs = new WeakMap<Clock, number>()
 const progressBytesMax = 4_096
@@ -60,7 +60,7 @@ export class OutputWriter implements RunOutput {
   #urgentAtMs = -Infinity
   #reportedAtMs = -Infinity
   #heldReport: { value: unknown; readonly cancel: Cancel } | undefined
-  /** The log's current second. */
+  /** Counters for the current one-second window of the log's rate limit. */
   readonly #second = { startMs: -Infinity, sizeBytes: 0, linesLeftOut: 0 }
 
   constructor(context: OutputContext) {
@@ -102,7 +102,10 @@ export class OutputWriter implements RunOutput {
       second.startMs = nowMs
       second.sizeBytes = 0
     }
-    if (second.sizeBytes >= logBytesPerSecondMax) return void second.linesLeftOut++
+    if (second.sizeBytes >= logBytesPerSecondMax) {
+      second.linesLeftOut++
+      return
+    }
     const origin = attempt && this.#context.originOf(attempt)
     const source = origin && { step: this.#tagOf(origin.step), attempt: origin.attempt }
     const item: LineItem = { kind: 'line', atMs: this.#wallMs, level, ...textsOf(whole), ...source }

@@ -2,8 +2,9 @@
  * The steps whose outcome the function has not got yet, by id and in the order in which it asked. The way in which it has
  * combined them decides which may begin, take a message or deliver their outcome.
  *
- * A *straggler* is a body or map that has not ended when its `Promise.all` throws. It goes on, since the function may await
- * it. But any later step may be its undo, so that waits for it, and aborts it if it takes too long.
+ * A *straggler* is a body or map that has not ended when its `Promise.all` throws. It keeps running, since the function
+ * may await it. Any later step might undo the straggler, so later steps wait for it. It is aborted if it takes too
+ * long.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
@@ -25,15 +26,15 @@ interface AllFailure {
 
 /** A straggler that holds up its run is aborted this long after the failure. Some bodies end only by their signal. */
 const stragglerMsMax = 30_000
-/** How many steps at the start of a group no failure waits for. Without this, each failure would look at all. */
+/** How many leading steps of each group no longer hold up a failure. It saves rescanning them at every failure. */
 const endedCounts = new WeakMap<Group, number>()
-/** Likewise, how many have been searched for stragglers. */
+/** How many leading steps of each group have been searched for stragglers. */
 const searchedCounts = new WeakMap<Group, number>()
 /** The groups whose failure waits only for bodies that are not cancellable. */
 const pastGrace = new WeakSet<Group>()
 
 export class PendingSteps extends Map<string, PendingStep> {
-  /** The steps that were cancelled by themselves, not with their run, and the errors for that. */
+  /** The identities of cancelled steps and the errors that cancelled them. Their rejections may go unhandled. */
   cancelled: WeakSet<object> | undefined
   readonly #live: LiveSteps
   /** In the order of their failures. */
@@ -58,7 +59,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     return [...this.values()].some((step) => isCleanup(step))
   }
 
-  /** A step waits until those have ended that were cancelled with its run or its branch. */
+  /** Returns a test of whether a step must wait for the cancelled steps of its run or branch to end. */
   overtakingTest(): (step: PendingStep) => boolean {
     if (this.cancelled === undefined) return () => false
     const open = [...this.values()].flatMap(({ cancellation }) => cancellation ?? [])
@@ -87,14 +88,17 @@ export class PendingSteps extends Map<string, PendingStep> {
   /** A body that has lost a race does not begin again, unless the function has nothing else to wait for. */
   beginTest(): (step: PendingStep) => boolean {
     let isAnyAwaited: boolean | undefined
-    return ({ request, tracked, cancellation }) =>
-      request.type !== 'step' ||
-      cancellation !== undefined ||
-      !hasCertainlyLost(tracked) ||
-      !(isAnyAwaited ??= this.#isAnyAwaited())
+    return ({ request, tracked, cancellation }) => {
+      if (request.type !== 'step' || cancellation !== undefined || !hasCertainlyLost(tracked)) return true
+      isAnyAwaited ??= this.#isAnyAwaited()
+      return !isAnyAwaited
+    }
   }
 
-  /** The same holds for a `receive` and its message. One in doubt comes after the others of its name. */
+  /**
+   * A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. A `receive`
+   * that may have lost gives way to other steps that wait for the same message.
+   */
   listenerTest(): (step: PendingStep) => boolean {
     let isAnyAwaited: boolean | undefined
     let wanted: ReadonlySet<string> | undefined
@@ -104,7 +108,9 @@ export class PendingSteps extends Map<string, PendingStep> {
         wanted ??= new Set([...this.values()].filter((step) => !isInDoubt(step.tracked)).flatMap(messagesOf))
         if (messagesOf(asked).some((name) => wanted?.has(name))) return false
       }
-      return !hasLost(tracked) || mayBeRaced(tracked) || !(isAnyAwaited ??= this.#isAnyAwaited())
+      if (!hasLost(tracked) || mayBeRaced(tracked)) return true
+      isAnyAwaited ??= this.#isAnyAwaited()
+      return !isAnyAwaited
     }
   }
 
@@ -129,18 +135,23 @@ export class PendingSteps extends Map<string, PendingStep> {
     }
   }
 
-  /** Whether a step of the group, of any type or of this one, may still take effect or deliver a result. */
+  /** Whether a step of the group may still take effect or deliver a result. With `type`, only bodies count. */
   #isBusy(group: Group | undefined, type?: 'step'): boolean {
     if (group === undefined) return false
-    for (let index = endedCounts.get(group) ?? 0; index < group.length; endedCounts.set(group, ++index)) {
+    for (let index = endedCounts.get(group) ?? 0; index < group.length; index++) {
       const step = this.get(idOf((group[index] as Group[number]).identity))
-      if (step === undefined || (type !== undefined && step.request.type !== type)) continue
-      if (pastGrace.has(group) && this.#isAbortable(step)) continue
-      const outcome = this.#live.isOver(step) ? this.#live.ended.get(step) : undefined
-      if (outcome === undefined) return true
-      if (type !== undefined && !isFailure(outcome) && !this.#failsAll(step, outcome)) return true
+      if (step !== undefined && this.#keepsBusy(step, group, type)) return true
+      endedCounts.set(group, index + 1)
     }
     return false
+  }
+
+  #keepsBusy(step: PendingStep, group: Group, type: 'step' | undefined): boolean {
+    if (type !== undefined && step.request.type !== type) return false
+    if (pastGrace.has(group) && this.#isAbortable(step)) return false
+    const outcome = this.#live.isOver(step) ? this.#live.ended.get(step) : undefined
+    if (outcome === undefined) return true
+    return type !== undefined && !isFailure(outcome) && !this.#failsAll(step, outcome)
   }
 
   /** Whether this outcome rejects a `Promise.all`. A map that has failed does that with its last item. */
@@ -148,7 +159,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     return input.all !== undefined && input.pending.size === 1 && (isFailure(outcome) || input.hasFailedItem === true)
   }
 
-  /** Ends the graces that are over. Returns when a failure that waits for one can be delivered. */
+  /** Marks the groups whose grace is over. Returns the earliest time at which a held failure can be delivered. */
   endGraces(nowMs: number): number {
     let nextMs = Infinity
     for (const [step, outcome] of this.#live.ended) {
@@ -166,7 +177,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     if (this.#failsAll(step, outcome) && step.cancellation === undefined)
       this.#addStragglers(input.all as Group, { step: step.identity, atMs: outcome.atMs, askedCount })
     if (isFailure(outcome)) input.hasFailedItem = true
-    // A replay does not know whether the straggler was aborted, so all its failures count as that.
+    // A replay cannot know whether a straggler was aborted, so every failure of a straggler counts as an abort.
     if (isFailure(outcome) && this.isStraggler(step)) (this.cancelled ??= new WeakSet()).add(step.identity)
     input.pending.delete(step.tracked)
     step.branch?.lineage.forEach(({ steps }) => steps.delete(step))
@@ -194,13 +205,16 @@ export class PendingSteps extends Map<string, PendingStep> {
     return false
   }
 
-  /** The later items of a straggling map belong to the time before its own failure. */
+  /** Whether the step comes after the failure. Later items of a straggling map count as before the map's failure. */
   #follows({ identity, number, tracked, latest, cancellation }: PendingStep, { askedCount }: AllFailure): boolean {
     if (!hasEffect(identity) || latest !== undefined || cancellation !== undefined) return false
     return number >= askedCount && (this.#stragglers?.get(tracked.input)?.askedCount ?? Infinity) > askedCount
   }
 
-  /** Aborts the stragglers whose time is up, if a step or the end of the run or branch waits for them. Returns when the next is due. */
+  /**
+   * Aborts overdue stragglers that hold up a step, or the end of the run or a branch. Returns the time at which the
+   * next straggler is overdue.
+   */
   limitStragglers(nowMs: number, hasReturned: boolean): number {
     if (this.#stragglers === undefined) return Infinity
     const held = [...this.#live.waiting].filter((step) => this.awaitsStraggler(step))

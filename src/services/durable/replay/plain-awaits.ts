@@ -1,5 +1,5 @@
 /**
- * Knows whether a function's code is still working between its steps, in a *plain await*: one of something that is not a step.
+ * Detects whether a function is working between its steps, in a *plain await*: an `await` of anything but a step.
  *
  * An `await` cannot be seen, but there are two signs of it. The code has started a timer or a request that has not ended. Or
  * there is no step that it could be awaiting. While code works, its run does not sleep, its scope does not settle, and a replay
@@ -11,7 +11,7 @@ import { graceMs } from './cleanup.ts'
 import type { Branch, PendingStep } from './live-steps.ts'
 import { labelOf, listOf } from './step-requests.ts'
 
-/** The end of an activity causes no event, so it is looked for this often. */
+/** The end of an activity causes no event, so activities are polled at this interval. */
 const pollMs = 10
 /** Without an activity, only the limits have to be checked. */
 const limitCheckMs = 1_000
@@ -19,12 +19,12 @@ const limitCheckMs = 1_000
 interface PlainAwait {
   /** Undefined for the function itself. */
   readonly branch: Branch | undefined
-  /** That of the activity, if there is one. */
+  /** The label of the activity, if there is one. */
   readonly label?: string
   readonly isLasting: boolean
 }
 
-/** What this needs of its `FunctionCall`. */
+/** The part of `FunctionCall` that `PlainAwaits` reads. */
 interface AwaitingCall {
   readonly progress: number
   readonly returned: unknown
@@ -35,13 +35,13 @@ interface AwaitingCall {
 
 export interface AwaitClocks {
   readonly clock: Clock
-  /** The timers by which activities pass, if they are not the clock's: a test skips only the clock's. */
+  /** The clock that activities run on, if it is not `clock`. A test skips time only on `clock`. */
   readonly activityClock?: Pick<Clock, 'after'> | undefined
 }
 
 export class PlainAwaits {
   readonly activities = new Activities<Branch | undefined>()
-  /** From then on, the order of outcomes alone does not say how far the function has got. */
+  /** After the first plain await, the order of outcomes alone does not say how far the function has got. */
   hasSeenAny = false
   readonly #call: AwaitingCall
   readonly #clocks: AwaitClocks

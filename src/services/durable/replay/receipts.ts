@@ -29,7 +29,7 @@ end $$`
 const claimSql = `insert into ${table} as receipt (id, system, run, fence) values ($1::text, $2::text, $3::text, $4::text::bigint)
   on conflict (id) do update set fence = excluded.fence, checked_at = now()
   where receipt.result is null and receipt.fence <= excluded.fence`
-/** The settings that a body may change, and that decide what our statements may do and mean. Setting the first resets the second. */
+/** Settings that a body may change and that affect our statements. Setting `session_authorization` resets `role`. */
 const identity = ['session_authorization', 'role', 'search_path']
 const readIdentity = identity.map((name, index) => `pg_catalog.current_setting('${name}') as was${index}`).join(', ')
 /** An owner that is stopped in its transaction holds up its successor for this long, unless the database has its own limit. */
@@ -64,7 +64,7 @@ export async function attemptWithReceipt(step: TransactionStep, context: StepCon
   const { systemId, startedAtMs, startId = '', fence } = facts.origin
   // A run's key may be used again, so the step's key is not enough.
   const id = bytesToHex(sha256(toUtf8(`${systemId} ${startedAtMs} ${startId} ${context.key}`)))
-  // Every encoding of a database has ASCII.
+  // Escape to ASCII, which every database encoding can store.
   const run = JSON.stringify([facts.runKey, startedAtMs, facts.generation]).replace(
     /[^ -~]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -98,8 +98,10 @@ export async function attemptWithReceipt(step: TransactionStep, context: StepCon
 }
 
 /**
- * A commit whose answer was lost may have succeeded, and so may an earlier attempt. Once this has thrown `error`, neither can.
- * Its own commit locks the receipt, which writes to the log. So a standby that has this commit has the earlier ones too.
+ * Finds out after an error whether this attempt or an earlier one has committed after all, and returns that result.
+ * Otherwise it throws `error`, and none of those attempts can commit any more.
+ *
+ * Locking the receipt writes to the database's log, so a standby that has this commit has the earlier commits too.
  */
 async function settle(
   { database, transact }: TransactionStep,
@@ -110,7 +112,8 @@ async function settle(
 ): Promise<unknown> {
   const [id] = receipt
   let found: Uint8Array | undefined
-  for (let failures = 0, waits = 1; ; waits++) {
+  let failures = 0
+  for (let waits = 1; ; waits++) {
     let cause: unknown = 'the wait for a synchronous standby was cancelled'
     let hasReachedCommit = false
     try {
@@ -128,7 +131,7 @@ async function settle(
     } catch (thrown) {
       cause = thrown
     }
-    // A database that is there, but whose standby is not, is waited for as long as the step is wanted.
+    // If the database answers but its standby does not, keep waiting unless the step was aborted.
     failures = hasReachedCommit ? 0 : failures + 1
     if (failures < lookUpsMax && waits < (signal.aborted ? lookUpsMax : standbyWaitsMax)) continue
     databases.delete(database)
@@ -199,10 +202,11 @@ async function prepare(database: object, context: StepContext, { origin, nowMs }
     databases.delete(database)
     throw error
   })
-  if (++known.stepsSinceSweep < sweepEverySteps && Math.abs(nowMs - known.sweptAtMs) < sweepEveryMs) return
+  known.stepsSinceSweep++
+  if (known.stepsSinceSweep < sweepEverySteps && Math.abs(nowMs - known.sweptAtMs) < sweepEveryMs) return
   known.stepsSinceSweep = 0
   known.sweptAtMs = nowMs
-  // What a failed sweep leaves is due again later.
+  // If the sweep fails, a later sweep finds the same receipts.
   await sweep(query, origin.systemId, () => context.system).catch(() => undefined)
 }
 

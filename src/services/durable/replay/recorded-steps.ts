@@ -30,7 +30,7 @@ interface NameFacts {
   isNew: boolean
 }
 
-/** By `idOf`. */
+/** The pending steps, keyed by `idOf`. */
 type Pending = ReadonlyMap<string, { readonly identity: StepIdentity }>
 
 export const cancellationId = 'cancelled'
@@ -54,7 +54,7 @@ export class RecordedSteps {
   readonly #byName: ReadonlyMap<string, Recorded[]> | undefined
   #names: ReadonlyMap<string, NameFacts> | undefined
   #spans: ReadonlyMap<string, readonly Recorded[]> | undefined
-  /** Those that may still have entries to replay. */
+  /** The repeated step names that may still have entries to replay. */
   #repeatedNames: string[] | undefined
   #oldest = 0
   #oldestUnasked = 0
@@ -94,7 +94,7 @@ export class RecordedSteps {
     return this.latestTaken < this.#lastStepPosition
   }
 
-  /** Whether the newest record has been replayed, and is that of a step without an outcome. */
+  /** Whether the newest record has been replayed, and belongs to a step without an outcome. */
   get endsWithOpenStep(): boolean {
     const last = this.records.at(-1)
     return last?.isTaken === true && last.entry.kind !== 'done' && last.entry.kind !== 'failed'
@@ -152,7 +152,8 @@ export class RecordedSteps {
       facts.isNew &&= entry.isInserted === true
       names.set(name, facts)
     }
-    return (this.#names = names)
+    this.#names = names
+    return names
   }
 
   /** Whether the step has an entry that may have to wait for new steps. It must not be executed meanwhile. */
@@ -232,7 +233,10 @@ export function isCoveredByRetry(journal: readonly Entry[], step: StepIdentity):
   return !isOnce
 }
 
-/** The `child` entries from before the latest retry of a failure or a cancellation, and its time. Attempts do not count. */
+/**
+ * The `child` entries before the latest retry of a failure or cancellation, and the time of that retry. Automatic
+ * attempts do not count as retries.
+ */
 export interface RetriedCalls {
   readonly entries: ReadonlySet<Entry>
   readonly atMs: number
@@ -265,7 +269,8 @@ export function recordsInForce(journal: readonly Entry[], onSuccessDropped?: (id
       if (entry.hasCleanup === true) for (const record of records) record.isCleanup = true
       thrownIds = []
     } else {
-      const [id, name] = entry.kind === 'cancelled' ? [cancellationId, ''] : [idOf(entry), entry.name]
+      const id = entry.kind === 'cancelled' ? cancellationId : idOf(entry)
+      const name = entry.kind === 'cancelled' ? '' : entry.name
       records.push({ id, name, entry, position, isOptional: false, isCleanup: false, isTaken: false })
     }
   }
@@ -286,7 +291,10 @@ function afterRetry(
   for (const record of records.slice(from)) {
     // The function asks again for the steps that were under way at the failure.
     const after = 'after' in record.entry ? lastOf.get(record.entry.after) : undefined
-    if ((after ?? Infinity) >= from) record.isOptional = record.isCleanup = true
+    if ((after ?? Infinity) >= from) {
+      record.isOptional = true
+      record.isCleanup = true
+    }
   }
   markReactions(records.slice(from), retriedIds, undoneIds)
   if (skipsUnasked) for (const record of records) record.isOptional = true
@@ -302,7 +310,7 @@ function afterRetry(
   })
 }
 
-/** A failed scope throws after its undos, so a step that follows one of those reacts to the failure too. */
+/** A failed scope throws after its undos, so a step that follows such an undo also reacts to the failure. */
 function markReactions(
   records: readonly Recorded[],
   retriedIds: ReadonlySet<string>,

@@ -54,23 +54,26 @@ import { activityHostKey, sharedByCopies, type Step, type StepContext } from './
 import { undoDepth, undoNameOf } from './undos.ts'
 import type { WarmRuns } from './warm-runs.ts'
 
-/** A longer journal keeps a waiting run on its thread for 1 ms an entry, so that a loop is not replayed in each round. */
+/**
+ * A waiting run with a longer journal stays on its thread for 1 ms per entry, so that a loop is not replayed in every
+ * round.
+ */
 const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
 const wallClockReadMs = 60_000
 
 export interface ReplayThread extends CallThread {
-  /** What the bodies of steps get. */
+  /** The system that step bodies get in their context. */
   readonly system: System
   readonly warmRuns?: WarmRuns<Replayer> | undefined
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
-  /** The time by which the function's code makes dates, if that is not the clock's: a test skips only the clock's. */
+  /** The time that `Date` shows the function, if it differs from `clock`. A test skips time only on `clock`. */
   readonly dateMs?: () => number
   /** An urgent message must leave now, because a body that may never return follows. */
   send(message: FromReplayer, isUrgent: boolean): void
-  /** Makes the second call of the function, if a thread has to know its `step`. */
+  /** Wraps the call of the function in a rehearsal, for a thread that has to know the rehearsal's `step`. */
   rehearse?(step: Step, call: () => void): void
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
@@ -109,7 +112,7 @@ export class Replayer {
   #attemptTimer: AttemptTimer | undefined
   /** Set once the time of the attempt is up. */
   #exceeded: AttemptLimit | undefined
-  /** Set while a function without steps has its grace after that. */
+  /** Set while a function without steps is in its grace after a timeout. */
   #cancelGrace: Cancel | undefined
   #hasOnceSteps = false
   #isUnclaimed = false
@@ -185,7 +188,7 @@ export class Replayer {
     this.step = this.#call.step
   }
 
-  /** Created on first use, since most runs have none. */
+  /** Created on first use, since most runs have no output. */
   get output(): OutputWriter {
     return (this.#output ??= new OutputWriter({
       clock: this.#thread.clock,
@@ -221,7 +224,7 @@ export class Replayer {
     if (history.earlierEvents !== undefined) this.output.inherit(history.earlierEvents)
   }
 
-  /** Calls the function before it returns, unless an earlier execution has. */
+  /** Calls the function synchronously, unless an earlier execution has already called it. */
   start(target: DurableFunction): void {
     if (this.#history.resumes !== undefined && !this.#isCalled) return this.#executeAgain()
     if (this.#cancelReason !== undefined && this.#history.untouched !== undefined) return this.#endCancelled()
@@ -239,7 +242,7 @@ export class Replayer {
     void this.#call.call(target, this.#history.input)
   }
 
-  /** Only new steps ahead of records, and recorded failures, can need a rehearsal. It takes the whole journal. */
+  /** Only new steps ahead of records, and recorded failures, can need a rehearsal, which needs the whole journal. */
   #rehearsalsOf(target: DurableFunction): Rehearsals | undefined {
     const history = this.#history
     const thread = this.#thread
@@ -354,7 +357,7 @@ export class Replayer {
     if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
   }
 
-  /** The function gets here for the first time, as far as the journal knows. For a body, its attempt was the beginning. */
+  /** Moves to a position that is not in the journal yet. For a body, `onAttempt` has already told the output. */
   #moveTo(position: Position): void {
     this.#position = position
     if (typeof position === 'string' || position.type !== 'step') this.#output?.onBegin(position)
@@ -441,7 +444,7 @@ export class Replayer {
     const isShort = progress < (next.reached ?? 0)
     if (plainAwaits.isWorking) return isShort || (next.kind !== 'cancelled' && !this.#pending.has(idOf(next)))
     if (!isShort || !isStrict || this.#thread.standIns !== undefined) return false
-    // The same code has got further before, so it is waited for even without a sign.
+    // The same code got further in an earlier execution, so wait for it even without a sign that it is working.
     return !plainAwaits.isOverdue || (plainAwaits.hasActivity && this.#cancelReason === undefined)
   }
 
@@ -451,7 +454,7 @@ export class Replayer {
     this.#send({ kind: 'trouble', trouble: isDelayed ? this.#call.plainAwaits.problem : undefined })
   }
 
-  /** While records are unasked, a new step begins only if a rehearsal has led through it to all of them. */
+  /** While records remain unasked, a new step begins only if a rehearsal has passed it and reached all of them. */
   #mayBeginNewSteps(): boolean {
     const steps = [...this.#live.waiting].filter(({ latest }) => latest === undefined)
     const verdict = steps.length === 0 || this.#rehearsals?.allows(steps)
@@ -490,7 +493,7 @@ export class Replayer {
     return returned !== undefined && 'error' in returned && this.#cleanup === undefined
   }
 
-  /** A cancellation that waits for a step which is not cancellable. */
+  /** Whether a cancellation is still waiting, for example for a step that is not cancellable. */
   get #isShielding(): boolean {
     return this.#cancelReason !== undefined && this.#cleanup === undefined
   }
@@ -624,7 +627,8 @@ export class Replayer {
     this.#askedAtCancellation = this.#call.askedCount
     this.#cleanup?.close()
     this.#send({ kind: 'cancelling' })
-    return (this.#cleanup = new Cleanup(names, this.#thread.clock, report, () => this.#turnSoon()))
+    this.#cleanup = new Cleanup(names, this.#thread.clock, report, () => this.#turnSoon())
+    return this.#cleanup
   }
 
   /** Ends the run as soon as the cancelled code has stopped, and takes no more steps. */
@@ -635,7 +639,7 @@ export class Replayer {
     this.#turnSoon()
   }
 
-  /** What has not ended since it was cancelled, other than children. */
+  /** Labels of the cancelled code that is still running. Children are not included. */
   #stoppingCode(): string[] {
     if (this.#cleanup === undefined) return []
     if (this.#isJobAborted && this.#call.returned === undefined && this.#call.askedCount === 0) return ['its function']
@@ -657,7 +661,9 @@ export class Replayer {
     if (isListening && this.#cancelIfAsked()) return this.#turnSoon()
     const remark = hasSteps ? 'Its function awaited something that is not a step, and was left there.' : undefined
     const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : graceMs
-    this.#cancelTimer = this.#thread.clock.after(timeoutMs, () => this.#isTurnDue || this.#cutShort(remark))
+    this.#cancelTimer = this.#thread.clock.after(timeoutMs, () => {
+      if (!this.#isTurnDue) this.#cutShort(remark)
+    })
     if (hasSteps) return
     this.#isJobAborted = true
     this.#abortJob()
@@ -736,7 +742,9 @@ export class Replayer {
     if (!isBusy) this.#attemptTimer?.reset()
     const lingerMs = Math.min(length, lingerMsMax)
     if (!isBusy && delayMs > lingerMs)
-      this.#cancelTimer = clock.after(lingerMs, () => this.#isTurnDue || this.#suspend(wakeAtMs))
+      this.#cancelTimer = clock.after(lingerMs, () => {
+        if (!this.#isTurnDue) this.#suspend(wakeAtMs)
+      })
     else if (delayMs !== Infinity)
       this.#cancelTimer = clock.after(Math.min(delayMs, wallClockReadMs), () => this.#turnSoon())
   }

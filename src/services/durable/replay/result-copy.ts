@@ -4,7 +4,7 @@ import { depthMax, findCulprit, isRefusedName, kindOf } from '../../../base/code
 import { attempt, fieldOf, messageOf } from '../../../base/thrown.ts'
 import { defineField } from './error-copy.ts'
 
-/** Each level may get a wrapper, and so may the whole. */
+/** Leaves room within the codec's depth limit for a wrapper around each level, and around the whole result. */
 const levelsMax = depthMax / 2 - 2
 /** Once a result is known to be incomplete, this bounds the walk through whatever a library's object refers to. */
 const salvagedObjectsMax = 200_000
@@ -15,7 +15,7 @@ export type ResultClasses = Readonly<Record<string, ResultClass>>
 
 /** Stands for a part of a result. Stored: fields may be added, never renamed. */
 export interface Wrapper {
-  /** `data` has wrappers among its parts, or only looks like one. The value of `lost` is the reason. */
+  /** `data`: the value contains wrappers, or merely looks like a wrapper. `lost`: the value says why it was lost. */
   readonly [formKey]: 'data' | 'json' | 'fields' | 'lost'
   readonly value: unknown
   readonly class?: string

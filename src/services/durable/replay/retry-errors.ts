@@ -48,24 +48,25 @@ export class RetryAfterError extends Error {
   }
 }
 
-/** By the names under which records of errors refer to them. No export of a module has such a name. */
+/** Keyed by the names that error records use for them. These names cannot clash with the exports of a module. */
 export const retryErrorClasses = new Map<string, { readonly prototype: object }>([
   ['cardumen.NonRetryableError', NonRetryableError],
   ['cardumen.RetryAfterError', RetryAfterError],
 ])
 for (const [name, { prototype }] of retryErrorClasses) Object.defineProperty(prototype, kindKey, { value: name })
 
-/** The name of one of the two classes, from whichever copy. Undefined for a subclass. */
+/** The stored name of a retry error class from any copy of the package. Undefined for a subclass. */
 export function retryErrorNameOf(target: unknown): string | undefined {
   return attempt(
     () => Object.getOwnPropertyDescriptor(fieldOf(target as object, 'prototype'), kindKey)?.value as string | undefined,
   )
 }
 
-/** What the outermost such error among the causes asks for: a pause, or no other attempt. Undefined if there is none. */
+/** What the outermost retry error in the chain of causes asks for: a pause, or no further attempt. */
 export function retryAdviceOf(thrown: unknown, nowMs: number): Pause | 'never' | undefined {
   let mayPostpone = true
-  for (let depth = 0, error = thrown; depth < causesMax && Object(error) === error; depth++) {
+  let error = thrown
+  for (let depth = 0; depth < causesMax && Object(error) === error; depth++) {
     if (isInstanceOf(NonRetryableError, error)) return 'never'
     if (isInstanceOf(RetryAfterError, error)) {
       const after = fieldOf(error as object, 'retryAfter')

@@ -1,4 +1,4 @@
-/** Says how an execution ends whose function has returned, has thrown, or does not fit its journal. */
+/** Describes the end of an execution whose function has returned, has thrown, or does not fit its journal. */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { messageOf, withoutStack } from '../../../base/thrown.ts'
@@ -54,7 +54,7 @@ function unawaitedOf({ failed, pending }: FunctionCall): string | undefined {
   return labels.length === 0 ? undefined : `Its function returned without awaiting ${listOf(labels, '; ')}.`
 }
 
-/** The run ends with its cancellation whatever the function throws, which must not hide that work was not undone. */
+/** A remark about a failed cleanup. The run ends as cancelled whatever it throws, which would hide the failure. */
 export function cleanupFailureOf(
   { returned, askedCount }: FunctionCall,
   errors: StepErrors,

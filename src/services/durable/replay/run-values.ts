@@ -1,8 +1,8 @@
 /**
  * Encodes what a run stores: the results of its steps, its own result, and the arguments of its children.
  *
- * A body that has returned has had its effect, so its step always gets a record. If that lacks a part of the result, the
- * function gets an error first. An undo, a later attempt and a retry get what could be stored.
+ * A body that has returned has had its effect, so its step always gets a record. If the record lacks part of the
+ * result, the function gets an error first. An undo, a later attempt and a retry get the part that was stored.
  */
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
@@ -38,7 +38,7 @@ export class RunValues {
     return bytes
   }
 
-  /** Its readers may not have the classes of the work, so they get plain data. */
+  /** Stores a run's result as plain data, since its readers may not have the work's classes. */
   ofRun(result: unknown, key: string): StoredResult {
     return this.#store(result, () => `The result of the run "${key}"`, 'yes', false)
   }

@@ -1,5 +1,5 @@
 /**
- * `step.all` and `step.race`. Each branch is a function with a `step` of its own, so it is known which steps are its.
+ * `step.all` and `step.race`. Each branch is a function with its own `step`, so every step's branch is known.
  *
  * A scope is decided when a branch fails or wins, or when the code around it is cancelled. The steps of the other branches are
  * then cancelled, and the scope settles once no step of any branch is pending, and no code of theirs works
@@ -16,7 +16,7 @@ interface Scope extends Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'
   readonly request: ScopeRequest
   readonly parent: Branch | undefined
   readonly branches: Branch[]
-  /** How many steps the function had asked for before it. */
+  /** How many steps the function had asked for before it opened the scope. */
   readonly from: number
   /** The branch that has decided a race. */
   winner?: Branch
@@ -44,7 +44,7 @@ export class Scopes {
   /** The branches whose scope has settled, and whose code has not ended. */
   readonly unended = new Set<Branch>()
   readonly #open = new Set<Scope>()
-  /** The branches that were left at one of `leftAt`. */
+  /** The branches that were abandoned at a step in `leftAt`. */
   readonly #left = new WeakSet<Branch>()
   readonly #call: ScopedCall
   readonly #onDecided: () => void
@@ -109,7 +109,7 @@ export class Scopes {
     return [...this.#open].some(({ parent }) => parent === branch)
   }
 
-  /** A branch is left where it is if its scope has settled, or if it ignores its cancellation and asks for that step again. */
+  /** False if the branch must be abandoned: its scope has settled, or it asks again for a step that was cancelled. */
   admits(branch: Branch | undefined, name: string): boolean {
     const isLeft = lineageOf(branch).some(({ state, cancelled }) => state === 'closed' || cancelled?.has(name))
     if (isLeft) this.leftAt.add(name)
@@ -117,7 +117,7 @@ export class Scopes {
     return !isLeft
   }
 
-  /** These steps of a branch, or of the whole run, are cancelled. Its scopes throw that even if they have a winner. */
+  /** Called when a branch, or the whole run, is cancelled. The scopes inside throw `error` even if they have a winner. */
   onCancelled(steps: readonly PendingStep[], cancelled: Branch | undefined, error: Error): void {
     for (const step of steps)
       for (const branch of lineageOf(step.branch))
@@ -177,7 +177,7 @@ export class Scopes {
     return steps.size > 0 || source !== undefined || this.#call.live.areCleanupsDeclared
   }
 
-  /** A branch that has returned is left like a function that has. Any other is cancelled once, like a run. */
+  /** A branch that has returned loses only its leftover steps. Any other branch is cancelled once, like a run. */
   #cancel(branch: Branch, request: ScopeRequest, isWon: boolean, pending: PendingSteps): void {
     const hasReturned = branch.state === 'returned'
     if (branch.cancelled !== undefined && !hasReturned) return
@@ -211,7 +211,7 @@ function unwantedOf({ request, branches, outcome, winner }: Scope): readonly Bra
   return request.kind === 'race' ? branches.filter((branch) => branch !== winner) : []
 }
 
-/** Without `outer`, that is the whole run. */
+/** An undefined `outer` stands for the whole run. */
 function isWithin(inner: Branch | undefined, outer: Branch | undefined): boolean {
   return outer === undefined || lineageOf(inner).includes(outer)
 }

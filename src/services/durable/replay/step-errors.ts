@@ -14,7 +14,7 @@ import { type Brand, copyOfThrown, defineField, type Path } from './error-copy.t
 import { retryErrorClasses, retryErrorNameOf } from './retry-errors.ts'
 
 const causesMax = 8
-/** `fetch` throws it, and the codec does not know it. No export has this name. */
+/** `fetch` throws DOMException, which the codec does not know. This name cannot clash with an export. */
 const domExceptionName = 'globalThis.DOMException'
 // oxlint-disable-next-line no-restricted-globals -- only the prototype of this class is used
 const { DOMException: domException } = globalThis as { DOMException?: unknown }

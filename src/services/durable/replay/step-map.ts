@@ -43,7 +43,10 @@ export function mapSteps<Item>(
   checkNumber('concurrency', concurrency, { kind: 'count', least: 1, most: concurrencyMax }, invalid)
   const itemsMax = Math.floor((entriesMax - 1 - mapper.askedCount) / (stepOptions.once === true ? 2 : 1))
   const items: Item[] = []
-  for (const item of source) if (items.push(item) > itemsMax) throw tooMany(name, itemsMax)
+  for (const item of source) {
+    items.push(item)
+    if (items.length > itemsMax) throw tooMany(name, itemsMax)
+  }
   const ask = mapper.askerOf(itemStepName(name, Math.max(0, items.length - 1)), stepOptions)
 
   const results: unknown[] = Array.from({ length: items.length })

@@ -64,7 +64,7 @@ export interface BodyRequest {
 
 export interface ReceiveRequest {
   readonly type: 'receive'
-  /** By the names of the messages. */
+  /** Keyed by message name. */
   readonly schemas: ReadonlyMap<string, StandardSchemaV1>
   /** The result names the message. */
   readonly isAny: boolean
@@ -115,7 +115,7 @@ export interface StepHandler {
   /** Calls `work` with a `step` whose steps are a cleanup. */
   cleanUp(work: () => unknown): unknown
   patched(name: string): boolean
-  /** The body that a test puts in the place of this `step.map`'s. */
+  /** The body with which a test replaces the body of this `step.map`. */
   mapBodyOf(name: string): (() => unknown) | undefined
   openScope(request: ScopeRequest): Promise<unknown>
   /** `lifeMs` may be Infinity. */
@@ -143,7 +143,7 @@ export function stepOver(handler: StepHandler): Step {
         const request = childRequest(type, name, target, args, handler)
         return options === undefined ? request : { ...request, ...settingsOf(name, options) }
       })
-  // It is async, so that its promise is rejected in the asynchronous context of the run, which can claim that.
+  // Async, so that the promise is rejected in the run's asynchronous context, and the run can claim the rejection.
   const scope = (kind: ScopeRequest['kind']) => async (name: string, branches: unknown) =>
     await attempt(name, () => handler.openScope(scopeRequest(kind, name, branches)))
   const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
@@ -201,7 +201,9 @@ export function stepOver(handler: StepHandler): Step {
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */
 export function stepKey(runKey: string, { name, occurrence, repeats }: StepIdentity, generation = 0): string {
-  const step = `${encodeURIComponent(name)}${occurrence === 0 ? '' : `#${occurrence + 1}`}${repeats === undefined ? '' : `@${repeats + 1}`}`
+  const occurrenceSuffix = occurrence === 0 ? '' : `#${occurrence + 1}`
+  const repeatSuffix = repeats === undefined ? '' : `@${repeats + 1}`
+  const step = encodeURIComponent(name) + occurrenceSuffix + repeatSuffix
   return keyBelow(runKey, generation, step)
 }
 
@@ -261,7 +263,7 @@ export function bodyRequest(name: string, body: BodyRequest['body'], options: St
 
 type TransactionBody = ((transaction: object, context: StepContext) => unknown) & Omit<WithSource, never>
 
-/** To the journal it is a plain step. */
+/** The journal records a transaction as a plain step. */
 function transactionRequest(
   name: string,
   database: object,

@@ -49,7 +49,7 @@ export interface UndoOption<Result = unknown> {
   readonly undo?: ((result: NoInfer<Awaited<Result>>, context: StepContext) => unknown) | undefined
 }
 
-/** The options of `step.map`. Those of a step apply to each item. */
+/** The options of `step.map`. The options of a step apply to each item. */
 export interface StepMapOptions extends StepOptions {
   /** How many items are under way at the same time, or wait for their next attempt: 1 to 1,000. Default 10. */
   readonly concurrency?: number | undefined
@@ -57,7 +57,7 @@ export interface StepMapOptions extends StepOptions {
 
 /** The options of `step.transaction`. */
 export interface TransactionStepOptions extends Omit<StepOptions, 'once'> {
-  /** Default: that of the database. A conflict fails the attempt, so give the step `attempts`. */
+  /** Default: the database's level. A conflict fails the attempt, so give the step `attempts`. */
   readonly isolation?: 'read committed' | 'repeatable read' | 'serializable' | undefined
 }
 
@@ -86,7 +86,7 @@ export interface ChildOptions extends JobOptions {
   readonly deadlineMs?: number | undefined
   /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
   readonly queue?: string | undefined
-  /** As for a start. Default: that of the parent. */
+  /** How long the child is kept after its end. Default: the parent's retention. */
   readonly retentionMs?: number | RetentionByOutcome | undefined
 }
 
@@ -95,7 +95,7 @@ export interface CurrentRun {
   readonly key: string
   /** Counts from 1, and only grows for a run with `attempts`. A replay sees the latest, so use it only inside steps. */
   readonly attempt: number
-  /** The option `attempts` of its start: the most that it gets. */
+  /** The maximum number of attempts, from the option `attempts` of the run's start. */
   readonly attempts: number
   /** When it was started, in milliseconds since 1970. It may have waited since. The same in every attempt and replay. */
   readonly startedAtMs: number
@@ -239,7 +239,7 @@ export interface Step {
   with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }
 
-/** The scope of a step's body. As text it is the step's name, which is all that earlier releases store there. */
+/** The scope of a step's body. It converts to the step's name, because earlier releases store only the name. */
 export class BodyScope {
   readonly name: string
   readonly context: StepContext
@@ -263,7 +263,7 @@ export interface StepScope {
   getStore(): Step | BodyScope | string | undefined
 }
 
-/** An AsyncLocalStorage. It holds the system of a job that has no real thread of its own: one by name, or a simulated one. */
+/** An AsyncLocalStorage for the system of a job without a thread of its own: a job of a work, or a simulated job. */
 export interface SystemScope {
   run<Result>(system: System, work: () => Result): Result
   getStore(): System | undefined
@@ -286,7 +286,7 @@ export interface AttemptFacts {
   decode(bytes: Uint8Array): unknown
 }
 
-/** The property of a body's context that has them. */
+/** The key of the `AttemptFacts` in a body's context. */
 export const attemptFactsKey: unique symbol = Symbol('attempt')
 
 /** The property of a run's `step` that leads to its replayer. */
@@ -316,7 +316,7 @@ export const activityHostKey: unique symbol = Symbol.for('cardumen.step.activiti
 /** The tracer of a thread that executes runs. */
 export const stepTracerKey: unique symbol = Symbol.for('cardumen.step.tracer')
 
-/** They are global, because a daemon and the module that it runs may use different copies of the package. */
+/** This state is global, because a daemon and the module that it runs may use different copies of the package. */
 // oxlint-disable-next-line no-restricted-globals -- the type admits only these properties
 export const sharedByCopies = globalThis as {
   [stepScopeKey]?: StepScope

@@ -7,7 +7,7 @@
 import type { Branch, PendingStep } from './live-steps.ts'
 import { type BodyRequest, hasEffect } from './step-requests.ts'
 
-/** The `cleanupDepth` of an undo. No cancellation concerns it. */
+/** The `cleanupDepth` of an undo, which shields it from every cancellation. */
 export const undoDepth = Infinity
 
 export interface Undoable {
@@ -15,7 +15,7 @@ export interface Undoable {
   readonly request: BodyRequest
   /** How many steps the function had asked for before it got the result. */
   readonly askedCount: number
-  /** The number of the first step without an undo that may have used the result. Its own, if it has won a race. */
+  /** The number of the first step without an undo that may have used the result. For a race's winner, `step.number`. */
   firstUser: number
   hasFailed: boolean
 }
@@ -24,7 +24,7 @@ export class Undos {
   /** In the order of their successes. */
   readonly #open: Undoable[] = []
   readonly #unused = new Set<Undoable>()
-  /** Those that a failure or a cancellation has undone, each with the number of steps that were asked for by then. */
+  /** The steps undone after a failure or cancellation, each with the number of steps asked for by then. */
   readonly #undone = new Map<Undoable, number>()
 
   get latest(): Undoable | undefined {
@@ -97,7 +97,9 @@ export function undoNameOf({ step }: Undoable): string {
 function undoRequestOf(request: BodyRequest, readResult: () => unknown): BodyRequest {
   return {
     type: 'step',
-    body: async (context) => void (await request.undo?.(readResult(), context)),
+    body: async (context) => {
+      await request.undo?.(readResult(), context)
+    },
     attempts: request.attempts,
     timeoutMs: request.timeoutMs,
     once: false,

@@ -1,12 +1,12 @@
 /**
- * Keeps the runs of a schedule apart, in the order of their starts.
+ * Keeps the runs of a schedule from overlapping, and executes them in the order of their starts.
  *
  *     schedule/backlog/ID         the numbers of its runs that have not ended; its revision fences every writer
  *     schedule/backlog-run/ID/N   the key of one of them
  *
  * Only the first of these runs may begin. The others exist already, so they can be listed, awaited and cancelled, but
- * have an endless delay until they are the first. The rows do not depend on those of the schedule, so its runs stay
- * apart after it was changed or removed.
+ * have an endless delay until they are first. These rows are independent of the schedule's, so the runs do not overlap
+ * even after the schedule was changed or removed.
  */
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import { type Signal, type SignalSource, signalSource, whenAborted } from '../../../base/signal.ts'
@@ -39,7 +39,7 @@ interface Parts {
   readonly durable: DurableClient
 }
 
-/** Its runs have the numbers from `first` to before `end`. Those before `replacedBefore` are to be cancelled. */
+/** The runs are numbered `first` to `end - 1`. Runs numbered below `replacedBefore` are to be cancelled. */
 interface BacklogRow {
   readonly first: number
   readonly end: number
@@ -77,14 +77,14 @@ export async function unfinishedAt(engine: Engine, backlog: Backlog, number: num
 
 /**
  * The change that starts runs of a schedule as `overlap` says, and how many of them it takes; `skip` leaves out the rest.
- * @param lastRun - the key of the schedule's latest run, which may be from before it kept its runs apart.
+ * @param lastRun - the key of the schedule's latest run, which may date from when overlaps were allowed.
  */
 export async function admit(
   { member: { engine }, durable }: Parts,
   { id, overlap, lastRun }: { readonly id: string; readonly overlap: Overlap; readonly lastRun: string | undefined },
   runs: readonly NewRun[],
 ): Promise<{ readonly change: RunChange; readonly taken: number }> {
-  // An earlier schedule of this path may have had the instant, before the clock was set back.
+  // An earlier schedule of this path may already have fired at this instant, if the clock was set back.
   const start = ({ key, template, startId }: NewRun): Promise<RunChange> =>
     durable.starts.changeFor(template, { key, startId }).catch(recoverWith(noChange, 'run-exists', 'run-cancelling'))
   if (overlap === 'allow' || runs.length === 0)
@@ -94,11 +94,13 @@ export async function admit(
   const isEmpty = backlog.first === backlog.end
   if (isEmpty && lastRun !== undefined && (await unfinishedRun(engine, lastRun)))
     added.push({ key: lastRun, delayMs: 0 })
-  const isBusy = async (): Promise<boolean> =>
-    added.length > 0 ||
-    ((await unfinishedAt(engine, backlog, backlog.first)) ?? (await unfinishedAt(engine, backlog, backlog.end - 1))) !==
-      undefined
-  const taken = overlap !== 'skip' ? runs.length : (await isBusy()) ? 0 : 1
+  const isBusy = async (): Promise<boolean> => {
+    if (added.length > 0) return true
+    if ((await unfinishedAt(engine, backlog, backlog.first)) !== undefined) return true
+    return (await unfinishedAt(engine, backlog, backlog.end - 1)) !== undefined
+  }
+  let taken = runs.length
+  if (overlap === 'skip') taken = (await isBusy()) ? 0 : 1
   const changes: RunChange[] = []
   for (const run of runs.slice(0, taken)) {
     const { key, template } = run
@@ -117,7 +119,10 @@ export async function admit(
   return { change: together(changeOf(backlog, { ...backlog, end, replacedBefore }, entries), ...changes), taken }
 }
 
-/** Lets the first run of every backlog begin, and removes it at its end, until the signal aborts. Several members may. */
+/**
+ * Lets the first run of every backlog begin, and removes it when it ends, until the signal aborts. Several members may
+ * do this at the same time.
+ */
 export async function advanceBacklogs(parts: Parts, signal: Signal): Promise<void> {
   const { member } = parts
   const turns = new Map<string, SignalSource>()
@@ -132,7 +137,10 @@ export async function advanceBacklogs(parts: Parts, signal: Signal): Promise<voi
     turns.set(entry.key, turn)
     const attempt = async (): Promise<void> => {
       const backlog = backlogOf(entry)
-      while (!turn.signal.aborted && (await advance(parts, backlog, turn.signal)));
+      while (!turn.signal.aborted) {
+        const isCurrent = await advance(parts, backlog, turn.signal)
+        if (!isCurrent) return
+      }
     }
     void retryWhile(member, 'advance the backlog of a schedule', retryDelayMs, () => !turn.signal.aborted, attempt)
   }
@@ -155,7 +163,7 @@ export async function advanceBacklogs(parts: Parts, signal: Signal): Promise<voi
   whenAborted(signal, () => void following?.close())
 }
 
-/** Takes the first run one step further. Resolves to false when the backlog has changed, which begins a new turn. */
+/** Takes the first run one step further. Resolves to false if the backlog has changed; the watch then restarts it. */
 async function advance({ member, durable }: Parts, backlog: Backlog, signal: Signal): Promise<boolean> {
   const { engine, clock } = member
   const { id, first, replacedBefore } = backlog
@@ -168,7 +176,8 @@ async function advance({ member, durable }: Parts, backlog: Backlog, signal: Sig
   }
   if (first < replacedBefore) await durable.get(run.key).cancel({ signal })
   else if (run.row.delayMs === Infinity && run.row.state.kind === 'waiting') {
-    const [{ delayMs }, nowMs] = [entry, clock.wallMs()]
+    const { delayMs } = entry
+    const nowMs = clock.wallMs()
     const dueAtMs = run.row.startedAtMs + delayMs
     const isDelayed = delayMs > 0 && dueAtMs > nowMs
     const state = isDelayed ? delayedState(run.row, dueAtMs) : enter.ready('wake', nowMs)

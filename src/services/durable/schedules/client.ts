@@ -64,9 +64,14 @@ const unreadable = {
   module: '',
   functionName: '',
   runPrefix: '',
-  ...({ missed: 'once', overlap: 'allow', isPaused: false, upcomingAtMs: [], backlog: 0, skipped: 0 } as const),
+  missed: 'once',
+  overlap: 'allow',
+  isPaused: false,
+  upcomingAtMs: [],
+  backlog: 0,
+  skipped: 0,
   problem: 'Its row is damaged, or a newer version wrote it. Declare a damaged schedule again, or remove it.',
-}
+} as const
 
 export interface ScheduleParts {
   readonly member: Member
@@ -210,7 +215,7 @@ export class ScheduleClient implements Schedules {
     return { timing: plainPattern(written), written, calendar }
   }
 
-  /** A program may repeat the declaration that an earlier release has stored, or it could no longer start. */
+  /** An ambiguous pattern that an earlier release has stored gets only a warning, so that its program still starts. */
   async #refuseAmbiguous(
     target: ResourceTarget,
     pattern: string,
@@ -232,14 +237,14 @@ export class ScheduleClient implements Schedules {
     return { ...row, nextAtMs: row.nextAtMs ?? this.#nextFromNow(await calendarOfRow(row, this.#parts.Cron), row) }
   }
 
-  /** This clock may be behind the one that fired last. */
+  /** This member's clock may be behind the clock of the member that fired the schedule last. */
   #nextFromNow(calendar: Calendar, row: ScheduleRow | undefined): number {
     return calendar(Math.max(this.#parts.member.clock.wallMs(), row?.lastAtMs ?? 0, row?.skipped?.lastAtMs ?? 0))
   }
 
   #runNow(target: ResourceTarget, options: RunCallOptions): Promise<RunHandle> {
     const { member, durable } = this.#parts
-    // The key is drawn once, so that a repeated attempt finds the run of an earlier one.
+    // The key is generated once, so that a repeated attempt finds the run that an earlier attempt started.
     const suffix = `now-${durable.starts.drawKey()}`
     const atMs = member.clock.wallMs()
     return this.#request(target, 'runNow', options, async ({ id }, guard) => {
@@ -276,7 +281,7 @@ export class ScheduleClient implements Schedules {
       ...(endAtMs !== undefined && { endAtMs }),
       ...(row.runs && { runsLeft: runsLeftOf(row) }),
       ...(nextAtMs !== undefined && (nextAtMs === Infinity ? { hasEnded: true } : { nextAtMs })),
-      // This process may not know a zone that the declaring one did.
+      // This process may not know a time zone that the declaring process knew.
       upcomingAtMs: (await this.#upcoming(row).catch(recoverWith(undefined, 'option-invalid'))) ?? [],
       backlog,
       ...(currentRun !== undefined && { currentRun }),
@@ -292,7 +297,10 @@ export class ScheduleClient implements Schedules {
     const calendar = await calendarOfRow(row, this.#parts.Cron)
     const instants: number[] = []
     let atMs = Math.max(row.nextAtMs, calendar(this.#parts.member.clock.wallMs()))
-    for (; atMs < Infinity && instants.length < upcomingCount; atMs = calendar(atMs)) instants.push(atMs)
+    while (atMs < Infinity && instants.length < upcomingCount) {
+      instants.push(atMs)
+      atMs = calendar(atMs)
+    }
     return instants.slice(0, runsLeftOf(row))
   }
 

@@ -41,7 +41,7 @@ export class ScheduleServer {
   readonly #parts: ScheduleParts
   readonly #joinedMs: number
   readonly #setModules = dutySetter((module, signal) => this.#follow(module, signal))
-  /** By the id of a schedule, when it was last checked, and the causes of the problems that it had then. */
+  /** For each schedule id: the time of the last check, and the causes of the problems that it found. */
   readonly #checked = new BoundedMap<string, { readonly atMs: number; readonly causes: readonly string[] }>(
     checkedSchedulesMax,
   )
@@ -76,7 +76,7 @@ export class ScheduleServer {
     return this.#parts.workers.all().filter(({ modules }) => modules.has(module))
   }
 
-  /** For how long a member has been there that has the module. A new one may have taken the duty from an older one. */
+  /** The uptime of the module's oldest worker. This member may be newer, and have taken the duty over. */
   #attendedMs(module: string): number {
     const { member } = this.#parts
     const others = new Set(this.#workersOf(module).map(({ address }) => address))
@@ -87,14 +87,11 @@ export class ScheduleServer {
 
   #follow(module: string, signal: Signal): void {
     const { engine } = this.#parts.member
-    const countOf = async (tries: readonly Promise<boolean>[]): Promise<number> =>
-      (
-        await Promise.all(
-          tries.map((each) =>
-            each.catch(reportAs(engine, 'start the runs of a schedule', [...anyOutage, ...unreadableCodes])),
-          ),
-        )
-      ).filter(Boolean).length
+    const countOf = async (tries: readonly Promise<boolean>[]): Promise<number> => {
+      const report = reportAs(engine, 'start the runs of a schedule', [...anyOutage, ...unreadableCodes])
+      const outcomes = await Promise.all(tries.map((each) => each.catch(report)))
+      return outcomes.filter(Boolean).length
+    }
     new DueIndex(this.#parts.member, {
       task: 'follow the schedules',
       prefix: duePrefixOf(module),

@@ -23,7 +23,7 @@ import type { RunCallOptions, StartedRun, StartMany, StartOptions } from '../typ
 
 export type { FailedRun, WorkRun }
 
-/** Under this key a work has its definition. It is global, because a bundler may copy the package. */
+/** The key of a work's definition. The symbol is global, because a bundler may copy the package. */
 export const workKey: unique symbol = Symbol.for('cardumen.work')
 
 /** NestJS calls these on every provider that has them. They are never functions of a work, or each boot would start runs. */
@@ -160,7 +160,7 @@ export function defineWork<Functions extends object>(
     if (isPinned(defined)) pinned(call)
     if (cleanups === 'declared' || hasDeclaredCleanups(defined)) declaresCleanups(call)
     setClasses(call, classes)
-    // Without types, these would only be "not a function".
+    // Untyped code that calls these methods gets a helpful error instead of "not a function".
     const refuse = (): never => {
       throw notStartable(call)
     }
@@ -207,7 +207,7 @@ export function isWork(value: object): value is Work {
 /** Names the object's own functions and the methods of its class. No getter is called. */
 export function functionNamesOf(functions: object): string[] {
   const names = new Set<string>()
-  // The last prototype is that of all objects, which in a test runner's context is not this module's `Object.prototype`.
+  // Skip the last prototype by position: under a test runner it may be another realm's `Object.prototype`.
   for (let from: object | null = functions; from !== null; from = Reflect.getPrototypeOf(from)) {
     if (from !== functions && Reflect.getPrototypeOf(from) === null) break
     for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(from)))

@@ -103,7 +103,7 @@ interface Job {
   readonly running: RunningJob
   replayer: ThreadExecution | undefined
   isWaiting: boolean
-  /** Takes it off the executor's roster. Undefined once that is done. */
+  /** Takes the job off the executor's roster. Undefined once it has been called. */
   leave: (() => void) | undefined
   /** Set once `around` has been called. */
   wrapped?: { onMessage(message: ToReplayer): void; onEnd(end?: ReplayEnd): void }
@@ -115,7 +115,7 @@ interface Job {
  */
 export class WorkExecutor {
   readonly module: string
-  /** A hash of the functions' own text. What they call may have changed although this has not. */
+  /** A hash of the functions' own source text. It does not cover the code that they call. */
   readonly digest: string
   readonly #parts: WorkParts
   readonly #work: Work & Readonly<Record<string, unknown>>
@@ -133,7 +133,7 @@ export class WorkExecutor {
     this.digest = bytesToHex(sha256(toUtf8(text.join('\n').replaceAll('\r\n', '\n')))).slice(0, digestCharacters)
     this.#parts = parts
     this.#around = around
-    // A function that is kept would go on in the context of an earlier execution.
+    // A warm run would continue in the asynchronous context that `around` gave an earlier execution.
     this.#warmRuns = around === undefined ? new WarmRuns() : undefined
     this.#work = work as Work & Readonly<Record<string, unknown>>
     if (parts.member.tracer !== undefined) sharedByCopies[stepTracerKey] ??= parts.member.tracer
@@ -169,7 +169,8 @@ export class WorkExecutor {
 
   #submit(job: Job): RunJob {
     job.leave = this.#jobs.add(job)
-    if (this.#submitted.push(job) === 1) this.#parts.member.clock.soon(() => this.#beginAll())
+    this.#submitted.push(job)
+    if (this.#submitted.length === 1) this.#parts.member.clock.soon(() => this.#beginAll())
     return {
       begin: () => this.#begin(job),
       tell: (message) => (job.wrapped ?? job.replayer)?.onMessage(message),
