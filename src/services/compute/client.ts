@@ -81,7 +81,7 @@ export interface RunClientOptions {
 
 type StartOptions = ProgramOptions & { readonly folder: WantedFolder | undefined }
 
-/** The version that calls expect, and what sends it. */
+/** The version of a module that calls expect, and the sender that can deliver it to another host. */
 type Code = Pick<CallPlan, 'version' | 'sender'>
 
 export class RunClient implements CallSites {
@@ -144,7 +144,8 @@ export class RunClient implements CallSites {
     checkKind(options)
     const mayHaveFolder = (this.#options.findInMount ?? options.systemFolder) !== undefined
     const folder = mayHaveFolder ? await this.folderFor(url, options) : undefined
-    for (let refusals: Refusals | undefined; ; ) {
+    let refusals: Refusals | undefined
+    for (;;) {
       const site = await this.choose({ module: url, on: options.on }, undefined, refusals)
       try {
         return await this.#startOrSend(site, url, { ...options, folder })
@@ -162,7 +163,7 @@ export class RunClient implements CallSites {
     return wantedFolder({ findInMount, root }, file, options)
   }
 
-  /** @internal The folder as a request has it. */
+  /** @internal Adds the caller's time and host to the folder, for a request. */
   stamped(folder: WantedFolder): SystemFolder & { readonly host: string | undefined } {
     return { ...folder, callerMs: this.clock.wallMs(), host: this.#options.project?.host }
   }
@@ -324,7 +325,7 @@ export class RunClient implements CallSites {
     await this.close()
   }
 
-  /** Chooses a member again that has failed this call before, if there is no other. */
+  /** Avoids the members that have failed this call before, unless there is no other member. */
   #siteFor(
     module: string,
     on: string | undefined,

@@ -6,6 +6,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import { withColours, withoutColours } from '../../../base/colours.ts'
 import { checkCount, checkFlag, checkOptionNames } from '../../../base/options.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'
+import { Wakeup } from '../../../base/wakeup.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -52,10 +53,10 @@ import { SupervisorService } from './supervisor.ts'
 export { circleThrough, dependencyCircle } from './descriptions.ts'
 export { checkSettings } from './settings.ts'
 
-/** Without a limit, restarts go on. A wait for them ends at this many failures in a row, so that it can say why. */
+/** A service without a failure limit restarts forever. A wait for it fails after this many failures in a row. */
 const failuresAwaitedMax = 5
 const outputTimeoutMs = 5_000
-/** Drained hosts and members are not in the rows that a wait follows. */
+/** A wait also polls, because the rows that it watches do not show drained hosts or members. */
 const pollMs = 1_000
 const logPollMs = 250
 
@@ -69,7 +70,7 @@ export interface KeeperParts {
 
 /** What tools show of a service besides its description. */
 export interface ServiceDetails extends ServiceDescription {
-  /** `rollback` would cancel that upgrade. */
+  /** Whether an upgrade is on trial. `rollback` would cancel it. */
   readonly isUpgradeOnTrial: boolean
   /** Newest first. */
   readonly versions: readonly (Pick<Version, 'number' | 'module'> & { readonly digest: string })[]
@@ -94,7 +95,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     own: CapabilitySet = {},
   ): Promise<ServiceDescription> {
     const { member } = this.#parts
-    // The row as it was written, because a version on trial may be dropped at any moment.
+    // Describe the row as it was written, because a version on trial may be dropped at any moment.
     const row = await this.#declare(path, 'keep', module, options, own)
     const asked = { subject: `keep ${path}`, signal: options.signal, executedIfGivenUp: 'yes' } as const
     return await request(member, asked, async () => (await this.#describer(await View.read(member.engine)))(row))
@@ -284,7 +285,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     return declared ?? missing(path)
   }
 
-  /** Waits until the service runs. If `begun` has a version on trial, that must be the one. */
+  /** Waits until the service runs. If `begun` has a version on trial, the service must run that version. */
   async #whenSettled(
     begun: ServiceRow,
     { signal, timeoutMs = Infinity, waitForProbation = false }: ServiceWaitOptions,
@@ -296,11 +297,11 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
       { subject: path, signal, timeoutMs, executedIfGivenUp: next ? 'yes' : 'no' },
       async (progress) => {
         const view = new View()
-        let change = Promise.withResolvers<void>()
-        const following = await view.follow(member, () => change.resolve())
+        const wakeup = new Wakeup()
+        const following = await view.follow(member, () => wakeup.wake())
         try {
-          for (; ; await settlesWithin(member.clock, pollMs, change.promise, progress.signal)) {
-            change = Promise.withResolvers()
+          for (;;) {
+            const changed = wakeup.next()
             const describe = await this.#describer(view)
             const row = view.services.get(id) ?? missing(path)
             const described = describe(row)
@@ -308,8 +309,10 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
             if (next !== undefined && next.number !== row.current.number && next.number !== row.next?.number)
               throw upgradeFailed(row, next.number)
             if (described.state === 'failed' || keepsFailing(begun, row, described)) throw serviceFailed(row)
-            if (waitForProbation && row.probation !== undefined) continue
-            if (described.state === 'running' && row.copies.length === described.copiesReady) return described
+            const awaitsProbation = waitForProbation && row.probation !== undefined
+            const isRunning = described.state === 'running' && row.copies.length === described.copiesReady
+            if (isRunning && !awaitsProbation) return described
+            await settlesWithin(member.clock, pollMs, changed, progress.signal)
           }
         } finally {
           await following.close()
@@ -348,7 +351,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     }
   }
 
-  /** Changes need `admin`, since callers of the service commonly have `modify`. Its output may contain secrets. */
+  /** Changes need `admin`, since callers commonly have `modify`. So does the output, which may contain secrets. */
   async #request<Answer>(
     path: string,
     operation: keyof Services | 'keep',
@@ -378,7 +381,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
   }
 }
 
-/** Declaring what is declared changes nothing, unless the service has failed. */
+/** Repeating the current declaration changes nothing, unless the service has failed. */
 function redeclared(row: ServiceRow, version: Version): ServiceRow {
   const isLike = (other: Version): boolean =>
     other.bundle.digest === version.bundle.digest && isSame(other.launch, version.launch)

@@ -31,7 +31,7 @@ export const keeperKey = 'service-keeper'
 export interface Placement {
   readonly copies: number
   readonly spread: 'members' | 'hosts'
-  /** Empty: all. */
+  /** The hosts on which copies may run. Empty means all hosts. */
   readonly hosts: readonly string[]
   /** Infinity: no limit. */
   readonly failuresMax: number
@@ -39,7 +39,7 @@ export interface Placement {
   readonly probationMs?: number
 }
 
-/** Settings that a process has for life. */
+/** Settings that are fixed when a process starts. */
 export interface Launch {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
@@ -67,7 +67,7 @@ export interface Version {
   readonly launch: Launch
   /** What its copies have served. */
   readonly contracts?: readonly Contract[]
-  /** Set on trial, except for a restart or a rollback, which get neither a check of the contracts nor a probation. */
+  /** Set while an upgrade is on trial. Unset for a restart or rollback, which skip the contract check and probation. */
   readonly upgrade?: { readonly allowRemoval: readonly string[] }
   /** Since when a ready copy on trial has lacked a contract, by the keeper's wall clock. */
   readonly awaitedSinceMs?: number | undefined
@@ -100,7 +100,7 @@ export interface Dependency {
 export interface ServiceRow {
   readonly id: string
   readonly path: string
-  /** Drawn at the first declaration, so that a service that is removed and declared again has other copies. */
+  /** A random id from the first declaration. A service that is removed and declared again gets new copies. */
   readonly life: string
   readonly after: readonly Dependency[]
   readonly placement: Placement
@@ -126,7 +126,7 @@ export interface ReadyRow {
   /** Undefined if the copy serves nothing, or only durable objects. */
   readonly capability?: Capability | undefined
   readonly contracts?: readonly Contract[]
-  /** That of the service under its path, unless it has the default. */
+  /** The concurrency of the service that the path leads to. Undefined for the default. */
   readonly concurrency?: number | undefined
 }
 
@@ -173,7 +173,7 @@ type Row = Pick<Entry, 'key' | 'value' | 'revision'>
 
 /** The rows of all kept services in memory: read once, or followed. */
 export class View {
-  /** Each map has the rest of the row's key as its key. */
+  /** Each map is keyed by the row's key without its prefix. */
   readonly services = new Map<string, ServiceRow>()
   readonly ready = new Map<string, ReadyRow>()
   readonly reports = new Map<string, ReportRow>()

@@ -1,5 +1,6 @@
 /** A daemon's part in keeping services: it runs copies, and is the keeper whenever no other daemon is. */
 import { linkedSignal, type Signal, signalSource } from '../../../base/signal.ts'
+import { Wakeup } from '../../../base/wakeup.ts'
 import type { Following } from '../../../kernel/follow.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Claim, Owned } from '../../../kernel/ownership.ts'
@@ -17,7 +18,7 @@ export { holderPrefix, readyPrefix, type ReadyRow } from './rows.ts'
 export type { StartProgram } from './supervisor.ts'
 
 const retryDelayMs = 500
-/** Daemons load their part at the same moment as the keeper. Without a wait, the quickest would get every copy. */
+/** How long a new keeper waits for all daemons to register. Otherwise the quickest would get every copy. */
 const daemonsAwaitedMs = 2_000
 
 /** Resolves when the member has ended. It waits for an engine that fails, and rejects only for a bug. */
@@ -70,7 +71,7 @@ class Keeper {
   readonly #member: Member
   readonly #view: View
   readonly #owned: Owned
-  #change = Promise.withResolvers<void>()
+  readonly #wakeup = new Wakeup()
 
   constructor(member: Member, view: View, owned: Owned) {
     this.#member = member
@@ -79,7 +80,7 @@ class Keeper {
   }
 
   onChange(): void {
-    this.#change.resolve()
+    this.#wakeup.wake()
   }
 
   /** Resolves when the term has ended. @throws CardumenError if a write fails. */
@@ -88,18 +89,22 @@ class Keeper {
     const { signal } = this.#owned
     const drained = await DrainedHosts.follow(this.#member, () => this.onChange())
     try {
-      for (const beginMs = clock.now() + daemonsAwaitedMs; !signal.aborted; ) {
-        this.#change = Promise.withResolvers()
+      const beginMs = clock.now() + daemonsAwaitedMs
+      while (!signal.aborted) {
+        const changed = this.#wakeup.next()
         const isEarly = clock.now() < beginMs && this.#view.daemons.size < daemonCountOf(this.#member)
         const waitMs = isEarly ? beginMs - clock.now() : await this.#decideAll(drained, signal)
-        await settlesWithin(clock, waitMs, this.#change.promise, signal)
+        await settlesWithin(clock, waitMs, changed, signal)
       }
     } finally {
       await drained.close()
     }
   }
 
-  /** Returns the time until a backoff or a probation ends. A write that loses is decided again when the winner arrives. */
+  /**
+   * Returns the time until a backoff or a probation ends. If a write loses a race, the service is decided again when
+   * the watch delivers the winning write.
+   */
   async #decideAll(drained: DrainedHosts, signal: Signal): Promise<number> {
     const { address: who, audit, clock } = this.#member
     const { ready, reports, daemons } = this.#view

@@ -36,7 +36,7 @@ import {
   type View,
 } from './rows.ts'
 
-/** The end of a copy's output that the report of its failure has. */
+/** How much of a copy's latest output goes into the report of its failure. */
 const outputTailBytes = 16_384
 /** The failure of a copy that was ready for this long begins a new count. */
 const steadyMs = 30_000
@@ -64,7 +64,7 @@ export class Supervisor {
   /** Ended copies stay until the keeper has taken them from their row, so that none is started twice. */
   readonly #copies = new Map<string, Supervised>()
   readonly #removed = new Set<Promise<void>>()
-  /** Those of the services in the view, at its last change. */
+  /** The `life` ids of the services in the view, as of its last change. */
   #lives: readonly string[] | undefined
   #row: DaemonRow | undefined
   #lastWrite = Promise.resolve()
@@ -118,7 +118,8 @@ export class Supervisor {
   /** The member that removes a service may die before it has removed the log, or be of a release without logs. */
   #removeLogs(): void {
     const before = this.#lives
-    const lives = (this.#lives = [...this.#view.services.values()].map(({ life }) => life))
+    const lives = [...this.#view.services.values()].map(({ life }) => life)
+    this.#lives = lives
     if (before?.every((life) => lives.includes(life)) !== true)
       removeOrphanedLogs(this.#member.engine).catch(
         reportAs(this.#member, 'remove the logs of removed services', engineOutage),
@@ -160,12 +161,9 @@ export class Supervisor {
       row === undefined
         ? { kind: 'delete', key }
         : { kind: 'put', key, value: encodeRow(row), lease: ownership.leaseId }
-    this.#lastWrite = this.#lastWrite.then(
-      async () =>
-        void (await ownership
-          .transact({ then: [write] })
-          .catch(reportAs(this.#member, "store the state of a service's copy"))),
-    )
+    this.#lastWrite = this.#lastWrite.then(async () => {
+      await ownership.transact({ then: [write] }).catch(reportAs(this.#member, "store the state of a service's copy"))
+    })
   }
 }
 
@@ -223,7 +221,9 @@ class SupervisedCopy {
         detached: true,
       })
       const ignore = (): void => undefined
-      program.info().then(({ pid }) => void (this.#hasExited || onStarted(pid)), ignore)
+      program.info().then(({ pid }) => {
+        if (!this.#hasExited) onStarted(pid)
+      }, ignore)
       how = await this.#supervise(program)
     } catch (error) {
       how = `could not be run: ${messageOf(error)}`
@@ -258,7 +258,8 @@ class SupervisedCopy {
     if (copy === undefined)
       return signal.aborted || this.#hasExited ? undefined : `was not ready within ${readyTimeoutMs} ms`
     // Two polls must fail, since the first may have timed out while this daemon was paused.
-    for (let misses = 0; misses < 2; ) {
+    let misses = 0
+    while (misses < 2) {
       if (misses === 0) await sleep(clock, pollEveryMs, signal, { background: true }).catch(() => undefined)
       if (signal.aborted || this.#hasExited) return undefined
       try {
@@ -282,7 +283,9 @@ class SupervisedCopy {
     if (copy === undefined) await program.kill('SIGTERM')
     else {
       const left = Promise.withResolvers<void>()
-      const stopListening = this.#member.left.add(({ address }) => void (address === this.#address && left.resolve()))
+      const stopListening = this.#member.left.add(({ address }) => {
+        if (address === this.#address) left.resolve()
+      })
       // A copy that does not answer is killed when its time is up.
       copy.stop({ timeoutMs }, { timeoutMs, semantics: 'at-most-once' }).catch(() => undefined)
       await settlesWithin(clock, timeoutMs + leaveAnswerMsMax, Promise.race([exit, left.promise]))

@@ -27,8 +27,8 @@ const writesAtOnce = 32
 type Records = Map<string, UptimeRecord | undefined>
 
 /**
- * The records as of now, by the id of the service, with those of removed services as they were stored. A damaged record
- * begins again.
+ * Returns the records by service id, brought up to date. Records of removed services are returned as stored. A damaged
+ * record is started afresh.
  * @param changesMs - when the caller saw the number of ready copies change.
  */
 export async function readRecords(
@@ -48,7 +48,7 @@ export async function readRecords(
   return records
 }
 
-/** Every daemon has one, so that the next keeper knows when the copies of the last one ended. */
+/** Every daemon has a recorder, so that the next keeper knows when the previous keeper's copies ended. */
 export class UptimeRecorder {
   readonly #member: Member
   readonly #view: View
@@ -67,8 +67,11 @@ export class UptimeRecorder {
   onChange(): void {
     const { services } = this.#view
     const nowMs = this.#member.clock.wallMs()
-    for (const id of this.#ready.keys())
-      if (!services.has(id)) for (const known of [this.#ready, this.#changesMs]) known.delete(id)
+    for (const id of this.#ready.keys()) {
+      if (services.has(id)) continue
+      this.#ready.delete(id)
+      this.#changesMs.delete(id)
+    }
     for (const id of this.#records?.keys() ?? []) if (!services.has(id)) this.#set(id, undefined)
     for (const [id, row] of services) {
       const standing = standingOf(row, this.#view)

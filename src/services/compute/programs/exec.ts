@@ -72,7 +72,7 @@ export class Executables {
     return { file, options, origin: { host: project?.host, folder, places } }
   }
 
-  /** Finds the best member that `obstacleOf` has nothing against, and starts nothing. */
+  /** Finds the best member for which `obstacleOf` returns undefined. Starts nothing. */
   async choose(
     wanted: PortableExec,
     on: string | undefined,

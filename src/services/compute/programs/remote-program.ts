@@ -99,7 +99,7 @@ export function checkedSize(size: TerminalSize | null): TerminalSize {
 /** `isExecutable`: its standard streams behave as in a pipeline. */
 export type StreamOptions = Pick<ProgramOptions, 'stdin' | 'signal'> & { readonly isExecutable?: boolean }
 
-/** Bytes kept of an output that is not read, and buffered of one that is read slowly. */
+/** The buffer limit of an output, whether it is read slowly or not at all. */
 export const outputKeptBytesMax = 1_048_576
 /** Calls that wait for the process to do something have no deadline. */
 const waiting = { timeoutMs: Number.POSITIVE_INFINITY } as const
@@ -167,7 +167,10 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** @internal Once the writer has ended, the rest is bounded, and leaving it unread would keep its member from closing. */
+  /**
+   * @internal Lifts the buffer limit once the program has ended. The remaining output is bounded, and leaving it unread
+   * would keep the program's member from closing.
+   */
   takeRest(): void {
     this.#takesAll = true
     this.#changed()
@@ -254,7 +257,7 @@ export class RemoteProgram {
     if (stdin === undefined) return
     this.#feed(stdin).catch((error: unknown) => {
       if (!isExecutable) return
-      // Ending the input would pass off a part of it as the whole.
+      // Kill the program: ending its input normally would make the partial input look complete.
       this.#inputFailure = { error }
       this.kill('SIGKILL', waiting).catch(() => undefined)
     })

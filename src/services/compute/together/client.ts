@@ -89,7 +89,8 @@ class JointStart {
   }
 
   async run(): Promise<RemoteProgram[]> {
-    for (let pauses = 0; ; ) {
+    let pauses = 0
+    for (;;) {
       this.#checkIsWanted()
       const places = this.#place(await this.#caller.client.sitesForExecutables(undefined))
       if (places === undefined) {
@@ -152,7 +153,7 @@ class JointStart {
       const status = await ended.catch(() => undefined)
       if (status === undefined || status.signal === 'SIGKILL') killer.abort()
     })
-    // This takes its listener off the caller's signal.
+    // Aborting `killer` removes its listener from the caller's signal.
     void Promise.all(ends).then(() => killer.abort())
     await Promise.all(programs.map((program) => this.#resume(program)))
     resumed.resolve()
@@ -220,9 +221,10 @@ class JointStart {
     const row: WaitingPrograms = { member: id, count: this.#wanted.length, sinceMs: this.#sinceMs, why }
     const written = Promise.resolve(this.#report?.written)
       .then(() => engine.put(key, encodeRow(row), { lease: ownership.leaseId }))
-      .catch(
-        (error: unknown) => (this.#reported = engine.background.report('report waiting programs', error, engineOutage)),
-      )
+      .catch((error: unknown) => {
+        engine.background.report('report waiting programs', error, engineOutage)
+        this.#reported = undefined
+      })
     this.#report = { key, written }
   }
 
