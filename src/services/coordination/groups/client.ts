@@ -99,7 +99,7 @@ export class Groups {
     return await sendDirect(this.#member, rows, bytes, { ...options, timeoutMs: leftMs() })
   }
 
-  /** Puts out all members of a group that is being destroyed. */
+  /** Expels all members of a group that is being destroyed. */
   async remove(id: string): Promise<void> {
     const { engine } = this.#member
     const { entries } = await engine.list(memberRowKeyOf(id, ''), { entriesMax: 2 * groupMembersMax })

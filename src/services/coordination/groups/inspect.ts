@@ -18,8 +18,8 @@ export interface InspectedMember extends GroupMember {
 const answerMsMax = 1_500
 
 /**
- * Oldest first; the first orders the messages.
- * @param askedMax - so many of the oldest members are asked for their view.
+ * Returns the group's members, oldest first. The oldest member orders the messages.
+ * @param askedMax - how many of the oldest members are asked for their view.
  * @throws CardumenError `state-newer`, and what the engine throws.
  */
 export async function inspectGroup(member: Member, groupId: string, askedMax: number): Promise<InspectedMember[]> {

@@ -2,7 +2,7 @@
  * One membership of a group. It owns the member's row, machine and service, and connects them to the program's
  * handlers.
  *
- * The row is the only proof of membership. Others put this member out by deleting it, and the watch reports that here.
+ * The row is the only proof of membership. Other members expel this one by deleting the row, which the watch reports.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError, isCardumenError, restated, withLastError } from '../../../base/cardumen-error.ts'
@@ -61,7 +61,7 @@ export class Membership implements JoinedGroup {
   readonly #entered = Promise.withResolvers<CardumenError | undefined>()
   readonly #stopped = Promise.withResolvers<CardumenError | undefined>()
   readonly #stopper = signalSource()
-  /** By the count of the message. */
+  /** The sends in progress, keyed by this member's count of sent messages. */
   readonly #sending = new Map<number, Sending>()
   readonly #expelling = new Set<GroupMemberId>()
   #opening: Promise<void> | undefined
@@ -109,7 +109,7 @@ export class Membership implements JoinedGroup {
     return this.#view
   }
 
-  /** @internal Joining must not be repeated once a handler of the program has run, or the state is lost. */
+  /** @internal False once a handler of the program has run, and also if the group's state has been lost. */
   get mayJoinAgain(): boolean {
     return !this.#hasBegun && !this.#isStateLost
   }
@@ -165,7 +165,8 @@ export class Membership implements JoinedGroup {
   /** @internal Ends the membership at once. The first reason counts. */
   stop(reason: CardumenError | undefined): void {
     if (this.#stopper.signal.aborted) return
-    const refusal = (this.#refusal = reason ?? this.#hasLeft())
+    const refusal = reason ?? this.#hasLeft()
+    this.#refusal = refusal
     this.#stopper.abort()
     this.driver.close()
     this.#inbox.close()
@@ -218,7 +219,8 @@ export class Membership implements JoinedGroup {
       case 'deliver':
         return this.#onDelivered(outcome)
       case 'too-slow':
-        return void this.#expel(outcome.seat)
+        void this.#expel(outcome.seat)
+        return
       case 'ended':
         this.#wasAdmitted ||= outcome.how === 'orphaned'
         if (outcome.how === 'left') return this.stop(undefined)
@@ -244,7 +246,7 @@ export class Membership implements JoinedGroup {
     const sending = this.#sending.get(count)
     this.#sending.delete(count)
     this.#sendingBytes -= sending?.sizeBytes ?? 0
-    // The sequencer may need no answer, so a loop of sends there would never let the event loop turn.
+    // On the sequencer a send may complete without I/O, so a loop of sends would starve the event loop.
     if (this.driver.state.sequencer === undefined) sending?.resolve()
     else this.#member.clock.soon(() => sending?.resolve())
   }
@@ -280,7 +282,7 @@ export class Membership implements JoinedGroup {
     this.#view = { number, members, joined: without(members, before), left: without(before, members) }
     await this.#handlers.onView?.(this.#view)
     this.#entered.resolve(undefined)
-    // The program gets the result of `join` before its first message, so its handlers can use that.
+    // Let `join` resolve before the first message is handled, so that the handlers can use its result.
     if (before.length === 0) await new Promise<void>((resolve) => this.#member.clock.soon(resolve))
   }
 

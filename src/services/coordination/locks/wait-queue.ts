@@ -2,9 +2,11 @@
  * One member's part in one queue: its tickets, and the requests that wait on them.
  *
  * Requests for a lock share the member's last ticket as long as no other ticket is behind it, so the order of arrival
- * holds and they need no write. For the same reason a released ticket is kept until another member asks. A member may
- * learn late that one has asked, so a ticket has bounds on its grants and on its time. If its event loop is blocked after a
- * release, the engine deletes the ticket. A caller may be frozen together with its engine, so it keeps one only for a turn.
+ * holds and they need no write. For the same reason a released ticket is kept until another member asks for the lock.
+ * The news of that request may come late, so a ticket's grants and lifetime are limited.
+ *
+ * If the member's event loop is blocked after a release, the engine deletes the ticket. A member that only calls may be
+ * frozen together with its engine, so it keeps a released ticket only for one turn.
  *
  * Semaphores and leaders have one ticket for each request.
  */
@@ -44,7 +46,7 @@ interface OwnTicket {
   owned: Owned | undefined
   /** The request that got the latest grant. */
   holder: Waiter | undefined
-  /** Deletes it while it is not in use. Set at its first release. */
+  /** Deletes the idle ticket if the event loop is blocked. Set at the ticket's first release. */
   removal: StandingWrite | undefined
 }
 
@@ -164,7 +166,7 @@ export class WaitQueue {
     })
   }
 
-  /** @param keys - of tickets that may be missing. A spurious call is harmless. */
+  /** A spurious call is harmless. @param keys - the keys of tickets that may have been deleted. */
   #onChanged(keys: readonly string[]): void {
     for (const key of keys) {
       const ticket = this.#tickets.get(key)
@@ -229,8 +231,11 @@ export class WaitQueue {
     const { member, onIdle } = this.#options
     const [waiter] = ticket.waiters
     if (waiter === undefined && ticket.grants > 0) this.#removeWhenBlocked(ticket)
-    if (waiter === undefined)
-      return ticket.grant !== undefined && this.#acceptsMore(ticket) ? onIdle() : void this.#retire(ticket)
+    if (waiter === undefined) {
+      if (ticket.grant !== undefined && this.#acceptsMore(ticket)) onIdle()
+      else void this.#retire(ticket)
+      return
+    }
     if (ticket.grant === undefined || member.endError !== undefined) return
     if (!member.ownership.isHeld()) return this.#awaitRenewal()
     const { key, revision, token } = ticket.grant.stored
@@ -241,7 +246,10 @@ export class WaitQueue {
     waiter.succeed(new Grant(token + ticket.grants++, ticket.owned, () => this.#onReleased(ticket)))
   }
 
-  /** A try on another member asks the holder of a lock, but sees units as free only when their ticket is gone. */
+  /**
+   * A lock's ticket may be kept, because another member's try asks this member. A semaphore's ticket must be deleted
+   * first, because a try sees its units as free only then.
+   */
   #onReleased(ticket: OwnTicket): Promise<unknown> | undefined {
     ticket.owned = undefined
     if (isShared(ticket.row)) {

@@ -11,7 +11,7 @@ import type { SignallingSemaphore, SystemEvent } from './interface.ts'
 const unitsMax = 2_147_483_647
 
 export class SemaphoreClient implements SignallingSemaphore {
-  /** Those of the system's current member. */
+  /** Returns the counters of the system's current member. */
   readonly #counters: () => Counters
   readonly #counter: Counter
 
@@ -66,7 +66,7 @@ export class SemaphoreClient implements SignallingSemaphore {
   }
 }
 
-/** Its counter grows with each change, and is odd while the event is set. So a slow waiter cannot miss a `set`. */
+/** The event's counter grows with each change, and is odd while it is set. So a slow waiter cannot miss a `set`. */
 export class EventClient implements SystemEvent {
   readonly #counters: () => Counters
   readonly #counter: Counter

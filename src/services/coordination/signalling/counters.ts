@@ -39,7 +39,7 @@ export interface Counter {
 interface Rule {
   readonly operation: string
   readonly right: 'read' | 'modify'
-  /** The new value, or undefined if the rule does not apply to this one. */
+  /** Returns the new value, or undefined if the rule does not apply to the current value. */
   readonly next: (value: number) => number | undefined
   readonly waits?: boolean
   /** Reverses a change that was committed after its caller had given up. */
@@ -84,7 +84,11 @@ export class Counters {
 
   async read(counter: Counter, operation: string): Promise<number> {
     let seen = 0
-    await this.apply(counter, { operation, right: 'read', next: (value) => (seen = value) })
+    const next = (value: number): number => {
+      seen = value
+      return value
+    }
+    await this.apply(counter, { operation, right: 'read', next })
     return seen
   }
 
@@ -99,7 +103,8 @@ export class Counters {
     let last: Promise<boolean> | undefined
     try {
       return await request(this.#member, { subject, signal, timeoutMs }, (guard) => {
-        return (last = this.#untilApplied(counter, rule, guard))
+        last = this.#untilApplied(counter, rule, guard)
+        return last
       })
     } catch (error) {
       if (undo !== undefined) {
@@ -115,7 +120,7 @@ export class Counters {
     }
   }
 
-  /** The put ends the waits even for a counter that has no row yet. */
+  /** Writes the row before deleting it, which wakes the waiters even if the counter had no row yet. */
   async remove(id: string, removeResource: () => Promise<unknown>): Promise<void> {
     const { engine, ownership } = this.#member
     await removeResource()
@@ -180,7 +185,7 @@ export class Counters {
     }
   }
 
-  /** Retries within the turn, so that later calls cannot overtake this one while the engine is away. */
+  /** Retries without giving up its position, so that later calls cannot overtake it while the engine is unavailable. */
   #load({ target, kind, initial }: Counter, { right, operation }: Rule, { signal }: WriteGuard): Promise<Loaded> {
     const member = this.#member
     const { engine, clock } = member

@@ -1,8 +1,9 @@
 /**
  * Appends batches of messages to one topic, each at most once.
  *
- * Publishers that compare and set the head at the same time would all send their messages, and all but one in vain. So one
- * that has lost names itself in the head as the *combiner*. Others that lose forward their batches to it, and it commits them together.
+ * If several publishers compare and set the head at the same time, all but one send their messages in vain. So a
+ * publisher that has lost such a race names itself in the head as the *combiner*. Others that lose forward their
+ * batches to the combiner, which commits them together.
  *
  * The combiner owns nothing: any member may still write. A forwarded batch is stored only while the head has the term that it
  * was sent for. A publisher that gets no answer looks for its batch in the log, and ends that term with its own commit.
@@ -21,12 +22,13 @@ import { type Batch, batchBytes, batchIds, batchMessages, type NewMessage, sizeB
 import { type Combiner, type Head, idKeyOf, type LogSegment, segmentKeyOf } from './rows.ts'
 import type { Decision, Writer } from './shared-row.ts'
 
-/** After a loss a publisher forwards for this long, and then tries again whether it is alone. */
+/** After losing a race for the head, a publisher forwards for this long. Then it tries writing directly again. */
 const contendedMs = 5_000
-/** An older head of a topic with several publishers is read again. This also bounds the search for a batch in doubt. */
+/** With several publishers, a cached head older than this is read again. That also bounds the search in `#isInLog`. */
 const headTrustedMs = 1_000
-/** A combiner gets this long to answer, and the time of so many commits. */
-const [answerMsMin, answerCommits] = [250, 4]
+/** A combiner must answer within `answerMsMin` plus the time of `answerCommits` commits. */
+const answerMsMin = 250
+const answerCommits = 4
 /** A member that has not answered gets no batches for this long. */
 const avoidedMs = 30_000
 const avoidedMax = 64
@@ -73,7 +75,8 @@ export class Appender {
       const batch = { token, retentionMs, messages, doubts }
       try {
         if (log.head.combiner !== undefined && log.row.ageMs > headTrustedMs) await log.row.read()
-        for (let isStored = false; !isStored; ) {
+        let isStored = false
+        while (!isStored) {
           const target = doubts.length === 0 ? this.#targetIn(log.head) : undefined
           isStored = await (target === undefined ? this.#enqueue(batch) : this.#forward(batch, target))
         }
@@ -123,7 +126,7 @@ export class Appender {
       if (error.executed !== 'no') doubts.push({ from: head.next, until: Infinity })
       this.#avoidedUntil.set(combiner.address, this.#member.clock.now() + avoidedMs)
     }
-    // The late failure of an earlier term must not hide that of the current one.
+    // A late failure of an earlier term must not overwrite a failure of the current term.
     if (this.log.head.combiner?.term === combiner.term) this.#failedTerm = combiner.term
     await row.read()
     return false
@@ -151,7 +154,7 @@ export class Appender {
     this.#isFlushing = false
   }
 
-  /** Resolves to those that are stored now. */
+  /** Resolves to the batches that are in the log afterwards. */
   async #commit(batches: readonly Pending[]): Promise<readonly Pending[]> {
     let from: number | undefined
     try {
@@ -233,7 +236,7 @@ export class Appender {
   }
 }
 
-/** Together they keep the bounds of one batch. */
+/** The leading batches that together stay within the limits of a single batch. */
 function firstThatFit(batches: Iterable<Pending>): Pending[] {
   const taken: Pending[] = []
   let count = 0

@@ -35,12 +35,12 @@ import { SubscriptionClient } from './subscription.ts'
 export { removeTopic } from './rows.ts'
 export { type ListedTopic, listTopics } from './subscription.ts'
 
-/** Each takes a condition and up to two operations of a transaction. */
+/** Each staged message takes a condition and up to two operations of the transaction. */
 const stagedPerBatchMax = 50
 const lookUpMsDefault = 30_000
 const timeLimitMsMin = 1_000
 const topicsKnownMax = 1_024
-/** An outbox looks this often whether its callers still wait. */
+/** The timeout of an outbox's look-up, after which it checks whether its callers are still waiting. */
 const lookUpMs = 5_000
 const rightsOf = { publish: rights.create, subscribe: rights.read, observe: rights.read, steer: rights.modify }
 
@@ -150,7 +150,7 @@ export class Topics {
     return new SubscriptionClient(this.#member, name, (use, signal) => this.#open(topic.target, use, { signal }))
   }
 
-  /** Call this at each close of the system. Its running handlers can still publish until `close`. */
+  /** Call this at each `system.close`. The system's running handlers can still publish until `close` is called here. */
   limitClosing(options: CloseOptions): ClosingTime {
     this.#closingTime ??= new ClosingTime(this.#member.clock, options)
     this.#closingTime.shorten(options)

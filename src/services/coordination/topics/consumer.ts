@@ -53,7 +53,7 @@ export class Consumer {
   #round = ''
   #acknowledged: number[] = []
   #refused = new Map<number, string>()
-  /** The message that the loop's body has. */
+  /** The number of the message that the loop's body is handling. */
   #running: number | undefined
   /** The rest of the batch is no longer this consumer's. */
   #isGivenBack = false
@@ -78,7 +78,8 @@ export class Consumer {
       const feed = await this.#parts.join(this.#onChanged, signal)
       await untilStopped(clock, signal, () => feed.open(fromMs))
       this.#feed = feed
-      for (let wanted = 1; !signal.aborted; ) {
+      let wanted = 1
+      while (!signal.aborted) {
         const messages = await this.#nextBatch(feed, wanted)
         const startedAt = clock.now()
         this.#isGivenBack = false

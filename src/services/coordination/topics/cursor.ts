@@ -1,9 +1,9 @@
 /**
  * How far a subscription has come, and which messages a consumer may take: plain functions that change plain state.
  *
- * Every message before `next` is acknowledged, unless it is open, parked or on a page of failed messages. A consumer holds a batch of open messages
- * and handles them in order. A message is not chosen while another consumer holds one of its lane, or while an earlier
- * one of its lane is left out; that is the order for each key.
+ * Every message before `next` is acknowledged, unless it is open, parked or on a page of failed messages. A consumer
+ * holds a batch of open messages and handles them in order. A message is not chosen while another consumer holds a
+ * message of its lane, or while an earlier message of its lane is skipped. That keeps the order for each key.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Address } from '../../../base/identifiers.ts'
@@ -54,12 +54,12 @@ export interface PageCounts {
 export interface Assignment {
   readonly consumer: string
   readonly address: Address
-  /** Counts the consumer's reports, each of which restarts its time limit. The name is stored. */
+  /** Counts the consumer's reports, each of which restarts its time limit. The field is stored, so its name stays. */
   readonly turn: number
   readonly timeLimitMs: number
   readonly attemptsMax: number
   readonly numbers: readonly number[]
-  /** When the time limit began. It comes from another clock, so it ends no hold; earlier versions leave it out. */
+  /** When the time limit began, by another member's clock, so it never ends a hold. Earlier releases leave it out. */
   readonly atMs?: number
 }
 
@@ -120,7 +120,9 @@ export function settle(cursor: Cursor, consumer: string, report: Report, nowMs: 
   }
 }
 
-/** Takes the batch from a consumer that is dead or late. Of several messages none is set aside: any may be the cause. */
+/**
+ * Takes the batch from a dead or late consumer. Only a lone message can be set aside: of several, any may be at fault.
+ */
 export function takeBack(cursor: Cursor, hold: Assignment, nowMs: number): void {
   cursor.holds = cursor.holds.filter((each) => each !== hold)
   const numbers = new Set(hold.numbers)
@@ -161,7 +163,7 @@ export function isHeldUp({ open, holds }: Cursor, nowMs: number): boolean {
   return holds.length === 0 || holds.some(isSlow) || open.some(({ state, attempts }) => state === 'due' && attempts > 0)
 }
 
-/** Makes room: of each lane, the untried messages that follow all its others are only counted from now on. */
+/** Makes room in the row by replacing the untried messages at the end of each lane with a count. */
 export function park(cursor: Cursor, backlogMin = 2): void {
   const held = heldIn(cursor)
   const moved = new Set<Open>()
@@ -181,7 +183,10 @@ export function park(cursor: Cursor, backlogMin = 2): void {
   cursor.open = cursor.open.filter((message) => !moved.has(message))
 }
 
-/** Opens the next messages of the parked lanes that have no other. It yields each number whose lane it must be told. */
+/**
+ * Opens the next messages of the parked lanes that have no open message left to deliver. It yields message numbers, and
+ * the caller passes each message's lane to `next`.
+ */
 export function* unpark(cursor: Cursor, lookedAtMax: number): Generator<number, void, number> {
   const busy = new Set(cursor.open.filter(({ state }) => state !== 'failed').map(({ lane }) => lane))
   const share = Math.max(1, Math.min(unparkedMax, Math.floor(openMax / 2 / cursor.parked.length)))
@@ -202,9 +207,10 @@ export function* unpark(cursor: Cursor, lookedAtMax: number): Generator<number, 
       if (!known.has(number)) cursor.open.push(untried(number, parked.lane))
       parked.count = Math.max(0, parked.count - 1)
       parked.from = number + 1
-      if (--search.wanted === 0 || number >= parked.last) searching.delete(parked.lane)
+      search.wanted--
+      if (search.wanted === 0 || number >= parked.last) searching.delete(parked.lane)
     }
-    // A lane whose last message is damaged does not meet it.
+    // A lane whose last message is damaged never finds it, so all searches stop at `cursor.next`.
     if (number + 1 < cursor.next) continue
     for (const { parked } of searching.values()) parked.from = cursor.next
     searching.clear()
@@ -231,7 +237,7 @@ export function retract(cursor: Cursor): void {
   }
 }
 
-/** Any beginning of the result is a valid batch. A message that has failed before goes alone, to harm no other again. */
+/** Any prefix of the result is a valid batch. A message that has failed before goes alone, so it cannot fail others. */
 export function choose(cursor: Cursor, wanted: number, nowMs: number): number[] {
   const held = heldIn(cursor)
   const blocked = new Set<number>()
@@ -267,7 +273,7 @@ export function countsOf(cursor: Cursor, next: number): Record<'waiting' | 'runn
   return { waiting: elsewhere + open.length - running - failed, running, failed: failed + pages.failed, expired }
 }
 
-/** What a lane still counts at its end was not found in the log. Only now is it known how many those are. */
+/** Drops the parked lanes that were searched to their end. Messages that were not found in the log count as expired. */
 function dropEmptyLanes(cursor: Cursor): void {
   for (const { from, last, count } of cursor.parked) if (from > last) cursor.expired += count
   cursor.parked = cursor.parked.filter(({ from, last }) => from <= last)
@@ -288,7 +294,8 @@ function byNumber(left: Open, right: Open): number {
 function fail(message: Open, attemptsMax: number, nowMs: number): void {
   if (message.state === 'done') return
   message.failedAtMs = nowMs
-  if (++message.attempts >= attemptsMax) message.state = 'failed'
+  message.attempts++
+  if (message.attempts >= attemptsMax) message.state = 'failed'
 }
 
 function heldIn({ holds }: Cursor): ReadonlySet<number> {

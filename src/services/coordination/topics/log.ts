@@ -58,7 +58,7 @@ export class Log {
     this.row = new SharedRow(member, resource, prefixOf('head', id), prefixOf('wanted', id))
   }
 
-  /** As last seen. */
+  /** The head as this member last saw it. */
   get head(): Head {
     return this.headOf(this.row.known)
   }
@@ -87,7 +87,7 @@ export class Log {
     return this.row.update((row) => ({ result: undefined, value: row?.value ?? encodeRow(this.head) }))
   }
 
-  /** Like `segmentsFrom`, for one of `readers`. A gap is read again, since an old page proves none. */
+  /** Like `segmentsFrom`, for one of `readers`. A shared page may be stale, so a gap in it is checked by a new read. */
   async sharedSegmentsFrom(reader: object, number: number): Promise<readonly LogSegment[]> {
     const segments = await this.readers.read(reader, number, () => this.segmentsFrom(number))
     return (segments[0]?.first ?? Infinity) <= number ? segments : await this.segmentsFrom(number)

@@ -69,12 +69,14 @@ async function* messagesOf<Output>(
   const warnOfSkipped = (text: string): void => void log.warn('reader', `A reader of ${log.path} skipped ${text}`)
   try {
     await untilStopped(clock, signal, () => log.row.follow(onChanged))
-    for (let [next, end] = [from, from]; !signal.aborted; ) {
+    let next = from
+    let end = from
+    while (!signal.aborted) {
       const changed = wakeup.next()
       if ((await parts.open(signal)).id !== log.id || log.head.next < end)
         throw new CardumenError('object-unknown', `${log.path} was destroyed.`)
       end = log.head.next
-      // A read may have found messages that the watch has yet to tell of.
+      // A read may have found messages that the watch has not reported yet.
       if (next >= end) {
         await settlesWithin(clock, idleMsMax, changed, signal)
         continue

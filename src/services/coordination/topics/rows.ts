@@ -33,7 +33,7 @@ export interface Head {
   /** The time of the last segment. Times never decrease along the log, whatever the publishers' clocks say. */
   readonly atMs: number
   readonly retentionMs: number
-  /** Members of earlier releases keep this field, and write for themselves. */
+  /** Members of earlier releases preserve this field, but write their batches themselves. */
   readonly combiner?: Combiner | undefined
 }
 
@@ -130,7 +130,8 @@ export async function segmentsFrom(
   number: number,
   entriesMax: number,
 ): Promise<LogSegment[]> {
-  for (let after = segmentKeyOf(id, number - 1); ; ) {
+  let after = segmentKeyOf(id, number - 1)
+  for (;;) {
     const { entries, more } = await engine.list(prefixOf('log', id), { after, entriesMax })
     const segments = entries.flatMap((entry) => segmentOf(entry) ?? [])
     if (segments.length > 0 || !more) return segments
@@ -162,8 +163,8 @@ function openOf([number, lane, attempts = 0, failedAtMs = 0, state = 'due', reas
 }
 
 /**
- * Most rows go before the resource, so that a failed call can be repeated. Every write needs the resource, so the
- * second pass finds all that was published during the first.
+ * Deletes the rows before the resource, so that a failed call can be repeated. Every write needs the resource, so a
+ * second pass afterwards finds everything that was published during the first.
  */
 export async function removeTopic(engine: Engine, id: string, removeResource: () => Promise<unknown>): Promise<void> {
   const removeRows = async (): Promise<void> => {

@@ -73,7 +73,7 @@ export class SubscriptionClient implements Subscription {
       if (number >= log.head.first && segment?.messages[number - segment.first] === undefined)
         [segment] = await ask(() => log.segmentsFrom(number, 1))
       const [key = '', bytes] = segment?.messages[number - segment.first] ?? []
-      // It is damaged, unless it has just expired.
+      // A missing message is damaged, unless a fresh head shows that it has just expired.
       if (bytes === undefined && number >= log.head.first) await ask(() => log.row.read())
       if (number < log.head.first) continue
       const value = bytes && attempt(() => decode(bytes))
@@ -112,8 +112,9 @@ export class SubscriptionClient implements Subscription {
   async cancel(number: number | 'all', options?: RequestOptions): Promise<number> {
     checkNumber('cancel', number)
     let count = 0
-    for (let hasMore = true; hasMore; ) {
-      // Includes those of an attempt whose answer was lost.
+    let hasMore = true
+    while (hasMore) {
+      // Includes the messages cancelled by an attempt whose answer was lost.
       const cancelled = new Set<number>()
       await this.#change('cancel', options, async (cursor, _, pages) => {
         for (const message of await (number === 'all' ? pages.takeSome() : pages.take(number)))

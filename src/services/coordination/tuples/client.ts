@@ -62,7 +62,7 @@ interface Space {
 interface Search extends Space {
   readonly use: 'in' | 'rd'
   readonly terms: readonly string[]
-  /** Undefined if the caller gave none. The end of its block then returns the tuple without a failure. */
+  /** Undefined if the caller did not set the option. Disposing of the tuple then does not count as a failure. */
   readonly attempts: number | undefined
   /** Time until the first backoff ends, among the tuples that the latest pass has skipped. */
   waitMs: number
@@ -72,7 +72,7 @@ interface Search extends Space {
 interface Candidate {
   readonly name: string
   readonly tried: TriedRow | undefined
-  /** That it has not been taken since. */
+  /** The condition that the tuple has not been taken since it was read. */
   readonly isUnchanged: Condition
 }
 
@@ -142,7 +142,8 @@ export class TupleSpaces {
     let last: Promise<Found | undefined> | undefined
     try {
       return await request(this.#member, { subject: search.use, signal, timeoutMs }, (guard) => {
-        return (last = this.#search(search, waits, guard))
+        last = this.#search(search, waits, guard)
+        return last
       })
     } catch (error) {
       // A claim may succeed after its caller has given up.
@@ -303,8 +304,13 @@ export class TupleSpaces {
     const release = (): Promise<void> => (released ??= giveBack(attempt - 1))
     const fail = (error: unknown = 'Its worker did not call done.'): Promise<void> =>
       (released ??= giveBack(attempt, messageOf(error).slice(0, reasonCharactersMax).toWellFormed()))
-    // Disposal cannot see whether its block has thrown. It resets the count, so that rare deaths never use up a token.
-    const dispose = (): Promise<void> => (search.attempts === undefined ? (released ??= giveBack(0)) : fail())
+    // Disposal cannot see whether its block has thrown. Without `attempts` it resets the count, so that occasional
+    // deaths of workers never use up the attempts of a tuple that is taken again and again.
+    const dispose = (): Promise<void> => {
+      if (search.attempts !== undefined) return fail()
+      released ??= giveBack(0)
+      return released
+    }
     return { tuple, signal: owned.signal, done, release, fail, [Symbol.asyncDispose]: dispose }
   }
 
@@ -325,7 +331,8 @@ export class TupleSpaces {
       throw invalidOption(`The first argument of ${use}`, which, 'the id of a failed tuple, or "all"')
     let count = 0
     for await (const entry of this.#failedEntries(space, use, which === 'all' ? '' : which, options)) {
-      const [{ key }, name] = [entry, nameOf(entry)]
+      const { key } = entry
+      const name = nameOf(entry)
       if (which !== 'all' && which !== name) break
       await this.#ask(space, use, options, ({ id }, guard) => {
         const added =
@@ -346,7 +353,8 @@ export class TupleSpaces {
     namePrefix: string,
     options: RequestOptions | undefined,
   ): AsyncGenerator<Entry> {
-    for (let last: Entry | undefined; ; ) {
+    let last: Entry | undefined
+    for (;;) {
       const page = { ...(last && { after: last.key }), entriesMax: failedPerPage }
       const { entries, more } = await this.#ask(space, use, options, ({ id }) =>
         this.#member.engine.list(prefixOf(id, 'failed/') + namePrefix, page),

@@ -46,7 +46,7 @@ export interface FailedTuple {
 
 /** The number of a space's tuples in each state. */
 export interface TupleSpaceDescription {
-  /** Includes those that back off. */
+  /** Includes the tuples that are backing off after a failed attempt. */
   readonly waiting: number
   readonly taken: number
   readonly failed: number
@@ -101,6 +101,6 @@ export interface TupleSpace<Tuple = object, Input = Tuple> {
   failed(options?: RequestOptions): AsyncIterable<FailedTuple>
   /** Returns the failed tuple with this id, or `'all'`, to the space. Resolves to how many there were. Needs `modify`. */
   retry(id: string, options?: RequestOptions): Promise<number>
-  /** Like `retry`, but deletes them. */
+  /** Like `retry`, but deletes the tuples. */
   cancel(id: string, options?: RequestOptions): Promise<number>
 }
