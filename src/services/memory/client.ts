@@ -58,11 +58,11 @@ interface Opened {
 
 interface KnownSegments {
   readonly opened: WeakMap<object, Opened>
-  /** The ids of those for which this program has called `create`. */
+  /** The ids of the segments for which this program has called `create`. */
   readonly created: BoundedMap<string, true>
 }
 
-/** By system, since a segment outlives the member that has opened it. */
+/** Keyed by system, since a segment outlives the member that has opened it. */
 const knownBySystem = new WeakMap<object, KnownSegments>()
 
 export class SharedMemory implements Segments {
@@ -276,7 +276,7 @@ export class SharedMemory implements Segments {
     return { source: await sourceOf(system, stat), capability: stat.capability, file: stat }
   }
 
-  /** Undefined if the answer is in memory. */
+  /** Checks the rights. Returns undefined instead of a promise if the answer is cached. */
   #check(capability: Capability, use: ResourceUse, options: MemoryOptions): Promise<unknown> | undefined {
     const { resources } = this.#parts
     if (resources.cached(capability, 'segment', use) !== undefined) return undefined

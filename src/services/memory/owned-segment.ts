@@ -2,7 +2,8 @@
  * A segment on the member that owns it: its bytes, who has copies of which pages, and who may write.
  *
  * A page changes only while no member has a copy of it. A writer sends its changes at the end of its hold, so the owner
- * always has the current bytes, and no other member's death loses any. If the owner writes through, neither does its own.
+ * always has the current bytes, and the death of another member loses nothing. If the owner writes through, its own
+ * death loses nothing either.
  */
 import { reportAs } from '../../base/background-errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -36,7 +37,7 @@ const stalledFlushMs = 10_000
 const invalidationTimeoutMs = 2_000
 
 interface Reader {
-  /** 1 for each page that it may have. */
+  /** 1 for each page of which the reader may have a copy. */
   readonly pages: Uint8Array
   client?: Client<typeof PagerService.operations> | undefined
 }
@@ -136,7 +137,7 @@ export class OwnedSegment {
     await this.#bytes.flush()
   }
 
-  /** Refuses further writes, flushes, and gives the segment up. If the flush fails for good, it has lost writes. */
+  /** Refuses further writes, flushes, and gives the segment up. If the flush fails for good, writes are lost. */
   leave(): Promise<void> {
     return (this.#left ??= this.#leave())
   }
@@ -180,7 +181,7 @@ export class OwnedSegment {
     this.#holds.delete(number)
   }
 
-  /** Resolves when the member has dropped these pages, or has lost its row, without which it uses none. */
+  /** Resolves when the reader has dropped these pages, or has lost its row and so may no longer use any page. */
   async #invalidate(address: Address, reader: Reader, changed: readonly number[], signal: Signal): Promise<void> {
     const pages = changed.filter((page) => reader.pages[page] === 1)
     const request = { key: `${this.#id}/${this.#head.generation}`, pages }

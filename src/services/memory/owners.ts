@@ -26,7 +26,7 @@ import { type Head, isLost, ownerKeyOf, type PagerRow, readState, type SegmentSt
 import { unlessAborted } from './waits.ts'
 
 const ownersKnownMax = 4_096
-/** Holds last long and other calls wait for them, so they must not use up the handlers. Each caller bounds its own. */
+/** Holds last long and other calls wait for them, so they must not use up the handlers. Callers limit their holds. */
 const handlersMax = 1_048_576
 
 /** A `hold` precedes a write. Only a `write` must not run twice. */
@@ -52,7 +52,7 @@ export class SegmentOwners {
   readonly #owned = new Map<string, { readonly segment: OwnedSegment; readonly loaded: Promise<void> }>()
   readonly #row = new Lazy(() => this.#serve())
   readonly #closing = signalSource()
-  /** Counts across segments, since this member may own the same one again. */
+  /** The last hold number. It is shared by all segments, so it does not restart if this member owns a segment again. */
   #lastHold = 0
 
   constructor(member: Member, contents: Contents, events: CopyEvents) {
@@ -126,7 +126,7 @@ export class SegmentOwners {
     })
   }
 
-  /** Takes the segment if a write would. It calls no owner, so it must not rely on one that it knew. */
+  /** Claims the segment as a write would. It drops the cached owner, since no call would reveal that it is stale. */
   claimAsWriter(source: SegmentSource, signal: Signal): Promise<void> {
     this.#known.delete(keyOf(source))
     return this.ask(source, 'hold', signal, () => Promise.resolve())

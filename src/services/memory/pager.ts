@@ -27,9 +27,9 @@ import { RangeLocks, unlessAborted, withinLimits } from './waits.ts'
 
 /** A copy outlives its last region for this long, so that the next job finds its pages. */
 const lingerMs = 5_000
-/** Writers that wait at an owner must leave calls free for those that they wait for. */
+/** Limits the writers that wait at an owner, so that the writers ahead of them can still make calls. */
 const writersAtOnceMax = 128
-/** A reader whose pages were outdated this often before it had them all holds the writers off. */
+/** If a reader's pages are invalidated this often before it has them all, it takes a hold to keep writers out. */
 const racesMax = 2
 const noPages: Range = { from: 0, to: 0 }
 
@@ -159,7 +159,9 @@ export class MemberPager implements Pager {
     this.#holds.delete(handle)
     const copy = this.#mappings.get(handle)
     this.#mappings.delete(handle)
-    if (copy === undefined || --copy.regions > 0 || this.#copies.get(keyOf(copy.source)) !== copy) return
+    if (copy === undefined) return
+    copy.regions--
+    if (copy.regions > 0 || this.#copies.get(keyOf(copy.source)) !== copy) return
     copy.cancelDrop = this.#member.clock.after(lingerMs, () => this.#drop(copy), { background: true })
   }
 
@@ -205,7 +207,7 @@ export class MemberPager implements Pager {
     })
   }
 
-  /** The signal only ends the wait. */
+  /** The signal ends only the wait for the hold, not the hold itself. */
   async #hold(source: SegmentSource, purpose: Purpose, claim: Claim, signal: Signal): Promise<Hold> {
     const turn = await this.#writers.take(noPages, signal)
     const ending = signalSource()
@@ -269,7 +271,7 @@ export class MemberPager implements Pager {
     throw new CardumenError('out-of-bounds', `The file has no byte ${from}.`)
   }
 
-  /** A row that stays only costs the owner a call. */
+  /** If the copy's row cannot be deleted, that only costs the owner a needless call. */
   #drop({ source, cache, cancelDrop }: Copy): void {
     const { engine, address } = this.#member
     cancelDrop?.()

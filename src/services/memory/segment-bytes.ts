@@ -1,5 +1,5 @@
 /**
- * The bytes of a segment on its owner: stored blocks, of which it caches the pieces in use, under the changed pages.
+ * The bytes of a segment on its owner: changed pages, laid over stored blocks. The pieces of blocks in use are cached.
  *
  * A stored block never changes, and counts for other members only once the head names it. So changed pages that outgrow
  * the budget can be stored early, and the last flush stays whole. Only reads may run beside another call.
@@ -39,7 +39,7 @@ export class SegmentBytes {
   storedBlocks = 0
   readonly #parts: OwnerParts
   readonly #budgetBytes: number
-  /** By holder and offset, the least recently used first. */
+  /** Cached pieces, keyed by holder and offset, the least recently used first. */
   readonly #pieces = new Map<string, Lazy<Uint8Array>>()
   #version: Version
   #head: Head
@@ -57,7 +57,7 @@ export class SegmentBytes {
     return this.#state !== 'flushed'
   }
 
-  /** The range itself, which later writes change, if it is in memory in one piece. */
+  /** A view of the range, which later writes change. Undefined unless the range is in memory in one piece. */
   peek(range: Range): Uint8Array | undefined {
     return this.#version.changed.peek(range)
   }
@@ -103,7 +103,7 @@ export class SegmentBytes {
     try {
       await this.#save({ ...this.#head, blocks: stored.blocks })
     } catch (error) {
-      // The next owner reads which version counts.
+      // The save may have succeeded. Give the segment up, so that the next owner reads the head from the engine.
       await this.#parts.owned.release()
       throw error
     }
@@ -180,7 +180,6 @@ export class SegmentBytes {
     return this.#versionOf(blocks)
   }
 
-  /** The next call deletes what this one leaves. */
   /** After a failure, the next call deletes what is left. */
   async #deleteUnusedBlocks(): Promise<void> {
     const { member, id, owned } = this.#parts
