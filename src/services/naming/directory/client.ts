@@ -105,7 +105,8 @@ export class Directory {
         path,
         this.#connection.read(at, { signal }, (client, call) => client.list({ ...wanted, ...from }, call)),
       )
-    for (let next = page({ after: options.after, position: undefined }); ; ) {
+    let next = page({ after: options.after, position: undefined })
+    for (;;) {
       const { rows, more, position } = await next
       const after = rows.at(-1)?.[0]
       const isLast = !more || (after === undefined && position === undefined)
@@ -309,7 +310,8 @@ export class Directory {
     ask: (client: DirectoryClient, names: readonly string[], call: CallOptions) => Promise<Answer>,
   ): Promise<Answer> {
     let names = path
-    for (let at = this.capability; ; ) {
+    let at = this.capability
+    for (;;) {
       const asked = names
       const answer = await this.#connection[to](at, options, (client, call) => ask(client, asked, call))
       if (answer.on === undefined) return answer
@@ -447,8 +449,8 @@ function isEnded(error: unknown, signal: Signal | undefined): boolean {
 export type Entering = Extract<DirectoryChange, { readonly kind: 'enter' | 'replace' }>
 
 /**
- * A directory plans one change at a time, so independent changes are tried as one. If anything refuses them together,
- * each gets its own answer.
+ * A directory plans one change at a time, so independent changes are sent as one install. If the install is refused,
+ * each change is sent separately and gets its own answer.
  * @returns the version of each row.
  */
 export function enterTogether(directory: Directory, changes: readonly Entering[]): Promise<number>[] {
@@ -464,7 +466,7 @@ export function enterTogether(directory: Directory, changes: readonly Entering[]
 }
 
 /**
- * Looks up as many paths as `lookupMany` takes, in one call. If anything refuses them together, each gets its own answer.
+ * Looks up as many paths as `lookupMany` takes, in one call. If that call fails, each path is looked up separately.
  * @returns undefined for each name that does not exist.
  */
 export function lookUpTogether(directory: Directory, paths: readonly string[]): Promise<Found | undefined>[] {
@@ -475,7 +477,7 @@ export function lookUpTogether(directory: Directory, paths: readonly string[]): 
   })
 }
 
-/** @param path - of the object that needs the directory, for messages. */
+/** @param path - the path of the object that needs the directory, for error messages. */
 export async function openOrCreate(folder: Directory, name: string, path: string): Promise<Directory> {
   try {
     return await folder.open(name)

@@ -27,7 +27,10 @@ export type DirectoryClient = Client<DirectoryOperations>
  */
 export type Ensure = (capability: Capability) => Promise<boolean>
 
-/** Frees the port if a caller has it and does not answer. Undefined if its server is known not to be another caller. */
+/**
+ * Frees the port if it is served by a member that only calls, and that member does not answer. Returns undefined if no
+ * check is needed.
+ */
 type CheckCaller = (port: Port) => Promise<void> | undefined
 
 type Calling<Answer> = (client: DirectoryClient, options: CallOptions) => Promise<Answer>
@@ -100,7 +103,7 @@ export class DirectoryConnection {
     const send = (given: CallOptions): Promise<Answer> =>
       asDirectory(this.#unlessLeft(port, () => call(client, given), mayRunTwice))
     return retryCall(asker, { mayRunTwice, timeoutMs, signal, isWorthAnother }, (given) => {
-      // A change that was sent to a frozen server could not be sent to the next.
+      // Check first, because a change that was sent to a frozen server cannot be repeated at the next server.
       const checked = mayRunTwice ? undefined : this.#checkCaller?.(port)
       if (checked === undefined) return send(given)
       return settlesWithin(clock, deadline - clock.now(), checked, signal).then(() =>
@@ -109,7 +112,10 @@ export class DirectoryConnection {
     })
   }
 
-  /** A blocked server gives the directory up, but cannot say so. A read then goes to the next one; a change must await its answer. */
+  /**
+   * A blocked server gives the directory up, but cannot tell its callers. A read then goes to the next server; a change
+   * must wait for its answer.
+   */
   async #unlessLeft<Answer>(port: Port, call: () => Promise<Answer>, mayRunTwice: boolean): Promise<Answer> {
     const { clock, ports } = this.member
     let at = ports.located(port)

@@ -3,8 +3,9 @@
  *
  * The directory has one server at a time. A member that needs it and finds no server serves it itself; a member that
  * offers it takes over whenever no other one serves. If two members try at once, the engine decides which one serves.
- * A caller, or a member that other hosts cannot dial, first asks a substitute. One whose event loop gets blocked gives the
- * directory up. A frozen caller cannot, so the next member that needs the directory takes it away.
+ * A member that only calls (a *caller*), or that other hosts cannot dial, first asks a substitute to serve. A member
+ * whose event loop gets blocked gives the directory up. A frozen caller cannot do that, so the next member that needs
+ * the directory takes it away.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { type Address, memberOf, type Port } from '../../../base/identifiers.ts'
@@ -27,7 +28,7 @@ import { DirectoryServer } from './server.ts'
 const offerRetryDelayMs = 1_000
 /** A caller that serves the directory loses it if it does not answer within this time. */
 const callerAnswerMsMax = 1_000
-/** How often such a caller asks again the substitutes that did not answer. */
+/** How often a caller that serves the directory tries again to hand it to a substitute. */
 const handOverRetryDelayMs = 5_000
 
 export class DirectoryHost implements AsyncDisposable {

@@ -19,7 +19,7 @@ import { isOwner, mayKnowOf } from './access.ts'
 import type { PlannedChange } from './edits.ts'
 import { LeasingDirectoryService, rootObject, rowsPerPageMax } from './interface.ts'
 
-/** Without a lease nothing is cached, so each look-up gets such an error itself. */
+/** These errors need no report: without a lease nothing is cached, so each look-up meets the error itself. */
 const leaseRefusals: readonly ErrorCode[] = [
   ...anyOutage,
   'object-unknown',
@@ -128,7 +128,7 @@ export interface NameLeaseOptions {
   readonly drop: (recalls: readonly Recall[] | 'all') => Promise<void>
 }
 
-/** The holder's side. Unless the member owns the root, and the server's release has leases, it covers nothing. */
+/** The holder's side. It covers nothing unless the member owns the root and the server's release has leases. */
 export class NameLease {
   readonly #options: NameLeaseOptions
   readonly #clock: Clock

@@ -61,7 +61,7 @@ export class DirectoryServer {
 
   /**
    * Serves until it is closed, or the member leaves.
-   * @param onBlocked - must close it: its member was blocked or frozen, and another may serve the directory by now.
+   * @param onBlocked - must close the server: its member was blocked or frozen, and another may have taken over.
    * @throws CardumenError `port-taken` if another member serves it; also what the engine throws.
    */
   static async start(member: Member, onBlocked: () => void): Promise<DirectoryServer> {
@@ -120,7 +120,10 @@ export class DirectoryServer {
     if (isLost && !signal.aborted) onLost()
   }
 
-  /** A server that has lost its port does not know the revocations made since, so it must not answer. Writes have the fence anyway. */
+  /**
+   * Fails a read if this server has lost its port, since it would not know of later revocations. Writes are fenced by
+   * their transactions.
+   */
   #fenced<Answer>(reading: Promise<Answer>): Promise<Answer> {
     if (!this.#mayLosePort) return reading
     return Promise.all([this.#checkPort(), Promise.allSettled([reading])]).then(() => reading)
@@ -301,7 +304,10 @@ export class DirectoryServer {
     return new Set(entered.filter((parts) => parts.port === port).map(({ object }) => object))
   }
 
-  /** This comes before the new name is written: if that fails, a later removal only searches for names in vain. */
+  /**
+   * Deletes the mark that the directory has only one name. Call it before writing the new name: if that write fails, a
+   * later removal merely searches for other names in vain.
+   */
   async #noteLink(directory: number): Promise<void> {
     const key = soleKeyOf(directory)
     try {
@@ -344,7 +350,9 @@ function partsOf(member: Member, served: Served): Parts {
   const port = Capability.portOf(capability)
   const reads = new Reads({ store, walks, port, clock, positions })
   let hasFiles = false
-  member.onceInUse(filesFeature, () => void (hasFiles = true))
+  member.onceInUse(filesFeature, () => {
+    hasFiles = true
+  })
   const leases = new Leases(member)
   const writes = new Writes({
     store,

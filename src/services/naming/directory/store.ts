@@ -184,7 +184,7 @@ export function absentRow(directory: number, name: string): Read<DirectoryRow> {
   return readOf(rowKeyOf(directory, name), undefined, decodeRow)
 }
 
-/** The write of a head, and what stands in for reading it before that is committed. Its condition fails if the write does. */
+/** The write of a head, and a `Read` of that head for use before the commit. Its condition fails if the write fails. */
 export function expectedHead(directory: number, value: Head): { readonly put: Operation; readonly head: Read<Head> } {
   const key = headKeyOf(directory)
   const equals = encodeHead(value)

@@ -12,7 +12,7 @@ const unlessRefused = recoverWith(undefined, 'capability-refused', 'capability-r
 
 /**
  * Undefined if the server must be asked: the name is missing or refused, its path has just changed, or it leads to another server.
- * @param issuer - that of the directory's identity.
+ * @param issuer - the issuer of the directory's identity.
  */
 export async function lookUpStored(
   engine: Engine,

@@ -52,7 +52,7 @@ export { Owners } from './owners.ts'
 export { resourceIs, resourceKeyOf, readResource } from './rows.ts'
 
 const trustedMs = 1_000
-/** No watch reports that the capability of a directory on the way has expired. */
+/** The limit for renewals from memory, since no watch reports the expiry of a directory's capability on the path. */
 const renewedMsMax = 60_000
 const resourcesKnownMax = 16_384
 const lookupsAtOnceMax = 4 * pathsPerLookupMax
@@ -93,7 +93,7 @@ export class Resources {
   readonly #changes: NameChanges
   readonly #known = new BoundedMap<ResourceTarget, Known>(resourcesKnownMax)
   readonly #finding = new Map<ResourceTarget, Promise<Verified>>()
-  /** By the path of their directory. */
+  /** Look-ups, batched by the path of their directory. */
   readonly #lookups = new Batches<string, Found | undefined>(lookupsAtOnceMax, async (_, gather) =>
     chunksOf(gather(), pathsPerLookupMax).flatMap((paths) => lookUpTogether(this.#root(), paths)),
   )
@@ -172,14 +172,14 @@ export class Resources {
     return mayBeResource(capability) && Capability.portOf(capability) === (await this.#issuer.get()).port
   }
 
-  /** Undefined unless the capability is that of a kept service. @throws CardumenError what refuses the capability. */
+  /** Undefined unless the capability names a kept service. @throws CardumenError if the capability is refused. */
   async keptService(capability: Capability): Promise<Verified | undefined> {
     if (!(await this.isResource(capability))) return undefined
     const row = await readResource(this.#member.engine, Capability.partsOf(capability).object)
     return row?.kind === 'service' ? await this.#verify(capability, capability, row.kind) : undefined
   }
 
-  /** Makes sure that a member answers calls with this capability. False if it is not that of a resource. */
+  /** Makes sure that a member answers calls with this capability. False if it does not name a resource. */
   async ensureServed(capability: Capability): Promise<boolean> {
     if (!(await this.isResource(capability))) return false
     this.#serving ??= serveResources(this.#member, capability, this.#removers, this.#describers).finally(() => {
@@ -193,7 +193,7 @@ export class Resources {
     const { renewal } = known
     if (renewal === undefined || !this.#changes.areUnchanged(renewal.names, renewal.mark)) return false
     const nowMs = this.#member.clock.now()
-    // The other half of the second is for the watch to report a change.
+    // The other half of `trustedMs` allows for the watch's delay in reporting a change.
     known.untilMs = Math.min(nowMs + trustedMs / 2, renewal.untilMs)
     return nowMs < known.untilMs
   }
@@ -243,7 +243,8 @@ export class Resources {
     if (found !== undefined) return await this.#verify(path, found.capability, kind)
     const root = this.#root()
     const issuer = await this.#issuer.get()
-    const resource = await (this.#creations ??= new Creations(this.#member, issuer, root)).create(names, kind)
+    this.#creations ??= new Creations(this.#member, issuer, root)
+    const resource = await this.#creations.create(names, kind)
     if (resource === undefined) return await this.#verify(path, (await root.lookup(path)).capability, kind)
     const { object, rights: held } = resource
     const grant = { object, rights: held, expiresAtMs: Infinity, holder: undefined, operations: undefined }
@@ -277,7 +278,7 @@ function wrongKind(target: ResourceTarget, what: string): CardumenError {
 /**
  * Tells whether a look-up would still give the same answer, so that a member that uses thousands of resources need not
  * repeat each one every second. It watches the heads of directories, resources and revocations, and errs towards
- * "changed". A new name or resource does not count: it changes no answer that has found something.
+ * "changed". A new name or resource does not count, since it cannot change the result of a successful look-up.
  */
 class NameChanges {
   readonly #member: Member

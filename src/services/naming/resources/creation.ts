@@ -66,9 +66,12 @@ export class Creations {
   readonly #root: Directory
   /** The ids of directories, by the keys of the rows that keep them. */
   readonly #folderIds = new BoundedMap<string, string>(foldersRememberedMax)
-  /** By the path of a directory, its id when this member last created something there. */
+  /** Maps a directory's path to the id that it had when this member last created something there. */
   readonly #expectedIds = new BoundedMap<string, string>(foldersRememberedMax)
-  /** By the path of their directory. They are gathered first, so that none gets rights that had ended before it was asked for. */
+  /**
+   * Creations, batched by the path of their directory. A batch is gathered before the directory is opened, so that no
+   * creation uses rights that had ended before it was requested.
+   */
   readonly #batches = new Batches<Wanted, Resource | undefined>(creationsAtOnceMax, (first, gather) =>
     this.#createAll(first, gather()),
   )
@@ -103,7 +106,7 @@ export class Creations {
     } catch (error) {
       await this.#discard(early)
       if (batch.length === 1 || !isCardumenError(error, 'right-missing')) throw error
-      // The message names a path, so each needs its own.
+      // The error's message names a path, so each resource needs its own error.
       return batch.map(async (each) => await (await this.#createAll(each, [each]))[0])
     }
     this.#expectedIds.set(way, folder.id)

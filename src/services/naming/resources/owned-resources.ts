@@ -28,7 +28,7 @@ const lateSweepsMin = 3
 const lateMs = 100
 /** A member that is too busy gives up one in this many of its resources in use with each sweep. */
 const shedOneIn = 4
-/** Most calls only wait, for a commit or for a condition. */
+/** The concurrency is high because most calls only wait, for a commit or for a condition. */
 const callsMax = 16_384
 
 /** A resource in its owner's memory. */
@@ -132,7 +132,7 @@ export class OwnedResources<
 
   /**
    * Runs `work` on the resource, which is claimed and opened first if necessary.
-   * @throws CardumenError `lease-lost` if it is another member's to own, and what `check` and `open` throw.
+   * @throws CardumenError `lease-lost` if another member owns it or should, and what `check` and `open` throw.
    */
   use<Result>(ref: Ref, work: (active: Active) => Result | Promise<Result>): Result | Promise<Result> {
     const slot = this.#slots.get(ref.id) ?? this.#add(ref)
@@ -168,7 +168,9 @@ export class OwnedResources<
   #add(ref: Ref): Slot<Active> {
     if (this.closing.aborted || this.#isOutranked()) throw notHere()
     const { id } = ref
-    const release = (): void => void (this.#slots.get(id) === slot && this.release(id))
+    const release = (): void => {
+      if (this.#slots.get(id) === slot) void this.release(id)
+    }
     const opening = this.#open(ref, release).catch(
       (error: unknown) => this.#options.onRefused?.(ref, error) ?? Promise.reject(error),
     )
@@ -236,7 +238,7 @@ export class OwnedResources<
     const isTooBusy = this.#lateSweeps >= lateSweepsMin
     this.#restate({ isOverloaded: isTooBusy || slots.length >= activeMax })
     if (isTooBusy && this.#isOutranked()) {
-      // The first stays: a resource that overloads a member by itself would only move from one to the next.
+      // Keep the first resource: if it overloads a member by itself, it would only move from member to member.
       const inUse = slots.filter(([, { unusedSweeps }]) => unusedSweeps === 0)
       for (const [index, [id]] of inUse.entries()) if (index % shedOneIn === 1) void this.release(id)
     }
@@ -244,7 +246,14 @@ export class OwnedResources<
     if (excess > 0) slots.sort(([, left], [, right]) => right.unusedSweeps - left.unusedSweeps)
     for (const [id, slot] of slots) {
       if (slot.active?.isIdle !== true) slot.unusedSweeps = 0
-      else if (excess-- > 0 || slot.unusedSweeps++ * sweepEveryMs >= idleMs) void this.release(id)
+      else if (excess > 0) {
+        excess--
+        void this.release(id)
+      } else {
+        const unusedMs = slot.unusedSweeps * sweepEveryMs
+        slot.unusedSweeps++
+        if (unusedMs >= idleMs) void this.release(id)
+      }
     }
   }
 

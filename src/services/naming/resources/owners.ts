@@ -67,7 +67,7 @@ export class Owners<Ops extends Operations> {
     return entries.some((entry) => (decodeRow(entry) as OfferRow).version > version)
   }
 
-  /** Spares the next `ask` reading the claim of a resource that was just created. If it has one, that costs a retry. */
+  /** Lets the next `ask` skip reading the claim of a new resource. If it is claimed after all, that costs a retry. */
   expectUnclaimed(id: string): void {
     const offer = this.#known.has(id) ? undefined : this.#choose(id)
     if (offer !== undefined) this.#known.set(id, offer.address)
