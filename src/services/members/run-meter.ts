@@ -10,7 +10,7 @@ export const durationBoundsMs: readonly number[] = [
   5, 25, 100, 250, 1_000, 2_500, 10_000, 30_000, 60_000, 300_000, 1_800_000, 7_200_000, 86_400_000,
 ]
 export const endStates = ['done', 'failed', 'cancelled'] as const
-/** Functions that a member meets after so many others share the name `otherFunctions`. */
+/** A member meters this many functions by name. Any further functions are counted together as `otherFunctions`. */
 export const functionsMeteredMax = 64
 export const otherFunctions = '(other)'
 export const meteredNameLengthMax = 100
@@ -18,7 +18,7 @@ const queuesMeteredMax = 256
 const stepKindsMax = 1_024
 const executionsAskedMax = 256
 const failingRunsMax = 64
-/** Fewer failures in a row are what attempts are for. */
+/** A run counts as failing after this many failures in a row. Fewer are normal for a run with attempts. */
 export const failuresMin = 3
 /** Younger executions are not asked for their steps. */
 const askedAfterMs = 1_000
@@ -86,7 +86,7 @@ type Counters = Record<EndState, number> & { readonly name: string } & Record<'r
 export class RunMeter {
   /** Gets every duration, for a monitoring system that keeps histograms of its own. */
   onDuration: ((of: 'runs' | 'steps', functionName: string, tookMs: number) => void) | undefined
-  /** Those that are under way, oldest first. */
+  /** The executions in progress, oldest first. */
   readonly executions = new Roster<Executed>()
   /** The latest runs that have failed here repeatedly. No index tells their backoffs from the sleeps of other runs. */
   readonly failingKeys = new Set<string>()
@@ -115,7 +115,8 @@ export class RunMeter {
   onStepDone({ functionName }: MeteredRun, name: string, tookMs: number): void {
     const kind = stepKindOf(functionName, name)
     const times = this.#stepKinds.get(kind) ?? { count: 0, sumMs: 0 }
-    if (times.count++ === 0) this.#stepKinds.set(kind, times)
+    if (times.count === 0) this.#stepKinds.set(kind, times)
+    times.count++
     times.sumMs += tookMs
   }
 
@@ -183,7 +184,10 @@ export class RunMeter {
 
   #workOf(queue: string): { served: number; busyMs: number } {
     let work = this.#queues.get(queue)
-    if (work === undefined) this.#queues.set(queue, (work = { served: 0, busyMs: 0 }))
+    if (work === undefined) {
+      work = { served: 0, busyMs: 0 }
+      this.#queues.set(queue, work)
+    }
     return work
   }
 }

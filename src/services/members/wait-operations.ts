@@ -17,7 +17,9 @@ const edge = objectOf({
   member: words,
   holds: optional(words),
   isSure: truth(),
-  /** By the system's clock, for a wait that can be rejected. Members before 0.3 drop it from every edge that they pass on. */
+  /**
+   * When a wait that can be rejected began, by the system's clock. Members before 0.3 drop it from edges they pass on.
+   */
   begunAtMs: optional(finiteNumber()),
 })
 const path = listOf(edge, cycleLengthMax)

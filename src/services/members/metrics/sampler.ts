@@ -23,7 +23,7 @@ import { expireMarks, markDeployments, type ModuleTable, presenceRow } from './m
 import { isMeasured, type Reading, Readings } from './readings.ts'
 import { totalOf, type Usage, usageBetween } from './usage.ts'
 
-/** Under the sampler's lease, with its address. */
+/** The key of the row that holds the sampler's address, under its lease. */
 export const samplerKey = 'metrics/sampler'
 /** A program that ends sooner than this after joining is never called, and writes no presence row. */
 export const newcomerMs = 1_000
@@ -95,7 +95,8 @@ class Sampler {
       const writer = await HistoryWriter.resume(engine)
       for (const reading of await first) this.#remember(reading)
       await this.#commit(await markDeployments(engine, modules, await first, clock.wallMs()))
-      for (let expiredMs = -Infinity; ; ) {
+      let expiredMs = -Infinity
+      for (;;) {
         const atMs = await this.#untilStepEnds()
         const sampledMs = clock.now() - readMs
         readMs = clock.now()
@@ -189,8 +190,8 @@ class Sampler {
 const nothingCounted = { calls: 0, errors: 0, engineWrites: 0, latency: [], latencySumMs: 0, functions: [], queues: [] }
 
 /**
- * Marks the members that ended without leaving (`../history-rows.ts`). Every member that offers to sample notes when others
- * part, so the one that takes over knows when the last sampler died.
+ * Marks the members that ended without leaving (`../history-rows.ts`). Every member that offers to sample notes when
+ * others disappear, so the next sampler knows when the previous sampler died.
  */
 class Deaths {
   readonly #member: Member
@@ -215,10 +216,11 @@ class Deaths {
         const row = valueOf(presenceRow, entry)
         if (row === undefined || (await this.#member.isMember(address))) continue
         const leftMs = this.#leftMs.get(address)
-        const when =
-          leftMs === undefined
-            ? { atMs: Math.max(row.sinceMs, (sampledMs ??= await lastSampledMs(engine))), isUnwitnessed: true }
-            : { atMs: leftMs }
+        let when: Pick<EndMark, 'atMs' | 'isUnwitnessed'>
+        if (leftMs === undefined) {
+          sampledMs ??= await lastSampledMs(engine)
+          when = { atMs: Math.max(row.sinceMs, sampledMs), isUnwitnessed: true }
+        } else when = { atMs: leftMs }
         const mark: EndMark = {
           kind: 'died',
           member: memberOf(address),

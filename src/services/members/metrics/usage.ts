@@ -24,7 +24,7 @@ interface Work {
 
 type Values = NonNullable<Reading['values']>
 
-/** The last five are left out together. */
+/** The stored form of `Usage`. The five fields of `work` are all present or all absent. */
 export type PackedUsage = readonly [
   sampledMs: number,
   cpuMs: number,
@@ -58,7 +58,7 @@ export function usageBetween(before: Values, after: Values): Usage {
   return { sampledMs: growthOf('upMs'), cpuMs: growthOf('cpuMs'), residentBytes: after.residentBytes, work }
 }
 
-/** Two spans, one after the other. */
+/** Adds up two consecutive spans. */
 export function inSequence(first: Usage | undefined, second: Usage): Usage {
   if (first === undefined) return second
   return {

@@ -17,7 +17,7 @@ import { MemberService, memberServiceName } from './interface.ts'
 const substitutesAskedMax = 3
 const answerMsMax = 3_000
 const witnessesMax = 3
-/** Most commands have ended by then, and a newcomer has begun to serve. */
+/** The delay before a check. By then most commands have ended, and a new member has begun to serve. */
 const settleMs = 250
 const pauseMsMin = 1_000
 const pauseMsMax = 30_000
@@ -48,7 +48,7 @@ export async function askToServe(
   }
 }
 
-/** The next caller that needs the server starts it elsewhere. */
+/** Closes the server once there is a substitute. The next caller that needs the server starts it elsewhere. */
 export function closeForSubstitute(member: Member, served: Served): void {
   const stop = member.reach.onSubstitute(() => {
     served.close().then(stop, reportAs(member, 'leave a server to a reachable member', engineOutage))
@@ -58,8 +58,9 @@ export function closeForSubstitute(member: Member, served: Served): void {
 type Answer = 'dialled' | 'not-dialled' | 'none'
 
 /**
- * Finds out whether other hosts can dial this member, by asking members there to try. A member cannot tell by itself: behind
- * NAT its address is on its own interface. A witness that does not answer proves nothing, so a cut changes no mark.
+ * Finds out whether other hosts can dial this member, by asking members there (*witnesses*) to try. A member cannot
+ * tell by itself: behind NAT its address is on its own interface. A witness that does not answer proves nothing, so a
+ * network partition does not change whether the member is marked as unreachable.
  *
  * Resolves when the member closes. Does not keep the process alive.
  */
@@ -68,7 +69,7 @@ export async function keepReachChecked(member: Member): Promise<void> {
   let woken = signalSource()
   let heardHosts = new Set<string>()
   let hasVerdict = false
-  // A command is a poor witness, since it soon ends. But it may be the only one that can lift a mark.
+  // A command is a poor witness, since it soon ends. But no other may be there to clear an "unreachable" mark.
   const mayWitness = ({ tags }: MemberEntry): boolean =>
     !hasVerdict || reach.isUnreachable() || tags['command'] === undefined
   member.joined.add((entry) => {

@@ -44,7 +44,7 @@ export interface CallRecord {
   readonly side: 'caller' | 'server'
   /** Missing if the call failed before it was sent to any server. */
   readonly peer?: string | undefined
-  /** With the addresses of caller and server, it identifies the try. Both sides of a sampled call have the same. */
+  /** Identifies the try, with the addresses of caller and server. Both sides of a sampled call record this number. */
   readonly number: string
   readonly operation: string
   readonly isStream: boolean
@@ -59,7 +59,7 @@ export interface CallRecord {
   /** This member's Lamport times at the request, and at the answer or the failure. */
   readonly requestLamport?: number | undefined
   readonly endLamport?: number | undefined
-  /** Only the caller knows the rest. A call can also end without an answer from its server. */
+  /** Only the caller sets this field and the next two. A call can also end without an answer from its server. */
   readonly isAnswered?: boolean | undefined
   readonly tries?: number | undefined
   readonly error?: { readonly code: string; readonly executed: Executed } | undefined
@@ -68,11 +68,11 @@ export interface CallRecord {
 export interface CallRecords {
   readonly member: string
   readonly nowMs: number
-  /** The strongest thinning of the last seconds. */
+  /** The lowest sampling rate of the last seconds: one call in this many. */
   readonly oneIn: number
-  /** The `after` of the next question. */
+  /** Pass this as `after` in the next request. */
   readonly next: number
-  /** Those that are new or have changed. */
+  /** The records that are new or have changed since `after`. */
   readonly records: readonly CallRecord[]
 }
 
@@ -136,7 +136,7 @@ export interface Measurements extends CallCounts, ProcessUse {
   readonly engineWrites: number
   /** Not reported by 0.2.1. */
   readonly backgroundErrors?: number | undefined
-  /** Earlier releases report neither. */
+  /** Earlier releases report neither `functions` nor `queues`. */
   readonly functions?: RunCounts['functions'] | undefined
   readonly queues?: RunCounts['queues'] | undefined
 }
@@ -195,7 +195,7 @@ export const MemberService = defineService('member', {
   },
   /** Sends SIGKILL to the member with this address, which must be on the same host. */
   kill: { right: 'admin', input: text(512) },
-  /** Whether this member can dial the caller. Earlier releases lack this and the next. */
+  /** Whether this member can dial the caller. Earlier releases lack `dialBack` and `ensureServed`. */
   dialBack: { right: 'read', output: truth() },
   /** Makes sure that the object's server runs, if it is one that any member starts on demand. */
   ensureServed: { right: 'read', input: anyCapability() },

@@ -10,6 +10,7 @@ import type { TraceEvent } from '../../../platform/trace.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'
 import { cardumenVersion as version } from '../../../base/version.ts'
+import { Wakeup } from '../../../base/wakeup.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -68,7 +69,9 @@ export async function serveMember(member: Member, options: ServeMemberOptions): 
       calls: ({ after, perSecond }) =>
         (recorder ??= new CallRecorder(member.probed, member.clock)).read(after, perSecond),
       dialBack: (_input, { caller }) => member.reach.canDial(caller),
-      ensureServed: async (capability) => void (await options.ensureServed(capability)),
+      ensureServed: async (capability) => {
+        await options.ensureServed(capability)
+      },
       kill: (address) => killNeighbour(member, address, options),
       stop: (input) => {
         const timeoutMs = input?.timeoutMs
@@ -83,7 +86,8 @@ export async function serveMember(member: Member, options: ServeMemberOptions): 
 }
 
 function killNeighbour(member: Member, wanted: string, { killProcess }: ServeMemberOptions): void {
-  const [own, victim] = [member.address, wanted].map((at) => member.members().find(({ address }) => address === at))
+  const own = member.members().find(({ address }) => address === member.address)
+  const victim = member.members().find(({ address }) => address === wanted)
   if (victim === undefined || victim.host !== own?.host || killProcess === undefined)
     throw new CardumenError('process-unknown', `${wanted} is not a process on the host of ${member.id}.`)
   killProcess(victim.pid)
@@ -114,22 +118,19 @@ function hooksOf(member: Member, options: ServeMemberOptions): ObjectHooks {
 /** Leaves out steps that carry the trace itself: tracing them would cause more of them, without end. */
 async function* followTrace(member: Member, context: CallContext): AsyncGenerator<TraceEvent> {
   const backlog: TraceEvent[] = []
-  let wake = (): void => {}
+  const wakeup = new Wakeup()
   const stopFollowing = member.traces.add((event) => {
     if (concerns(event, context.caller)) return
     if (backlog.length >= traceBacklogMax) backlog.shift()
     backlog.push(event)
-    wake()
+    wakeup.wake()
   })
-  context.signal.addEventListener('abort', () => wake())
+  context.signal.addEventListener('abort', () => wakeup.wake())
   try {
     while (!context.signal.aborted) {
       const event = backlog.shift()
       if (event !== undefined) yield event
-      else
-        await new Promise<void>((resolve) => {
-          wake = resolve
-        })
+      else await wakeup.next()
     }
   } finally {
     stopFollowing()

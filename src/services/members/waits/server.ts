@@ -42,7 +42,10 @@ export function waitHandlers(member: Member, read: () => Waits): Handlers<typeof
       const chaser: Chaser<WaitEdge> = {
         edgesFrom: (node) => graph.edgesFrom(node),
         send(to, message) {
-          if (message.kind === 'CONFIRM') return void confirms.push({ ...message, to })
+          if (message.kind === 'CONFIRM') {
+            confirms.push({ ...message, to })
+            return
+          }
           edgesLeft -= message.path.length
           if (edgesLeft >= 0 && message.path.length <= cycleLengthMax) probes.push({ ...message, to })
           else isCut = true
@@ -118,7 +121,7 @@ class TaskGraph {
     this.pairs += all.length
     const isLater = (wait: TaskWait): boolean => wait.sinceMs >= sinceMs
     const awaited = targets.filter(({ waits }) => waits.some(isLater))
-    // The program's oldest hold has the edges of all its later ones, so a probe need not visit those.
+    // The program's oldest hold has all the edges of its later holds, so a probe can skip the later holds.
     let oldest: TaskHold | undefined
     for (const { own } of awaited) if (own && own.sinceMs < (oldest?.sinceMs ?? sinceMs)) oldest = own
     return awaited

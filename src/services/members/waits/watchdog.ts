@@ -1,4 +1,4 @@
-/** The option `breakDeadlocks`: a member breaks the certain cycles that pass through its own handlers. */
+/** The option `breakDeadlocks`: a member breaks the cycles through its own handlers, unless they are only suspected. */
 import { reportAs } from '../../../base/background-errors.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
