@@ -53,7 +53,7 @@ interface Connection {
   readonly madeWith: Use
   holder: Use
   isHandedOn: boolean
-  /** A second reader would leave gaps in the bytes of both. */
+  /** The only member that may read. With two readers, each would miss some bytes. */
   reader: Address | undefined
   /** What a peek has seen, or an earlier holder had fetched and not used. */
   unread: Uint8Array
@@ -243,7 +243,8 @@ export class NetworkServer {
       if (hasWaited && !isInForce(this.#connections, { capability, operation: 'read', caller })) throw revoked()
       if (signal.aborted || (connection.isHandedOn && caller === connection.holder.caller))
         throw new CardumenError('interrupted', 'The read was cancelled, or the connection was handed on.')
-      if ((connection.reader ??= caller) !== caller)
+      connection.reader ??= caller
+      if (connection.reader !== caller)
         throw new CardumenError('not-owner', `${connection.reader} reads this connection, and has not handed it on.`)
       const bytes = connection.unread.length > 0 ? connection.unread : connection.socket.read()
       connection.unread = nothing
