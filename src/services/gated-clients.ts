@@ -2,7 +2,7 @@
 import { type MemberGate, openGate } from '../store/member-gate.ts'
 import type { RequestOptions } from '../store/request.ts'
 
-/** Each method has the position of its options among its arguments. */
+/** Maps each method to the index of its options argument. */
 interface Methods<Name extends PropertyKey> {
   readonly calls: { readonly [Key in Name]?: number }
   readonly streams?: { readonly [Key in Name]?: number }

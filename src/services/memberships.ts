@@ -39,7 +39,7 @@ interface Closable {
 type Outcome<Value> = { readonly value: Value; readonly wasHeldUp: boolean } | { readonly error: unknown }
 
 export class Memberships {
-  /** Reports the former member's services, when `current` has become those of the next. */
+  /** Fires after a rejoin, once `current` has changed. Listeners get the former member's services. */
   readonly rejoined: Listeners<Wiring>
   /** Resolves when the last member has ended. Unlike `watch`, it does not keep the system from joining again. */
   readonly ended: Promise<Ending>
@@ -75,14 +75,14 @@ export class Memberships {
     return this.#rejoining !== undefined && this.#rejoining.choice !== false
   }
 
-  /** For `system.ended`. A program that asks for it deals with the end itself, unless it has chosen to join again. */
+  /** Implements `system.ended`. Calling it turns rejoining off, unless the program has set `rejoin: true`. */
   watch(): Promise<Ending> {
     this.#isWatched = true
     if (this.#rejoining?.choice !== true) this.#last.abort()
     return this.ended
   }
 
-  /** Returns a function that gives what `make` has made for the current member. The first is made at once. */
+  /** Returns a getter that caches the result of `make` per member. `make` runs at once for the current member. */
   perMember<Made>(make: (wiring: Wiring) => Made): () => Made {
     let wiring = this.#current
     let made = make(wiring)
@@ -123,7 +123,10 @@ export class Memberships {
     })
   }
 
-  /** Runs `work`, and again on each later member if it has failed with the former. Undefined if the signal or a close ends the wait. */
+  /**
+   * Runs `work`, and repeats it on the next member whenever it fails because the lease was lost. Resolves to undefined
+   * if the signal aborts or the system closes between two members.
+   */
   repeat<Result>(signal: Signal | undefined, work: (wiring: Wiring) => Promise<Result>): Promise<Result | undefined> {
     const wiring = this.#current
     if (!this.mayRejoin) return work(wiring)
@@ -132,7 +135,7 @@ export class Memberships {
     )
   }
 
-  /** Like `repeat`, for a loop over items. The first is opened at once, so that it checks its options. */
+  /** Like `repeat`, for a loop over items. Calls `open` at once if possible, so that invalid options throw here. */
   repeatLoop<Item>(
     signal: Signal | undefined,
     open: (wiring: Wiring) => AsyncGenerator<Item, void>,
@@ -160,17 +163,21 @@ export class Memberships {
     first: Wiring,
     opened: AsyncGenerator<Item, void> | undefined,
   ): AsyncGenerator<Item, void> {
-    for (let [wiring, items] = [first, opened]; ; [wiring, items] = [this.#current, undefined]) {
+    let wiring = first
+    let items = opened
+    for (;;) {
       try {
         return yield* items ?? open(wiring)
       } catch (error) {
         if (!(await this.#outlasts(wiring, error, signal))) return
       }
+      wiring = this.#current
+      items = undefined
     }
   }
 
   /**
-   * Waits for the member after that of `wiring`. False if the signal aborts or the program closes first.
+   * Waits for the successor of `wiring.member`. Returns false if the signal aborts or the program closes first.
    * @throws `error` if it has another cause than the lost lease, or if no member follows.
    */
   async #outlasts(wiring: Wiring, error: unknown, signal: Signal | undefined): Promise<boolean> {
@@ -205,7 +212,9 @@ export class Memberships {
       else server = outcome.value
     }
     const onRejoined = (): void => {
-      const started = resume(this.#current, resuming).finally(() => resuming === started && (resuming = undefined))
+      const started = resume(this.#current, resuming).finally(() => {
+        if (resuming === started) resuming = undefined
+      })
       resuming = started
     }
     const stopListening = this.rejoined.add(onRejoined)
@@ -253,7 +262,7 @@ export class Memberships {
     return false
   }
 
-  /** Undefined if the program has given it up. */
+  /** Resolves to undefined if the program turns rejoining off or closes the system meanwhile. */
   async #joinAgain(rejoining: Rejoining, formerClosed: Promise<void>): Promise<Outcome<Wiring> | undefined> {
     const { clock } = this.#current.member
     const { signal } = this.#last
@@ -295,7 +304,7 @@ export class Memberships {
   }
 }
 
-/** The name stays taken until the engine has removed the former member, or while a replacement has it. */
+/** `name-taken` is not final: the name is free again once the former member, or a replacement, has gone. */
 function isFinal(error: unknown): boolean {
   return !isCardumenError(error) || !(isTemporary(error) || error.code === 'name-taken' || error.code === 'closed')
 }

@@ -23,11 +23,14 @@ export interface Mismatch {
   readonly cure: string
 }
 
-/** Judges by rows alone, so a member may have died since. @throws CardumenError what the engine throws. */
+/**
+ * Reads only the engine's rows, so a reported member may be dead.
+ * @throws CardumenError what the engine throws.
+ */
 export async function findMismatches(member: Member): Promise<Mismatch[]> {
   const found = member.members().map(async (entry) => {
     const level = member.levelOf(entry.address)
-    // Fallback for level 4: only its row as a worker tells it from level 3.
+    // Fallback for level 4: such a member differs from level 3 only in its worker row.
     const worker = level === levels['0.2.1'] ? await readWorkerRow(member.engine, entry.address) : undefined
     return mismatchOf(entry, worker?.level ?? level) ?? []
   })
@@ -49,7 +52,10 @@ export async function checkReleases(member: Member, signal: Signal | undefined):
   throw new CardumenError('release-mismatch', first.why + rest, { hint: first.cure })
 }
 
-/** Warns once of each such member, now and later. It reads nothing: a worker of 0.2.0 shows only to members that follow the workers. */
+/**
+ * Warns once about each incompatible member, present or future. It makes no reads of its own, so a worker of 0.2.0 is
+ * noticed only if this member already watches the workers.
+ */
 export function warnOfMismatches(member: Member, workers: KnownWorkers): void {
   const warned = new Set<Address>()
   const review = (entry: MemberEntry): void => {
@@ -87,7 +93,7 @@ async function isAnswering(member: Member, { id, address }: MemberEntry, signal:
   try {
     const client = member.open(MemberService, memberServiceName(id))
     const status = await client.status(undefined, { timeoutMs: answerMsMax, ...(signal && { signal }) })
-    // Its upgraded successor may have answered under the same name.
+    // An upgraded successor of the member may have answered under the same name.
     return status.address === address
   } catch (error) {
     if (!isCardumenError(error)) throw error

@@ -104,7 +104,7 @@ export class RejoinGate implements MemberGate {
     })
   }
 
-  /** A lease does not report its renewals. */
+  /** Polling is needed because a lease does not report its renewals. */
   #poll(): void {
     this.#isPolling = this.#waiting.size > 0 && !this.#isSettled()
     if (this.#isPolling) this.#member().clock.after(pollMs, () => this.#poll())

@@ -10,7 +10,7 @@ import { readQueueLevels } from './durable/queues/inspect.ts'
 import { moduleTable } from './durable/runs/read/inspect.ts'
 import { sampleInTurn } from './members/metrics/sampler.ts'
 
-/** The offers of one member take turns, since their claims would look alike. */
+/** Each offer of a member waits for the previous offer to end, since their claims could not be told apart. */
 const lastOffers = new WeakMap<Member, Promise<void>>()
 
 /**
@@ -25,7 +25,10 @@ export function offerSampling(member: Member, signal?: Signal, { isSparing = fal
   return offer
 }
 
-/** Like `offerSampling`, but a caller offers it only while no member serves a work. The signal must abort when the member ends. */
+/**
+ * Like `offerSampling`, but a member that only calls samples only while no member serves a work. The signal must abort
+ * when the member ends.
+ */
 export async function sampleWithoutWorkers(member: Member, workers: KnownWorkers, signal: Signal): Promise<void> {
   const isLeftToWorker = (): boolean =>
     member.reach.isCaller &&

@@ -1,4 +1,4 @@
-/** Connects the staged writes of a member to its services. It is loaded when the first is staged or found. */
+/** Connects a member's staged writes to its services. Loaded when the member first stages or finds such a write. */
 import { reportAs } from '../base/background-errors.ts'
 import { anyOutage } from '../base/temporary-errors.ts'
 import { carriedMarkKey, type Staging } from '../platform/staging.ts'
@@ -27,7 +27,7 @@ export async function openStagedWrites(services: Services, staging: Staging): Pr
   return new StagedWrites(await partsOf(services, staging))
 }
 
-/** Takes in the rows that have come from PostgreSQL to an engine without staging. It ends when none is left. */
+/** Applies staged writes that were carried from PostgreSQL to an engine without staging. Retries until done. */
 export async function absorbCarried(services: Services): Promise<void> {
   const { member } = services
   const absorb = async (): Promise<boolean> => {
@@ -35,12 +35,9 @@ export async function absorbCarried(services: Services): Promise<void> {
     await member.engine.delete(carriedMarkKey)
     return true
   }
-  if (
-    member.isClosing ||
-    member.endError !== undefined ||
-    (await absorb().catch(reportAs(member, 'apply the staged writes of a backup', anyOutage))) === true
-  )
-    return
+  if (member.isClosing || member.endError !== undefined) return
+  const isDone = await absorb().catch(reportAs(member, 'apply the staged writes of a backup', anyOutage))
+  if (isDone === true) return
   member.clock.after(carriedPauseMs, () => void absorbCarried(services), { background: true })
 }
 

@@ -140,8 +140,9 @@ export class System implements AsyncDisposable {
   readonly environment: CapabilitySet
   readonly #memberships: Memberships
   readonly #machine: SystemEnvironment
-  #onStopAsked: (options: CloseOptions) => void = (options) =>
-    void this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
+  #onStopAsked: (options: CloseOptions) => void = (options) => {
+    this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
+  }
   #servingCount = 0
   #files: Files | undefined
   #directory: Directory | undefined
@@ -168,7 +169,10 @@ export class System implements AsyncDisposable {
       return joined
     } catch (error) {
       if (system !== undefined) await system.close()
-      else for (const part of [member, member.engine]) await part.close()
+      else {
+        await member.close()
+        await member.engine.close()
+      }
       throw error
     }
   }
@@ -192,8 +196,8 @@ export class System implements AsyncDisposable {
   #wire(member: Member): Wiring {
     const machine = this.#machine
     member.background.warn = (text) => machine.warn(text)
-    // A simulation has no project. It counts a warning as a violation, and notices and late calls of the directory or a worker
-    // are not faults of the program.
+    // A simulation, which has no project, treats every warning as a violation. So it gets no warnings that the program
+    // is not to blame for: notices, and late calls of the directory or a worker.
     const isSimulated = machine.project === undefined
     if (!isSimulated) member.notices.add((text) => machine.warn(text))
     member.late.add((operations) => {
@@ -215,7 +219,7 @@ export class System implements AsyncDisposable {
     return this.#memberships.current.member
   }
 
-  /** @internal For Cardumen's own servers and clients, which must outlast a member as those of the program do. */
+  /** @internal Lets Cardumen's own servers and clients survive a rejoin, like the program's. */
   get memberships(): Memberships {
     return this.#memberships
   }
@@ -316,7 +320,7 @@ export class System implements AsyncDisposable {
     return served
   }
 
-  /** Later members serve it too, until it is closed or has moved away. */
+  /** Serves the service again after each rejoin, until it is closed or has moved away. */
   #keepServed({ name }: Service, serve: () => Promise<Served>): Promise<Served> {
     const kept = this.#memberships.keep(`the service ${name}`, serve, ({ member }, former) => member.resume(former))
     if (!this.#memberships.mayRejoin) return kept
@@ -402,7 +406,7 @@ export class System implements AsyncDisposable {
   open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops>
   open(service: Service | Work, ...given: readonly [target?: string | Capability]): object {
     if (isWork(service)) return this.#wiring.openWork(service)
-    // An `undefined` that is given, such as a missing capability, must not open a name.
+    // An explicit `undefined`, such as a missing capability, must not fall back to the service's name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
     const { tracer } = this.#member
     const current = this.#memberships.perMember((wiring) =>
@@ -638,7 +642,7 @@ export class System implements AsyncDisposable {
     programs: Programs,
     options: TogetherOptions = {},
   ): Promise<{ -readonly [Index in keyof Programs]: RemoteProgram }> {
-    const { runTogether = (await import('./compute/together/client.ts')).runTogether } = this.#machine
+    const runTogether = this.#machine.runTogether ?? (await import('./compute/together/client.ts')).runTogether
     const started = await this.#gate.call(options, (rest) =>
       runTogether({ client: this.#wiring.jobs, member: this.#member, run: this.run.bind(this) }, programs, rest),
     )
@@ -781,7 +785,8 @@ export class System implements AsyncDisposable {
       (options as SubscribeOptions | undefined)?.signal,
       ({ member, topics }) => {
         member.reach.beginServing()
-        return (current = topics.subscribe(topic, options))
+        current = topics.subscribe(topic, options)
+        return current
       },
     )
     if (messages === current) return current
@@ -867,7 +872,8 @@ export class System implements AsyncDisposable {
     let stop = this.#member[event].add(listener)
     const stopFollowing = this.#memberships.rejoined.add(({ member: former }) => {
       stop = this.#member[event].add(listener)
-      const [from, without] = event === 'left' ? [former, this.#member] : [this.#member, former]
+      const from = event === 'left' ? former : this.#member
+      const without = event === 'left' ? this.#member : former
       const known = new Set(without.members().map(({ address }) => address))
       for (const entry of from.members()) if (entry.id !== former.id && !known.has(entry.address)) listener(entry)
     })
@@ -944,8 +950,8 @@ function checkRevokeOptions(options: RevokeOptions): void {
 type Calls = Readonly<Record<string, (input: never, options?: ServiceCallOptions) => unknown>>
 
 /**
- * Passes each call to the client of the current member. It also checks the names of the options, which the kernel does not,
- * because Cardumen's own callers pass it further fields. The client of a durable object checks its own.
+ * Passes each call to the client of the current member, and warns of unknown options. The kernel cannot warn, because
+ * Cardumen's own callers pass extra fields. The client of a durable object checks its options itself.
  */
 function forwardingClient(service: Service, gate: MemberGate, current: () => Calls): object {
   const isChecked = !hasState(service)

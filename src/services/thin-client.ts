@@ -26,7 +26,7 @@ import { readRoot } from './naming/directory/root.ts'
 import { resourceAt } from './naming/resources/creation.ts'
 import { checkTarget } from './naming/resources/interface.ts'
 
-/** As long as a member trusts a look-up. */
+/** How long a queue's id is cached. Members cache their look-ups for the same time. */
 const trustedMs = 1_000
 const queuesKnownMax = 1_024
 /** Members draw their incarnations from the engine's revisions, which stay below this. */
@@ -55,9 +55,9 @@ export class ThinClient {
 
   constructor(environment: ClientEnvironment) {
     const { engine, clock, crypto, random, tracer, hashes, openBucket, project, release, warn } = environment
-    // It makes the keys that this client draws unique, and costs no write.
+    // A random incarnation makes this client's generated keys unique, without a write to the engine.
     const life = crypto.randomBytes(6).reduce((sum, byte) => sum * 256 + byte, 0) + incarnationMin
-    const member = (this.#self = {
+    const member = {
       engine,
       clock,
       crypto,
@@ -66,9 +66,10 @@ export class ThinClient {
       address: address(memberId('client'), incarnation(life)),
       background: engine.background,
       endError: undefined,
-      // It follows no names, so it assumes that every feature is in use.
+      // A thin client does not watch which features are in use, so it assumes that all are.
       onceInUse: (_: string, listener: () => void) => listener(),
-    })
+    }
+    this.#self = member
     const contents = sharedValues({ engine, clock, crypto, hashes, openBucket, writer: member.address, warn })
     const versions = new Versions(member, project, release)
     this.runs = new DurableClient({
@@ -85,7 +86,7 @@ export class ThinClient {
     this.#staged = new StagedWrites({ member, staging: stagingOf(engine), appliers, warn })
   }
 
-  /** For example after a failover that has lost commits. Only a new client can go on then. */
+  /** Whether the engine has failed for good, as after a failover that lost commits. Only a new client works then. */
   get hasFailed(): boolean {
     return this.#self.engine.failure !== undefined
   }
@@ -94,7 +95,10 @@ export class ThinClient {
     checkTopic('publish', topic)
     const path = pathOf('topic', topic.target)
     const prepare = stagedPublishOf(outgoingOf(topic, message, options), () => path)
-    if (options.transaction !== undefined) return void (await this.#staged.stage(options.transaction, prepare))
+    if (options.transaction !== undefined) {
+      await this.#staged.stage(options.transaction, prepare)
+      return
+    }
     await this.#staged.handOver(prepare, { ...options, subject: `publish(${topic.name})` })
   }
 

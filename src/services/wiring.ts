@@ -1,7 +1,7 @@
 /**
  * Creates, connects and closes the services of one member.
  *
- * They are a third of a member's modules, so `System` gets this class from its environment instead of importing it.
+ * The services are a third of a member's modules, so `System` gets this class from its environment instead of importing it.
  * `join` loads it while the engine starts, and a thread that only imports `step` never does.
  */
 import { checkNumber, warnOfNumber } from '../base/options.ts'
@@ -88,9 +88,12 @@ export interface Rejoining {
   readonly choice: boolean | undefined
   /** Makes one attempt to join the same system under the same name, on an engine of its own. */
   join(signal: Signal): Promise<Member>
-  /** Shows people that the lease was lost, what holds the member up, and that it is back. */
+  /** Logs the progress of a rejoin: the lost lease, any obstacle, and the success. */
   tell(text: string): void
-  /** The last member has ended against its will. `isWatched`: the program uses `system.ended`, and chooses its exit code. */
+  /**
+   * Called when the last member has ended although the program did not close it.
+   * @param isWatched - the program uses `system.ended`, and so chooses its own exit code.
+   */
   onLost(text: string, isWatched: boolean): void
 }
 
@@ -98,15 +101,15 @@ export interface Rejoining {
 export interface SystemEnvironment extends BundleEnvironment {
   readonly stateFolder: string
   readonly Wiring: typeof Wiring
-  /** Left out on a host, which loads it at its first use of a file. */
+  /** Left out on a host, where the class is imported at the first use of a file. */
   readonly FileStore?: typeof FileStore
-  /** Left out on a host, which loads it at its first use of a segment or region. */
+  /** Left out on a host, where the class is imported at the first use of a segment or region. */
   readonly SharedMemory?: typeof SharedMemory
-  /** Set for the member of a job's thread, which uses the pages of the member that runs it. */
+  /** Set on a job's thread, whose member shares the pager of the member that runs the job. */
   readonly pagerOfProcess?: (() => Promise<Pager>) | undefined
-  /** Left out on a host, which loads it at its first use of a kept service. */
+  /** Left out on a host, where the class is imported at the first use of a kept service. */
   readonly ServiceClient?: typeof ServiceClient
-  /** Left out on a host, which loads it when it first serves a work. */
+  /** Left out on a host, where the function is imported when the first work is served. */
   readonly serveWork?: typeof serveWork
   /** Makes `jobSignal` work for the functions of a work. Left out in a simulation. */
   readonly runAsJob?: WorkParts['runAsJob']
@@ -117,7 +120,7 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly openWorkingFolders?: (member: Member, filesAt: (root: Capability) => Files) => Promise<WorkingFolders>
   readonly workers: Workers
   readonly processes: Processes
-  /** Worker threads of a member that offers to run jobs without giving a number. */
+  /** The default of the `threads` option of `offerRun`. */
   readonly threadsDefault: number
   /** Free memory of the machine. Called at most once a second. */
   freeMegabytes(): number
@@ -133,7 +136,7 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly openBucket?: OpenBucket
   /** Left out in a simulation, where modules are not files. */
   readonly project?: Project
-  /** The release of its code that the program has stated. */
+  /** The release of the program's own code, if the program has stated one. */
   readonly release?: string | undefined
   /** Set for a command, which must be able to show and stop members of any release, and for the member of a job's thread. */
   readonly joinsAnyRelease?: boolean
@@ -143,25 +146,28 @@ export interface SystemEnvironment extends BundleEnvironment {
   readonly isConfined?: boolean
   /** The member belongs to a thread that executes the bundle of an earlier release. */
   readonly isPinnedCode?: boolean
-  /** Left out on a host, which loads it at its first schedule. */
+  /** Left out on a host, where the class is imported for the first schedule. */
   readonly Cron?: CronClass
-  /** Left out on a host, which loads it at its first use of a tuple space. */
+  /** Left out on a host, where the class is imported at the first use of a tuple space. */
   readonly TupleSpaces?: typeof TupleSpaces
-  /** Left out on a host, which loads it for its first user process. */
+  /** Left out on a host, where the class is imported for the first user process. */
   readonly CallRelay?: typeof CallRelay
-  /** Left out on a host, which loads it at its first call. */
+  /** Left out on a host, where the function is imported at its first call. */
   readonly runTogether?: typeof runTogether
   /** Set in a process that a daemon has started as a copy of a kept service. */
   readonly copy?: string | undefined
-  /** Left out on a host, which loads it at its first use of a group. */
+  /** Left out on a host, where the class is imported at the first use of a group. */
   readonly Groups?: typeof Groups
-  /** Set for the member of a job's thread. Its owner executes the runs of what it imports, or threads would nest without end. */
+  /**
+   * Set on a job's thread. The thread's owner executes the runs of the modules that the job imports; otherwise threads
+   * would nest without end.
+   */
   readonly onImported?: ((url: string) => void) | undefined
   /** Called when the program has begun to serve a work. */
   readonly onServed?: ((work: Work) => void) | undefined
   /** Called when the program first imports a module. */
   readonly onFirstImport?: (() => void) | undefined
-  /** Left out for a member whose owner deals with its end: that of a command, a job's thread or a simulated supervisor. */
+  /** Left out where the member's creator handles its end: in a command, a job's thread or a simulated supervisor. */
   readonly rejoining?: Rejoining | undefined
   /** Gets the lines about runs that have failed or stopped. Left out in a simulation, and for a command. */
   readonly logFailure?: LogFailure | undefined
@@ -169,7 +175,7 @@ export interface SystemEnvironment extends BundleEnvironment {
   warn(text: string): void
 }
 
-/** A short program never loads the sampler. */
+/** Sampling starts late, so that a short program never loads the sampler. */
 const samplingDelayMs = 3_000
 const fileUpkeepDelayMs = 30_000
 
@@ -196,13 +202,14 @@ export class Wiring {
   readonly kept: KeptServices
   readonly memory: Lazy<SharedMemory> = new Lazy(async () => {
     const { member, lent: system, contents, resources } = this
-    const { SharedMemory: Loaded = (await import('./memory/client.ts')).SharedMemory, pagerOfProcess } = this.#machine
+    const { pagerOfProcess } = this.#machine
+    const Loaded = this.#machine.SharedMemory ?? (await import('./memory/client.ts')).SharedMemory
     return new Loaded({ member, system, contents, resources, pager: await pagerOfProcess?.() })
   })
-  /** The modules that were imported, and whether only jobs have done so. */
+  /** Maps the URL of each imported module to whether only jobs have imported it. */
   readonly #imported = new Map<string, boolean>()
   readonly #machine: SystemEnvironment
-  /** Clients that outlive this member reach the services of the current one through it. */
+  /** Clients that outlive this member reach the current member's services through the system. */
   readonly #system: System
   readonly #root: Capability | undefined
   readonly #servers: readonly { close(): Promise<void> }[]
@@ -212,16 +219,17 @@ export class Wiring {
   readonly #ownRun = new Lazy(() => this.startRun({ isPublic: false }))
   readonly #fileStore = new Lazy(async () => {
     const { member, contents, resources, directories } = this
-    const { FileStore: Store = (await import('./files/client.ts')).FileStore, openLocalFile } = this.#machine
+    const { openLocalFile } = this.#machine
+    const Store = this.#machine.FileStore ?? (await import('./files/client.ts')).FileStore
     return new Store({ member, contents, resources, queues: () => this.waiting, directories, openLocalFile })
   })
   #counters: Counters | undefined
   readonly #tupleSpaces = new Lazy(async () => {
-    const { TupleSpaces: Loaded = (await import('./coordination/tuples/client.ts')).TupleSpaces } = this.#machine
+    const Loaded = this.#machine.TupleSpaces ?? (await import('./coordination/tuples/client.ts')).TupleSpaces
     return new Loaded(this.member, this.resources)
   })
   readonly #groups = new Lazy(async () => {
-    const { Groups: Loaded = (await import('./coordination/groups/client.ts')).Groups } = this.#machine
+    const Loaded = this.#machine.Groups ?? (await import('./coordination/groups/client.ts')).Groups
     return new Loaded(this.member, this.resources)
   })
   readonly #stagedWrites = new Lazy(async () => {
@@ -246,8 +254,9 @@ export class Wiring {
     this.measure = measurerOf(member, this.runMeter, () => machine.processStatus())
     this.contents = new Contents(member, machine.contentFiles, machine.openBucket)
     this.bundles = new Bundles(member, this.contents, machine)
-    const versions = (this.versions = new Versions(member, machine.project, machine.release, machine.isPinnedCode))
-    const workers = (this.workers = new KnownWorkers(member, versions.order))
+    this.versions = new Versions(member, machine.project, machine.release, machine.isPinnedCode)
+    this.workers = new KnownWorkers(member, this.versions.order)
+    const { versions, workers } = this
     // A simulation has no project, and counts a warning as a failure.
     const warn = machine.project && ((text: string) => machine.warn(text))
     const warnings = warn && new StuckWarnings(member, workers, warn, (id) => readQueue(member.engine, id))
@@ -377,7 +386,10 @@ export class Wiring {
     return this.#stagedWrites.get()
   }
 
-  /** Every member takes in staged writes, since the process that has staged one may be gone. The watch ends with the engine. */
+  /**
+   * Every member applies staged writes, since the process that staged them may be gone. The watch ends when the engine
+   * closes.
+   */
   async #followStaging(): Promise<void> {
     const { member } = this
     const onRows = (isRung: boolean): void => {
@@ -438,7 +450,7 @@ export class Wiring {
     for (const [url, isByJob] of former.#imported) this.onImported(url, isByJob)
   }
 
-  /** @param ready - starts wait for it. */
+  /** @param ready - no run is started before this promise resolves. */
   openWork(work: Work, ready?: Promise<unknown>): object {
     const start: Wiring['runs']['start'] = (...call) => this.#system.internals.runs.start(...call)
     return workClient({ start: ready === undefined ? start : (...call) => ready.then(() => start(...call)) }, work)
@@ -446,8 +458,8 @@ export class Wiring {
 
   async serveWork(work: Work, options: ServeWorkOptions | undefined, serving: string): Promise<ServedWork> {
     const { member, durableServer, queues } = this
-    const { serveWork: serve = (await import('./durable/work/server.ts')).serveWork, runAsJob = (_, run) => run() } =
-      this.#machine
+    const serve = this.#machine.serveWork ?? (await import('./durable/work/server.ts')).serveWork
+    const { runAsJob = (_, run) => run() } = this.#machine
     return await serve(
       {
         member,
@@ -465,7 +477,7 @@ export class Wiring {
     )
   }
 
-  /** Workers keep the history where no daemon does. A simulation has no project, and samples only on request. */
+  /** Workers sample the metrics if no daemon does. A simulation, which has no project, samples only on request. */
   #offerSampling(closed: Signal): void {
     if (this.#machine.project === undefined) return
     const offer = (): void => {
@@ -571,7 +583,7 @@ export class Wiring {
       project: this.#machine.project,
       openBundle: (bundle) => this.bundles.open(bundle, options.acceptCode),
       openRelay: async () => {
-        const { CallRelay: Loaded = (await import('./compute/user-processes/server.ts')).CallRelay } = this.#machine
+        const Loaded = this.#machine.CallRelay ?? (await import('./compute/user-processes/server.ts')).CallRelay
         return new Loaded((service, capability) => this.lent.open(service, capability))
       },
       acceptsCode: options.acceptCode,
