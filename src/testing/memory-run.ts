@@ -82,7 +82,7 @@ export class MemoryRun {
   readonly inbox = new Map<string, Arrival>()
   /** The tokens that it has created, also before `step.continueAs`. */
   readonly tokens = new Set<unknown>()
-  /** Those that a reader has not been told to drop. */
+  /** The emitted events that have not been dropped. */
   events: Extract<EventItem, { kind: 'event' }>[] = []
   progress: Uint8Array | undefined
   outcome: (Outcome & EndedState) | undefined
@@ -98,12 +98,12 @@ export class MemoryRun {
   readonly #family: Family
   readonly #start: RunStart
   readonly #startedAtMs: number
-  /** The functions and classes that the run has named, by the names that they have got. */
+  /** The functions and classes that the run has referred to, keyed by the names in its journal. */
   readonly #named: Map<string, unknown>
   readonly #work: Work | undefined
   readonly #children = new Map<string, Pick<RunStart, 'target' | 'isMock'>>()
   readonly #warmRuns = new WarmRuns<Replayer>()
-  /** What holds the time for the current execution. */
+  /** Each function releases one of the current execution's holds on the test's time. */
   readonly #holds = new Set<() => void>()
   /** Tells the receipts of `step.transaction` from those of earlier tests with the same key. */
   readonly #startId = randomUUID()
@@ -129,10 +129,11 @@ export class MemoryRun {
     this.#startedAtMs = family.time.nowMs
     this.call = { target: start.target, input: start.input }
     family.runs.set(start.key, this)
-    const work = (this.#work = workTargetOf(start.target)?.work?.() as Work | undefined)
+    const work = workTargetOf(start.target)?.work?.() as Work | undefined
+    this.#work = work
     const inherited = work === undefined && start.parent !== undefined ? start.parent.#named : undefined
     this.#named = inherited ?? new Map(Object.entries({ ...work?.[workKey].errors, ...work }))
-    // No timer fires until a suspect mock has been cleared.
+    // While a mock may be misspelt, real code waits on a timer, which fires only after the mock was checked.
     const delayMs =
       delayMsOf(start.settings ?? {}, this.#startedAtMs) ??
       (family.mocks.hasSuspect && start.isMock === false ? 0 : undefined)
@@ -205,7 +206,9 @@ export class MemoryRun {
 
   #leave(): void {
     this.#cancelWake?.()
-    this.#replayer = this.#job = this.suspension = undefined
+    this.#replayer = undefined
+    this.#job = undefined
+    this.suspension = undefined
     for (const release of this.#holds) release()
     this.#holds.clear()
   }
@@ -226,9 +229,9 @@ export class MemoryRun {
 
   #executeSoon(): void {
     this.#leave()
-    this.#family.time.clock.soon(
-      () => void (this.#replayer === undefined && this.outcome === undefined && this.#execute()),
-    )
+    this.#family.time.clock.soon(() => {
+      if (this.#replayer === undefined && this.outcome === undefined) this.#execute()
+    })
   }
 
   #execute(): void {
@@ -253,7 +256,7 @@ export class MemoryRun {
       executionId: ++this.#executionId,
       origin: { systemId: 'test', startedAtMs: 0, startId: this.#startId, fence: this.#executionId },
     }
-    // A function without steps does its work itself, so it holds the time until it asks for one.
+    // A function may do its work without steps, so time stands still until it asks for a step.
     const onAsked = this.#warmLength === undefined ? this.#hold() : () => undefined
     this.#wasCutOff = false
     const job = new RunningJob()
@@ -304,7 +307,7 @@ export class MemoryRun {
     else if (item.kind === 'drop') this.events = this.events.filter(({ step }) => step !== item.step)
   }
 
-  /** A work knows only its own functions and classes. Of a module, the test cannot see what it exports. */
+  /** A work knows only its own functions and classes. A module's exports are unknown, so any function gets a name. */
   #nameOf(value: unknown): string | undefined {
     if (this.#work !== undefined) return nameInWork(this.#work, value)
     if (typeof value !== 'function') return undefined
@@ -320,7 +323,10 @@ export class MemoryRun {
     this.stepNames.add(name)
     const mock = mocks.find(name)
     if (request.type === 'step' && request.drawToken !== undefined) {
-      const keep = (token: unknown): unknown => (this.tokens.add(token), token)
+      const keep = (token: unknown): unknown => {
+        this.tokens.add(token)
+        return token
+      }
       return { ...request, body: (context) => this.#runBody(mock ?? request.body, context).then(keep) }
     }
     if (standInOf !== undefined) return bodyRequest(name, (context) => this.#runBody(standInOf(name), context), {})
@@ -385,7 +391,9 @@ export class MemoryRun {
       case 'retry':
         child.#parent = this
         child.journal.push({ kind: 'retried', atMs, skipsUnasked: false })
-        child.outcome = child.unfinished = child.#cancelReason = undefined
+        child.outcome = undefined
+        child.unfinished = undefined
+        child.#cancelReason = undefined
         child.#failures = 0
         child.#executeSoon()
         child.setDeadline(deadlineMs)

@@ -7,7 +7,7 @@
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { warnOnce } from '../base/options.ts'
 
-/** For a step it gets the context of the body; for a child, the arguments of its function. */
+/** A mock. For a step it gets the body's context; for a child, the arguments of the child's function. */
 // oxlint-disable-next-line typescript/no-explicit-any -- the arguments are those of whichever step has the name
 export type Replacement = (...args: any[]) => unknown
 
@@ -90,7 +90,7 @@ export class Mocks {
 
 /** Whether the mock would match but for case, punctuation and one wrong, missing, extra or swapped letter. */
 function isTypoOf(mock: string, name: string): boolean {
-  // A pattern is compared with each beginning of the name. One that ends in a separator needs a separator there too.
+  // A pattern is compared with each prefix of the name. If the pattern ends in a separator, so must the prefix.
   const ends = /[\p{L}\p{N}]\*$/u.test(mock) ? /./gu : /[^\p{L}\p{N}]/gu
   const parts = mock.endsWith('*') ? [...name.matchAll(ends)].map(({ index }) => name.slice(0, index + 1)) : [name]
   return parts.some((part) => areNearlyEqual(wordsOf(mock), wordsOf(part)))

@@ -1,4 +1,4 @@
-/** One durable function under a test, with its children, in a time of their own. */
+/** Runs one durable function and its children under a test, on a simulated clock. */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkDuration, checkNumber, checkOptionNames } from '../base/options.ts'

@@ -68,7 +68,7 @@ export class TestTime {
     return () => {
       if (!isHeld) return
       isHeld = false
-      // What was released may have resolved promises, whose reactions hold the time again.
+      // The code that held the time may have resolved promises, whose reactions hold it again.
       if (--this.#busyCount === 0) soon(() => this.#tellIfIdle())
     }
   }
@@ -81,7 +81,7 @@ export class TestTime {
     })
   }
 
-  /** Jumps to the next timer and fires it. Returns false, and stays, if there is none up to that time. */
+  /** Jumps to the next timer and fires it. If none is due by `untilMs`, returns false and leaves the time unchanged. */
   fireNext(untilMs = Infinity): boolean {
     let next: Timer | undefined
     for (const timer of this.#timers) if (timer.atMs <= untilMs && timer.atMs < (next?.atMs ?? Infinity)) next = timer
