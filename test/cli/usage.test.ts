@@ -1,9 +1,12 @@
 /** Help, wrong usage and the doctor: what the command says without doing anything. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
+import { Command } from 'commander'
 import { parseDuration } from '../../src/admin/units.ts'
+import { join } from '../../src/cardumen.ts'
 import { commands as definitions } from '../../src/cli/command-line.ts'
+import { findings as doctor } from '../../src/cli/system/doctor-checks.ts'
 import { slow } from '../support/effort.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
@@ -117,6 +120,21 @@ describe('the command line', () => {
     assert.match(stdout, /^(?:ok {4}|warn {2})engine: format \d+, a synced commit takes [\d.]+ ms$/m)
     const status = await sandbox.run(['status'])
     assert.equal(status.code, 3)
+  })
+
+  it('doctor keeps the state that a program creates during its checks, and only that', async () => {
+    await using sandbox = new Sandbox()
+    const home = `${sandbox.home}/new`
+    const options = { home, command: 'doctor', program: new Command() }
+    await Array.fromAsync(doctor(options))
+    assert.equal(existsSync(home), false)
+    for await (const { check } of doctor(options)) {
+      if (check !== 'disk') continue
+      await using system = await join({ home })
+      await system.files.put('/kept', 'text')
+    }
+    await using system = await join({ home, create: false })
+    assert.equal(await system.files.text('/kept'), 'text')
   })
 
   it('doctor warns of a member that does not answer', slow, async () => {

@@ -2,16 +2,27 @@
  * The checks of `doctor`, executed in order, with their results.
  *
  * They do what a member would do: create the folder, open the engine and commit, open the folder for sockets. A state
- * folder that did not exist is removed afterwards. A check that throws has failed, and the checks that depend on it are
- * skipped.
+ * folder that did not exist is removed afterwards, unless a program has begun to use it. A check that throws has failed,
+ * and the checks that depend on it are skipped.
  */
-import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmdirSync,
+  rmSync,
+  statfsSync,
+  statSync,
+} from 'node:fs'
 import { availableParallelism, freemem, totalmem } from 'node:os'
-import { join as joinPath } from 'node:path'
+import { dirname, join as joinPath } from 'node:path'
 import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { messageOf } from '../../base/thrown.ts'
+import { attempt, messageOf } from '../../base/thrown.ts'
 import type { PostgresInspector, ServerReport } from '../../engines/postgres/inspector.ts'
 import { formatVersion } from '../../engines/sqlite/schema.ts'
 import { canStoreInSqlite, isSqliteSound, nodeNeededForSqlite } from '../../os/node-version.ts'
@@ -45,7 +56,8 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
   yield* checked('cores', cores)
   yield* checked('memory', memory)
   yield* checked('clock', clock)
-  const made = existsSync(folder) ? undefined : firstMissing(folder)
+  const made = missingFolders(folder)
+  const isNew = made.length > 0
   try {
     const url = postgresAddressOf(options)
     const found = stateFolder(folder)
@@ -67,9 +79,10 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
       })
       yield* checked('permissions in etcd', () => host.etcdPermissions(nodes))
     }
-    const hasEngine = yield* url === undefined ? checked('engine', () => engine(folder)) : postgres(url)
+    const checkEngine = isNew ? temporaryEngine : engine
+    const hasEngine = yield* url === undefined ? checked('engine', () => checkEngine(folder)) : postgres(url)
     if (!isUnneeded) yield* checked('sockets', async () => ok(await openSocketFolder(folder)))
-    if (made !== undefined && url === undefined) return
+    if (isNew && url === undefined) return
     if (hasEngine && host !== undefined) yield* checked('hosts', () => host.hosts(folder))
     if (hasEngine) yield* checked('members', () => members(options))
     if (hasEngine) yield* checked('large values', () => largeValues(options))
@@ -77,7 +90,8 @@ export async function* findings(options: StandardOptions): AsyncGenerator<Findin
     if (hasEngine) yield* problems(options)
     yield* checked('logs', () => logs(folder))
   } finally {
-    if (made !== undefined && existsSync(made)) rmSync(made, { recursive: true, force: true })
+    // This fails for a folder that is not empty.
+    for (const each of made) attempt(() => rmdirSync(each))
   }
 }
 
@@ -198,6 +212,16 @@ async function engine(folder: string): Promise<Result> {
   return warn(detail, 'The disk syncs slowly; put the state folder on a faster one with --home.')
 }
 
+/** Checks a state of its own in the folder, because a program may create the real state meanwhile. */
+async function temporaryEngine(folder: string): Promise<Result> {
+  const home = mkdtempSync(joinPath(folder, 'doctor-'))
+  try {
+    return await engine(joinPath(home, 'default'))
+  } finally {
+    rmSync(home, { recursive: true, force: true })
+  }
+}
+
 async function members(options: StandardOptions): Promise<Result> {
   await using system = await joinExisting(options)
   const reports = await reportsOf(system)
@@ -285,8 +309,8 @@ function logs(folder: string): Result {
   return warn(detail, `The logs are large. Delete them when nothing is running: rm ${joinPath(logFolder, '*')}`)
 }
 
-/** The first folder that `mkdir -p` would create. */
-function firstMissing(folder: string): string {
-  const parent = joinPath(folder, '..')
-  return existsSync(parent) || parent === folder ? folder : firstMissing(parent)
+/** The folders that `mkdir -p` would create, the deepest first. */
+function missingFolders(folder: string): string[] {
+  const parent = dirname(folder)
+  return existsSync(folder) || parent === folder ? [] : [folder, ...missingFolders(parent)]
 }
