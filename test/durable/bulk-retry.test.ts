@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { type Queue, step } from '../../src/cardumen.ts'
+import { receiptsBefore, sentPrefixOf } from '../../src/services/durable/runs/state/messages.ts'
 import { throwing, withJobs } from '../support/job-bed.ts'
 
 async function leftOutOf(queue: Queue): Promise<string[]> {
@@ -61,4 +62,16 @@ it('a fork that has failed to start does not keep its source from being retried'
     const forks = await Promise.allSettled(jobs.map((job) => job.fork('charge', { key: 'again' })))
     const forked = jobs[forks.findIndex(({ status }) => status === 'fulfilled')]
     assert.deepEqual(await leftOutOf(queue), [`${forked?.key} forked`])
+  }))
+
+it('a run that continues forgets the receipts of old messages, but not its forks', () =>
+  withJobs(async ({ system, add }) => {
+    const { engine } = system.internals.member
+    const source = await add('source', { key: 'source' }, () => step.sleep('wait', 60_000))
+    await system.sleep(500)
+    await source.send('note', 1, { key: 'sent' })
+    await source.fork('wait')
+    await source.send('note', 2, { key: 'recent' })
+    const { revision } = (await engine.get(`${sentPrefixOf('source')}recent`)) ?? assert.fail()
+    assert.deepEqual(await receiptsBefore(engine, 'source', revision), [`${sentPrefixOf('source')}sent`])
   }))

@@ -11,7 +11,7 @@ import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { RunChange } from './changes.ts'
-import { sentPrefixOf } from './messages.ts'
+import { forkNotePrefixOf } from './messages.ts'
 import { runIdOf, runKeyOf, type StoredRun } from './rows.ts'
 
 interface Note {
@@ -22,7 +22,7 @@ interface Note {
 export function noteOfFork(source: string, startId: string, note: Note): RunChange {
   return {
     conditions: [{ kind: 'present', key: runKeyOf(source) }],
-    then: [{ kind: 'put', key: notePrefixOf(source) + startId, value: encodeRow(note) }],
+    then: [{ kind: 'put', key: forkNotePrefixOf(source) + startId, value: encodeRow(note) }],
   }
 }
 
@@ -36,10 +36,6 @@ export async function wasForked(engine: Engine, { key, row }: StoredRun): Promis
 }
 
 async function notesOf(engine: Engine, source: string): Promise<Note[]> {
-  const entries = await entriesBelow(engine, notePrefixOf(source))
+  const entries = await entriesBelow(engine, forkNotePrefixOf(source))
   return entries.flatMap((entry) => attempt(() => decodeRow(entry) as Note) ?? [])
-}
-
-function notePrefixOf(source: string): string {
-  return `${sentPrefixOf(source)}fork:`
 }

@@ -43,11 +43,17 @@ export function sentPrefixOf(key: string): string {
   return scoped('durable/sent/', key)
 }
 
+/** The notes of `fork-notes.ts` are stored among the receipts, but last as long as their run. */
+export function forkNotePrefixOf(key: string): string {
+  return `${sentPrefixOf(key)}fork:`
+}
+
 /** The keys of the receipts older than `revision`. A receipt is the row by which a repeated message is recognised. */
 export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
   const prefix = sentPrefixOf(key)
   const entries = await entriesBelow(engine, prefix)
-  return entries.filter((entry) => entry.key !== prefix && entry.revision < revision).map((entry) => entry.key)
+  const receipts = entries.filter((entry) => entry.key !== prefix && !entry.key.startsWith(forkNotePrefixOf(key)))
+  return receipts.filter((entry) => entry.revision < revision).map((entry) => entry.key)
 }
 
 /** A sentence that names the messages that an ended run did not receive. Undefined if there are none. */
