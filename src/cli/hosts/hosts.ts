@@ -247,7 +247,7 @@ export const hostCommand: CommandDefinition = {
   name: 'host',
   summary: 'list, run and remove hosts',
   description:
-    'A host is a machine or a container with members. With etcd, "init" or "join" has enrolled it.\nexpel, leave, engine and address are only for etcd.',
+    'A host is a machine or a container with members. With etcd, "init" or "join" has enrolled it.\nexpel, engine and address are only for etcd.',
   examples: [
     ['cardumen host ls', 'which hosts are up'],
     ['cardumen host expel c', 'remove one that is lost'],

@@ -262,7 +262,8 @@ function useOf(right: ResourceRight): ResourceUse {
 }
 
 function withArticle(kind: string): string {
-  return kind === 'object' ? 'a durable object' : `a ${kind}`
+  if (kind === 'object') return 'a durable object'
+  return /^[aeiou]/.test(kind) ? `an ${kind}` : `a ${kind}`
 }
 
 function subjectOf(target: ResourceTarget): string {
