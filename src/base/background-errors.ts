@@ -26,7 +26,7 @@ export class BackgroundErrors {
     this.warn = warn
   }
 
-  /** Unexpected errors so far, with those that were not logged again. */
+  /** The number of unexpected errors so far, including repeats that were not logged. */
   get count(): number {
     return this.#count
   }

@@ -8,7 +8,10 @@
 import type { ErrorCode } from './error-codes.ts'
 import { fieldOf } from './thrown.ts'
 
-/** It is global, because a bundler may give the routes of an application another copy of the package than its system. */
+/**
+ * The symbol is global, because a bundler may give an application's routes and its system different copies of the
+ * package.
+ */
 const brandKey = Symbol.for('cardumen.error')
 
 /** Whether the operation that failed has run. */
@@ -40,7 +43,10 @@ export class CardumenError extends Error {
 
 Object.defineProperty(CardumenError.prototype, brandKey, { value: true })
 
-/** Whether a value is a `CardumenError`, with this code if one is given. Unlike `instanceof`, it knows those of other copies of the package. */
+/**
+ * Whether a value is a `CardumenError`, with this code if one is given. Unlike `instanceof`, it also recognises errors
+ * from other copies of the package.
+ */
 export function isCardumenError(error: unknown, code?: ErrorCode): error is CardumenError {
   if (typeof error !== 'object' || error === null || fieldOf(error, brandKey) !== true) return false
   return code === undefined || (error as CardumenError).code === code
@@ -61,7 +67,7 @@ export function withLastError(error: CardumenError, last: CardumenError | undefi
 
 /** @param expected - completes "it must be …". */
 export function invalidOption(name: string, value: unknown, expected: string): CardumenError {
-  // Other texts stay bare, because callers also pass a description, such as the name of a type.
+  // Other strings are not quoted, because callers also pass a description, such as the name of a type.
   const isMistakable = expectsNumber.test(expected) || (typeof value === 'string' && readsAsOtherType.test(value))
   return new CardumenError(
     'option-invalid',

@@ -4,7 +4,7 @@
  * Returns a function that asks for a pass of `work`, and resolves when that pass is over. Passes never overlap, and all
  * calls that come before a pass has begun share it. So the last call is always followed by a whole pass.
  *
- * An error only ends its pass, so `work` must itself retry what is worth it.
+ * An error only ends its pass. If the pass should be retried, `work` must do that itself.
  */
 export function coalesced(
   work: () => Promise<unknown> | undefined,

@@ -1,4 +1,4 @@
-/** Recognises a misspelt name among names that others may define. It is strict enough for a refusal to rest on it. */
+/** Recognises a misspelt name where unknown names are allowed. The match is strict enough to refuse the name. */
 import { editDistance } from './options.ts'
 
 /** Ignores case and punctuation. Allows two swapped letters or one wrong letter, and two in a name of six or more. */

@@ -15,7 +15,7 @@ const warned = new Set<string>()
 /** As instants, these are in 2020 and 2065. Durations of 50 and 100 years, which stand for "never", lie outside. */
 const presentMsMin = 1.6e12
 const presentMsMax = 3e12
-/** In 1973. Seconds since 1970, and durations of up to three years, are below it. */
+/** An instant in 1973. A time in seconds since 1970, or a duration of up to three years, is smaller. */
 const plausibleInstantMsMin = 1e11
 
 export type Refusal = (option: string, value: unknown, expected: string) => CardumenError
@@ -28,7 +28,7 @@ export interface NumberRule {
   readonly most?: number
   readonly excludesLeast?: boolean
   readonly allowsInfinity?: boolean
-  /** A release has taken "5" for 5 here, so that gets a warning instead of an error. */
+  /** An earlier release accepted "5" for 5 here, so such a value gets a warning instead of an error. */
   readonly coerces?: boolean
 }
 

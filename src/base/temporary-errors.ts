@@ -1,4 +1,4 @@
-/** Which errors may pass by themselves. Everything that retries asks here. */
+/** Classifies errors as temporary or permanent, for all code that retries. */
 import type { CardumenError } from './cardumen-error.ts'
 import type { ErrorCode } from './error-codes.ts'
 
@@ -22,7 +22,10 @@ const prospects: Readonly<Partial<Record<ErrorCode, 'gone' | 'lost' | 'temporary
 
 /** The errors after which each kind of work is tried again, where that differs from `isTemporary`. */
 const retried = {
-  /** Calls of one server. An unreachable member is not known to be dead; `lease-lost` means that this one was expelled. */
+  /**
+   * Calls to one server. An unreachable member is not known to be dead; `lease-lost` means that the caller was
+   * expelled.
+   */
   oneServer: temporaryExcept('member-died', 'address-unknown', 'lease-lost'),
   /** Calls of the owner of a resource. Its `lease-lost` means that another member is the owner. */
   owner: temporaryExcept('disk-full', 'throttled', 'timed-out'),
@@ -35,7 +38,7 @@ const retried = {
   request: ['engine-failed', 'unreachable'],
   /** The writes of an owner, which also wait for room. */
   ownership: ['engine-failed', 'disk-full'],
-  /** Work for which no caller waits. It also outlasts what an operator has to repair. */
+  /** Work for which no caller waits. It also retries after faults that an operator has to repair. */
   background: [
     'engine-failed',
     'engine-refused',
@@ -58,7 +61,7 @@ export const engineOutage: readonly ErrorCode[] = [
   'compacted',
 ]
 
-/** The same, or another member, a disk or the shared store is away. */
+/** An `engineOutage`, or an outage of another member, a disk or the shared store. */
 export const anyOutage: readonly ErrorCode[] = [
   ...engineOutage,
   'address-unknown',
@@ -72,7 +75,7 @@ export const anyOutage: readonly ErrorCode[] = [
   'content-missing',
 ]
 
-/** These pass only with a repair or an upgrade. */
+/** These errors last until a repair or an upgrade. */
 export const unreadableCodes: readonly ErrorCode[] = ['state-newer', 'state-damaged']
 
 export type RetriedWork = keyof typeof retried

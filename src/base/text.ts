@@ -48,7 +48,8 @@ function withSurrogates(bytes: Uint8Array, text: string): string {
   let restored = ''
   let start = 0
   for (let at = bytes.indexOf(surrogateLead); at >= 0; at = bytes.indexOf(surrogateLead, at + 1)) {
-    const [second = 0, third = 0] = [bytes[at + 1], bytes[at + 2]]
+    const second = bytes[at + 1] ?? 0
+    const third = bytes[at + 2] ?? 0
     if (second >> 5 !== 0b101 || third >> 6 !== 0b10) continue
     if (at > start) restored += lenientDecoder.decode(bytes.subarray(start, at))
     restored += String.fromCharCode(0xd000 | ((second & 0x3f) << 6) | (third & 0x3f))

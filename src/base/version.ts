@@ -20,7 +20,7 @@ export const levels = {
 export const ownLevel: number = levels[cardumenVersion]
 export const oldestLevel: number = ownLevel - 1
 
-/** The fields that tell a release, in a member's own row or in its row as a worker. */
+/** The fields that identify a release, in a member's own row or in its row as a worker. */
 interface ReleaseMarks {
   readonly level?: number
   readonly format?: number
@@ -29,8 +29,8 @@ interface ReleaseMarks {
 }
 
 /**
- * The highest level that the writer of a row can have. Releases before 0.3.0 state none. The rows of 0.1.0 and 0.1.1 look
- * alike, and 0.2.0 differs from 0.2.1 only in its row as a worker.
+ * The highest level that the writer of a row can have. Releases before 0.3.0 store no level. The rows of 0.1.0 and
+ * 0.1.1 look alike, and 0.2.0 differs from 0.2.1 only in its row as a worker.
  */
 export function levelOf({ level, format, edition, hasChannel }: ReleaseMarks): number {
   if (typeof level === 'number') return level

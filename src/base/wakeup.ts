@@ -2,7 +2,10 @@
 export class Wakeup {
   #resolve: (() => void) | undefined
 
-  /** Resolves at the next `wake`; an earlier one is not remembered. The promise of an earlier call is given up. */
+  /**
+   * Resolves at the next `wake`; an earlier `wake` is not remembered. A pending promise of an earlier call never
+   * resolves.
+   */
   next(): Promise<void> {
     return new Promise((resolve) => {
       this.#resolve = resolve

@@ -41,7 +41,7 @@ export type PartOf<Value> =
 /** With its defaults, as the type of `this`, it lets an overload match only if `Value` cannot be stored. */
 export type IfUnstorable<Value, Then = unknown, Else = never> = [Unstorable<Value>] extends [never] ? Else : Then
 
-/** The same for the result of a step or a run, where `toJSON` is honoured. */
+/** Like `IfUnstorable`, for the result of a step or a run, where `toJSON` is honoured. */
 export type IfUnstorableResult<Value, Then = unknown, Else = never> = [
   Unstorable<Value, [], { toJSON(): unknown }>,
 ] extends [never]

@@ -250,7 +250,14 @@ export function isCarried(value: unknown): boolean {
 }
 
 export const errorClasses = [
-  ...[AggregateError, EvalError, RangeError, ReferenceError, SuppressedError, SyntaxError, TypeError, URIError],
+  AggregateError,
+  EvalError,
+  RangeError,
+  ReferenceError,
+  SuppressedError,
+  SyntaxError,
+  TypeError,
+  URIError,
 ]
 /** Fields that have their own position in a packed error. */
 const sentApart: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'code', 'cause'])
@@ -265,11 +272,15 @@ const hiddenFields = ['errors', 'error', 'suppressed']
 function taggedError(error: Error, within?: Room): PackedError {
   const left = within?.left ?? { errors: carriedErrorsMax - 1, size: carriedSizeMax }
   const room = { depth: (within?.depth ?? carriedDepthMax) - 1, causes: (within?.causes ?? causesMax) - 1, left }
-  const [code, stack, cause] = ['code', 'stack', 'cause'].map((field) => fieldOf(error, field))
+  const code = fieldOf(error, 'code')
+  const stack = fieldOf(error, 'stack')
+  const cause = fieldOf(error, 'cause')
   const name = cut(textOf(fieldOf(error, 'name') ?? 'Error'), left)
   const message = cut(messageOf(error), left)
   const sentStack = stackToSend(name, message, typeof stack === 'string' ? cut(stack, left) : '')
-  const knownCode = typeof code === 'number' ? code : typeof code === 'string' ? tagged(cut(code, left)) : undefined
+  let knownCode: unknown
+  if (typeof code === 'number') knownCode = code
+  else if (typeof code === 'string') knownCode = tagged(cut(code, left))
   const fields = taggedOwnFields(error, { ...room, depth: room.depth - 1 })
   const packed = [tagOf.error, tagged(name), tagged(message), sentStack, knownCode, taggedThrown(cause, room)]
   const known = errorClasses.find((each) => isInstance(error, each))
@@ -293,7 +304,7 @@ function taggedOwnFields(error: Error, room: Room): readonly unknown[] {
   return fields
 }
 
-/** Whatever a list of errors holds arrives, up to the largest number of errors. */
+/** Sends up to `carriedErrorsMax` items of a list of errors. An item that cannot be sent becomes text. */
 function taggedErrors(errors: unknown, room: Room): unknown {
   if (!Array.isArray(errors)) return tagged(errors, room)
   const inside = { ...room, depth: room.depth - 1 }
@@ -313,7 +324,10 @@ function takeRoom(value: unknown, { left, depth, causes }: Room): void {
   const isNested = typeof value === 'object' && value !== null
   if (!isNested && kindOf(value, 0) === 'refused') throw new TypeError('it cannot be sent')
   if (size > left.size || (isNested && depth < 0)) throw new RangeError('no room is left')
-  if (isError(value) && (causes < 0 || --left.errors < 0)) throw new RangeError('too many errors')
+  if (isError(value)) {
+    if (causes >= 0) left.errors--
+    if (causes < 0 || left.errors < 0) throw new RangeError('too many errors')
+  }
   left.size -= size
 }
 
@@ -330,7 +344,11 @@ function cut(text: string, left: Room['left']): string {
 const errorClassesByName = new Map(errorClasses.map((each) => [each.name as unknown, each]))
 
 function untaggedError(items: readonly unknown[]): Error {
-  const [name, message, stack, code, known] = [1, 2, 3, 4, 7].map((at) => untagged(items[at], depthMax))
+  const name = untagged(items[1], depthMax)
+  const message = untagged(items[2], depthMax)
+  const stack = untagged(items[3], depthMax)
+  const code = untagged(items[4], depthMax)
+  const known = untagged(items[7], depthMax)
   if (typeof name !== 'string' || typeof message !== 'string' || typeof stack !== 'string') throw malformed('an Error')
   const cause = untagged(items[5], depthMax - carriedDepthMax)
   const options = cause === undefined ? {} : { cause }
