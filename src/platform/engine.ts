@@ -2,8 +2,8 @@
  * The engine: the one place where the members of a system agree. SQLite on one machine, PostgreSQL or etcd on several.
  *
  * Keys are strings, values are bytes. Every write has a revision; revisions only grow, whatever crashes, but may have
- * gaps. Transactions of one engine object that wait together may share a revision (`apply-transaction.ts`). Two writes of
- * one key never do, nor writes of two engine objects: only there is a revision a unique number.
+ * gaps. Transactions of one engine object that wait together may share a revision (`apply-transaction.ts`). Revisions
+ * are sure to differ only between two writes of one key, and between the writes of two engine objects.
  *
  * Everything acknowledged is on disk. Each engine passes the same conformance suite (`test/conformance/engine.ts`). Every
  * method can fail with the CardumenErrors `closed`, `engine-failed`, `engine-refused` and `disk-full`, besides those
@@ -56,13 +56,16 @@ export interface Engine {
   measureTime?(): Promise<void>
   /** Reads the last committed entry, whichever process wrote it. */
   get(key: string): Promise<Entry | undefined>
-  /** The entries that exist, all of one moment, in the order of `keys`. For an engine where this costs less than a transaction of gets. */
+  /**
+   * Reads the entries that exist from one snapshot, in the order of `keys`. An engine offers this if it costs less than
+   * a transaction of gets.
+   */
   getMany?(keys: readonly string[]): Promise<readonly Entry[]>
   /** Returns entries in the order of their keys' UTF-8 bytes. All are from the same moment, `revision`. */
   list(prefix: string, options?: ListOptions): Promise<Listing>
   /**
-   * The entries of several ranges, all of one moment, in any order. For an engine that can pass over rows without sending them.
-   * A failover may lose what it has shown, so read an entry again before you act on it.
+   * Reads several ranges from one snapshot, in any order. An engine offers this if its server can filter rows. A
+   * failover may lose the entries that it returns, so read an entry again before you act on it.
    */
   select?(selection: Selection): Promise<readonly Entry[]>
   /**
@@ -75,7 +78,10 @@ export interface Engine {
   put(key: string, value: Uint8Array, options?: { readonly lease?: LeaseId }): Promise<Revision>
   /** Resolves to the revision of the deletion, or to undefined if the key was absent. */
   delete(key: string): Promise<Revision | undefined>
-  /** For an engine that refuses every transaction with `disk-full`, even one that only deletes. It keeps no order with other writes. */
+  /**
+   * Deletes a key while the engine refuses every transaction with `disk-full`. The deletion is not ordered with other
+   * writes.
+   */
   deleteWhileFull?(key: string): Promise<void>
   /**
    * Yields every change of keys under `prefix` with a revision >= `from`. Changes arrive in order, one batch per revision,
@@ -100,8 +106,8 @@ export interface Engine {
   /** Hints that the lease's holder may have died: the engine checks immediately instead of at its next interval. */
   suspect(lease: LeaseId): void
   /**
-   * Has the thread that renews the leases send the transaction, if this thread's event loop gets blocked. It keeps no order with
-   * other writes, and may be executed twice, late or not at all. The engine must have granted a lease.
+   * If this thread's event loop gets blocked, the thread that renews the leases sends the transaction. It is not
+   * ordered with other writes, and may be executed twice, late or not at all. The engine must have granted a lease.
    * @param onMade - called when the event loop runs again, if the write was made.
    */
   whenBlocked?(transaction: Transaction, onMade?: () => void): StandingWrite
@@ -113,10 +119,10 @@ export interface Engine {
 export interface StandingWrite {
   /** True from the moment when the other thread has decided to send it. */
   readonly isMade: boolean
-  /** Holds it back until `resume`. False if it was made. */
+  /** Holds the write back until `resume`. Returns false if it was already made. */
   suspend(): boolean
   resume(): void
-  /** False if it was made. */
+  /** Returns false if the write was already made. */
   cancel(): boolean
 }
 
@@ -139,7 +145,9 @@ export interface ListOptions {
 }
 
 export interface Selection {
-  /** Each prefix has at most half of `keyBytesMax`. Of a filtered range, only the rows that have one of `values` count. */
+  /**
+   * Each prefix has at most half of `keyBytesMax`. A filtered range returns only the rows whose value is in `values`.
+   */
   readonly ranges: readonly { readonly prefix: string; readonly isFiltered: boolean }[]
   readonly values: readonly Uint8Array[]
   readonly entriesMax: number
@@ -166,8 +174,9 @@ export type Operation =
       readonly value: Uint8Array
       readonly lease?: LeaseId
       /**
-       * Watches may report this instead of `value`, which saves the engine a copy in its log. It must serve every watcher of the
-       * key, also those of earlier releases. The collection of files watches all keys for capabilities.
+       * Watches may report this instead of `value`, which saves the engine a copy in its log. It must have all that any
+       * watcher of the key needs, also in earlier releases. Note that the garbage collector of files watches all keys
+       * for capabilities.
        */
       readonly summary?: Uint8Array
     }
@@ -220,7 +229,10 @@ export interface Lease {
    * or whose end is decided, is never renewed.
    */
   isLive(): boolean
-  /** Time until `isLive` becomes false unless a renewal succeeds; 0 or less if it is. A remote engine must have it. */
+  /**
+   * Time until `isLive` becomes false unless a renewal succeeds; 0 or less if it is false already. Required of a remote
+   * engine.
+   */
   leftMs?(): number
   /**
    * Ends the lease and deletes the keys put under it; also resolves if it has ended already. Can fail like a write. After a

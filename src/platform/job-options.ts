@@ -75,7 +75,7 @@ function storedPriorityOf(priority: number): StoredPriority {
   return priority < 10 ? priority : `A${priority.toString(16).padStart(2, '0')}`
 }
 
-/** Also takes that part of an index key. A damaged one counts as 0. */
+/** Decodes a priority from a row or an index key. A damaged priority counts as 0. */
 export function priorityOf(stored: number | string): number {
   return typeof stored === 'number' ? stored : Number.parseInt(stored.slice(-2), 16) || 0
 }
@@ -152,7 +152,7 @@ export function retriesOf(options: JobOptions, invalid: Refusal): Retries {
   return jitter === 0 ? retries : { ...retries, jitter }
 }
 
-/** @param subject - tells the run or step from all others. The jitter follows from it, so a test has the same pauses each time. */
+/** @param subject - identifies the run or step. It seeds the jitter, so a test has the same pauses each time. */
 export function pauseMsAfter({ initialMs, factor, maxMs, jitter }: Retries, failures: number, subject: string): number {
   const pauseMs = initialMs === 0 ? 0 : Math.min(maxMs, initialMs * factor ** (failures - 1))
   if (jitter === undefined) return pauseMs

@@ -29,21 +29,24 @@ export interface StepIdentity {
   readonly name: string
   /** How many steps of this name the function had asked for before. */
   readonly occurrence: number
-  /** How often it has succeeded in the cleanup of earlier attempts. It then gets a new key. */
+  /** How often the step has succeeded in the cleanup of earlier attempts. Each such success gives it a new key. */
   readonly repeats?: number
 }
 
 /** Where the function asked for a step. Entries of earlier releases have none of this. */
 export interface StepLocation {
-  /** The id of the outcome that the function had got last. Empty at its start. */
+  /** The id of the last outcome that the function had received. Empty at the function's start. */
   readonly after?: string
-  /** How many steps of this name it had asked for before its next outcome. Left out if this one was the last. */
+  /**
+   * How many steps of this name the function had asked for when it received its next outcome. Left out if this step was
+   * the last of them.
+   */
   readonly upTo?: number
   /** The hash of the text of the body, or of the first fields of the item of a `step.map`. */
   readonly hash?: number
-  /** The hash of that whole item. */
+  /** The hash of the whole item of a `step.map`. */
   readonly item?: number
-  /** Changed code has asked for it ahead of steps that were recorded already. */
+  /** Changed code has asked for this step ahead of steps that were already recorded. */
   readonly isInserted?: true
   /** The id of the step of which this is the `undo`. */
   readonly undoes?: string
@@ -59,13 +62,16 @@ export interface Patch {
 /** What every entry has. */
 export interface EntryBase {
   readonly atMs: number
-  /** The answers that the function has got since the previous entry. */
+  /** The answers of `step.patched` since the previous entry. */
   readonly patches?: readonly Patch[]
-  /** The function's `progress`, once it has awaited something that is not a step. A replay lets it get as far first. */
+  /**
+   * The function's `progress`, once it has awaited something that is not a step. A replay lets the function get this
+   * far before it applies the entry.
+   */
   readonly reached?: number
 }
 
-/** What the entry has that ends an attempt of a body. */
+/** The fields of an entry that ends an attempt of a step's body. */
 export interface AttemptEnd {
   readonly attempt: number
   readonly value: Uint8Array
@@ -94,9 +100,9 @@ export type StepEntry = StepIdentity &
         readonly value: Uint8Array
         /** The queue is named by its path. */
         readonly settings?: JobSettings
-        /** Default: that of the parent. */
+        /** Default: the parent's retention. */
         readonly retention?: Retention
-        /** The key is not that of the step, so other runs may use it too. */
+        /** The program chose the key instead of using the step's key, so other runs may use it too. */
         readonly isKeyChosen?: true
         readonly deadlineMs?: number
         /** The span of the execution that asked for the child. */
@@ -117,7 +123,10 @@ export type StepEntry = StepIdentity &
         readonly arrival?: string
         /** The value is a secret token with this id. With this entry the owner makes the token valid. */
         readonly token?: string
-        /** The body has succeeded after an abort, or `value` lacks a part of its result. The function gets this encoded error, and the result only after a retry. */
+        /**
+         * Set if the body succeeded after an abort, or if `value` lacks a part of the result. The function gets this
+         * encoded error, and gets the result only after a retry.
+         */
         readonly abort?: Uint8Array | undefined
         /** The run was cancelled while the step was pending. */
         readonly isCancelled?: true
@@ -143,10 +152,10 @@ export type Entry =
       readonly isBetweenSteps?: true
     })
   /**
-   * Appended to retry a run: the failure or cancellation that ended it no longer counts. With
-   * `skipsUnasked`, the code need not ask for the steps that were recorded so far. `hasCleanup` says that some of
-   * those followed a failure which this journal, a fork's, does not have. An attempt leaves `skipsUnasked` out; a retry
-   * by an operator or a parent always sets it.
+   * Appended to retry a run: the failure or cancellation that ended it no longer counts.
+   * With `skipsUnasked`, the code need not ask for the steps that were recorded so far. An automatic attempt leaves the
+   * field out; a retry by an operator or a parent always sets it.
+   * `hasCleanup` is for a fork: some of the recorded steps followed a failure that is not in the fork's journal.
    */
   | (EntryBase & { readonly kind: 'retried'; readonly skipsUnasked?: boolean; readonly hasCleanup?: true })
 
@@ -199,22 +208,24 @@ export interface RunHistory {
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
   /**
-   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. `unclaimed`: the
-   * engine does not say yet that this member runs steps of it, and none begins before `Execution.claimed`.
+   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. `unclaimed`:
+   * this member's claim is not stored yet, and no step begins before `Execution.claimed`.
    */
   readonly untouched?: 'unclaimed' | 'claimed' | undefined
-  /** An unclaimed run gets it with `Execution.claimed`. */
+  /** An unclaimed run gets its origin later, through `Execution.claimed`. */
   readonly origin?: RunOrigin | undefined
   /** If the function is pinned, the run needs a pin before it goes on. */
   readonly mayPin?: boolean | undefined
-  /** A parent awaits it, and may undo its work when it has ended. */
+  /** A parent awaits this run, and may undo the run's work after it has ended. */
   readonly isAwaited?: boolean | undefined
-  /** Of a run with `attempts`, from the second on. */
+  /** The attempt number of a run with `attempts`. Unset on the first attempt. */
   readonly attempt?: number | undefined
   readonly attempts?: number | undefined
   readonly startedAtMs?: number | undefined
   readonly attemptLimit?: AttemptLimit | undefined
-  /** Part of the keys of its steps. It counts how often the run has continued, from 0 or from the run's instance. */
+  /**
+   * How often the run has continued, counted from 0 or from the run's instance. It is part of the keys of the steps.
+   */
   readonly generation?: number | undefined
   /** The number under which a thread may keep the function when it only waits. */
   readonly executionId?: number | undefined
@@ -248,13 +259,19 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       /** The function threw, and another attempt would repeat no step that is marked `once`. */
       readonly mayRepeat?: boolean
-      /** Its steps are not undone, because another attempt is to follow. A cancelled run must execute once more. */
+      /**
+       * The steps were not undone, because another attempt is to follow. If the run is cancelled, it must execute once
+       * more.
+       */
       readonly owesUndos?: true
-      /** A cleanup may have undone earlier steps, or a job's success has no record. A parent's call does not retry the run, and after a failure a retry needs `force`. */
+      /**
+       * A cleanup may have undone earlier steps, or a job's success has no record. A parent's call then does not retry
+       * the run, and a retry after a failure needs `force`.
+       */
       readonly mayBeUndone?: true
       /** The time of the attempt was up, so it may have begun a body that has no entry. */
       readonly isCutOff?: true
-      /** The error has asked for this pause before that attempt. */
+      /** The error has asked for this pause before the next attempt. */
       readonly pauseMs?: number | undefined
       /** The error has asked not to count as an attempt. */
       readonly isPostponed?: true
@@ -268,10 +285,15 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly value: Uint8Array
       readonly unfinished?: string | undefined
     }
-  /** Execute it again now: the thread lacks the function that `resumes` names, or is no place for a `once` step. */
+  /**
+   * Execute the run again now: the thread lacks the function that `resumes` names, or is not safe for a `once` step.
+   */
   | {
       readonly kind: 'again'
-      /** Or the function is pinned: this execution has done nothing, and the run needs its pin first. */
+      /**
+       * Set if the reason is that the function is pinned. This execution has done nothing, and the run needs its pin
+       * first.
+       */
       readonly needsPin?: true
     }
   /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
@@ -332,7 +354,7 @@ export interface Execution {
   deliver(arrival: Arrival): void
   /** Rejects the pending steps, and lets the function clean up when they have ended. */
   cancel(reason: CancelReason): void
-  /** Asks the thread which bodies have run longest. One that is blocked, or ends first, never answers. */
+  /** Asks the thread which bodies have run longest. A thread that is blocked, or ends first, never answers. */
   runningBodies?(): Promise<readonly RunningBody[]>
   /** Lets the running steps finish and begins no others; the execution then ends as `suspended`. */
   drain(): void

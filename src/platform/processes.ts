@@ -72,9 +72,9 @@ export interface SystemFolder {
 
 /** The mounts of another process. */
 export interface MountNamespace {
-  /** A command that enters them and the working folder, and then becomes the command in its further arguments. */
+  /** A command that enters the namespace and the working folder, and then executes its remaining arguments. */
   readonly launcher: readonly string[]
-  /** The path through which this process sees them. */
+  /** The path through which this process sees the namespace's mounts. */
   readonly root: string
 }
 

@@ -36,7 +36,7 @@ export interface LineItem {
 
 export type OutputItem = EventItem | LineItem | { readonly kind: 'progress'; readonly value: Uint8Array }
 
-/** What an execution needs to know of the events of earlier ones. */
+/** What an execution needs to know about the events of earlier executions. */
 export interface EarlierEvents {
   /** The steps that have events and may begin again; `all` if they were too many to list. */
   readonly open: readonly string[] | 'all'
@@ -44,7 +44,7 @@ export interface EarlierEvents {
 
 /** Takes the output of a run's code. `attempt` is the context of the body that it comes from, if it comes from one. */
 export interface RunOutput {
-  /** Whether the code between steps has been here in an earlier execution. */
+  /** Whether an earlier execution has already run the current code between steps. */
   readonly isReplaying: boolean
   /** @throws CardumenError `cannot-travel`, `too-large`. */
   emit(value: unknown, attempt: object | undefined): void
@@ -66,7 +66,7 @@ export function stepTagOf(
   return generation === 0 ? name + count : `${name}${count}@${generation + 1}`
 }
 
-/** How often a run in this generation has continued. The generations of a run with an instance count from that. */
+/** How often a run in this generation has continued. If a run has an instance, its generations start at that number. */
 export function continuedCountOf(generation: number, instance = 0): number {
   return generation >= instance ? generation - instance : generation
 }
@@ -105,9 +105,10 @@ export function checkEventsChoice({
   if (tail !== undefined) throw invalidOption('tail', tail, 'left out if "fromStep" is given')
 }
 
-/** About what the item takes in a row. */
+/** The approximate size of the item in a row. */
 export function outputBytesOf(item: OutputItem): number {
-  const contentBytes =
-    'value' in item ? item.value.length : 'text' in item ? item.text.length + (item.coloured?.length ?? 0) : 0
+  let contentBytes = 0
+  if ('value' in item) contentBytes = item.value.length
+  else if ('text' in item) contentBytes = item.text.length + (item.coloured?.length ?? 0)
   return 48 + contentBytes + ('step' in item ? item.step.length : 0)
 }

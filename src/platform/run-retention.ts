@@ -20,8 +20,8 @@ type Times = Readonly<Record<(typeof outcomes)[number], number>>
 
 export interface Retention {
   /**
-   * The time that counts, and the only one that earlier releases know. It is the longest of the times until the run ends,
-   * and then that of its outcome (`writesOf`). May be Infinity.
+   * The retention in effect, and the only field that earlier releases read. Until the run ends it is the longest of the
+   * three times, and then the time for the run's outcome (`writesOf`). May be Infinity.
    */
   readonly retentionMs: number
   /** Set only if the times differ. */
@@ -46,7 +46,7 @@ export function retentionTimesOf({ retentionMs, retentionByOutcome }: Retention)
   return retentionByOutcome ?? { done: retentionMs, failed: retentionMs, cancelled: retentionMs }
 }
 
-/** The retention of a run that has not ended. @param least - raises these times. */
+/** The retention of a run that has not ended. @param least - a lower bound for each outcome. */
 export function retentionFor(given: Times, least: RetentionByOutcome = {}): Retention {
   const times = { ...given }
   for (const outcome of outcomes) times[outcome] = Math.max(given[outcome], least[outcome] ?? 0)

@@ -1,6 +1,7 @@
 /**
  * Runs statements through the PostgreSQL library of a program: pg, postgres, Drizzle, Knex, Kysely, Prisma, Sequelize or TypeORM.
- * Each is recognised by its methods, so none is imported. Parameters and columns are texts, which all pass on unchanged.
+ * Each is recognised by its methods, so none is imported. Parameters and columns are strings, which every library
+ * passes on unchanged.
  */
 
 export type TextRow = Readonly<Record<string, string | null | undefined>>
@@ -80,7 +81,7 @@ export function transactOf(database: unknown): Transact | undefined {
   if (has(handle, 'transaction') && (isSequelize(handle) || isOfTypeOrm(handle)))
     return Reflect.get(handle, 'queryRunner') === undefined ? (work) => handle.transaction(work) : undefined
   if (has(handle, 'begin') && has(handle, 'unsafe') && !('savepoint' in handle))
-    // It would await each item of an array.
+    // The result is wrapped, because `begin` would await each item of an array.
     return async (work) =>
       (await handle.begin<{ result: never }>(async (sql: object) => ({ result: await work(sql) }))).result
   if (has(handle, 'executeQuery') && has(handle, 'transaction'))
@@ -149,7 +150,7 @@ function isOfTypeOrm(handle: unknown): handle is WithMethod<'query' | 'getReposi
 /** @param transaction - null keeps Sequelize from taking one from the caller's context. */
 function queryOfSequelize(sequelize: WithMethod<'query'>, transaction: object | null): Query {
   const options = { transaction, type: 'SELECT', raw: true, plain: false, useMaster: true, supportsSearchPath: false }
-  // With `bind`, even an empty one, it turns `$$` into `$`.
+  // With `bind`, even an empty list, Sequelize turns `$$` into `$`.
   return async (sql, bind = []) => rowsOf(await sequelize.query(sql, { ...options, ...(bind.length > 0 && { bind }) }))
 }
 
@@ -162,7 +163,9 @@ async function transactOnPool<Result>(
   >()
   let isBroken = false
   // Without a listener, a connection that breaks between two statements would end the process.
-  const onBroken = (): void => void (isBroken = true)
+  const onBroken = (): void => {
+    isBroken = true
+  }
   client.on('error', onBroken)
   try {
     await client.query('begin')

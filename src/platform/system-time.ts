@@ -13,10 +13,10 @@ const driftMax = 0.000_5
 const tickMs = 1
 const freshMsMax = 60_000
 const stepMsMin = 1_000
-/** If the engine's clock is set back, the time passes at this rate until they meet. */
+/** If the engine's clock is set back, the system's time passes at this rate until that clock has caught up. */
 const slowRate = 0.5
 
-/** The places in the shared numbers. All but `measuredAt` are differences to the monotonic clock. */
+/** Indexes into `shared`. All fields but `measuredAt` are offsets from the monotonic clock. */
 const field = { earliest: 0, latest: 1, date: 2, measuredAt: 3 }
 export const systemTimeFields: number = Object.keys(field).length
 
@@ -47,7 +47,7 @@ export class SystemTime {
   #lastMs = -Infinity
   #lastAtMs = 0
 
-  /** It needs a first sample, unless `shared` is that of one which has had it. */
+  /** Add a sample before the first use, unless `shared` comes from an instance that already has one. */
   constructor(machine: MachineClocks, shared: Float64Array) {
     this.#machine = machine
     this.shared = shared
