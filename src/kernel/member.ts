@@ -55,7 +55,7 @@ import type { Waits } from './waits.ts'
 const leaseTtlMsDefault = 10_000
 /** Time that stopped or busy peers have to acknowledge that this member is leaving. */
 export const leaveAnswerMsMax = 3_000
-/** The same for peers that have not been its clients. */
+/** The shorter time for peers that have not been clients of this member. */
 const bystanderAnswerMsMax = 500
 /** Time for one-way calls when their sender leaves. Without it, a program that sends one and ends would lose it. */
 const oneWayMsMax = 1_000
@@ -81,7 +81,7 @@ export interface MemberOptions {
   /** Must be unique among the live members. Default: a random name. */
   readonly name?: string
   readonly tags?: Tags
-  /** True: it is a caller until `reach.beginServing`. */
+  /** True: the member is marked as a caller until `reach.beginServing`. */
   readonly isCaller?: boolean
   /** How long this member may be paused before it is considered dead. Default 10,000. */
   readonly leaseTtlMs?: number
@@ -129,7 +129,10 @@ export class Member implements AsyncDisposable {
   readonly late: Listeners<readonly string[]>
   readonly joined: Listeners<MemberEntry>
   readonly left: Listeners<MemberEntry>
-  /** Comes just before `left`, if the member had told this one that it was leaving. It tells all its callers. */
+  /**
+   * Reports a member just before `left` does, if it had announced that it was leaving. A member announces that to all
+   * its callers.
+   */
   readonly leftGracefully: Listeners<Address>
   /** Reports a member that becomes unresponsive or responds again. */
   readonly silence: Listeners<Address>
@@ -137,12 +140,12 @@ export class Member implements AsyncDisposable {
   readonly refused: Listeners<string>
   /** Gets the errors that no caller receives. It is shared with the engine. */
   readonly background: BackgroundErrors
-  /** Told of work that was dropped, was set aside or stands still. */
+  /** Reports work that was dropped, was set aside or is stuck. */
   readonly notices: Listeners<string>
   /** Resolves when this member is no longer part of the system, with the reason. */
   readonly ended: Promise<Ending>
   readonly #lease: Lease
-  /** Only with a remote engine: a member that runs cannot lose touch with an embedded one. */
+  /** Set only with a remote engine: a running member cannot lose touch with an embedded engine. */
   readonly #leaseGuard: LeaseGuard | undefined
   readonly #links: Links
   readonly #membership: Membership
@@ -352,7 +355,10 @@ export class Member implements AsyncDisposable {
           .services()
           .find((each) => each.port === port)
           ?.definitionOf(operation),
-      install: (probe) => void (this.#driver.probe = this.#calls.probe = probe),
+      install: (probe) => {
+        this.#calls.probe = probe
+        this.#driver.probe = probe
+      },
     }
   }
 
@@ -387,7 +393,7 @@ export class Member implements AsyncDisposable {
     void this.#lease.ended.then(() => this.#leave(platform.engine.failure === undefined ? 'expelled' : 'engine-failed'))
   }
 
-  /** True from the moment it takes no more calls. */
+  /** True once this member has stopped taking calls. */
   get isClosing(): boolean {
     return this.#closingTime !== undefined
   }

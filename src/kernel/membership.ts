@@ -31,11 +31,14 @@ import { sleep } from './sleep.ts'
 const prefix = 'member/'
 /** One key shared by all members. It holds the format of the last member that joined, or nothing for format 1. */
 const incarnationKey = 'incarnation'
-/** Written by a member that joins first, or next after one of another format. Only its revision matters. */
+/**
+ * Written by the first member, and by a member whose format differs from that of the last to join. Only its revision
+ * matters.
+ */
 const upgradeKey = 'upgrade'
 /** Members that proved their identity before the watch reported them. */
 const identifiedMax = 1_024
-/** Together, a little more than the time between two renewals of a lease. */
+/** The product of these two is a little more than the time between two renewals of a lease. */
 const confirmationLooks = 10
 const confirmationPollMs = 250
 const format = 2
@@ -118,7 +121,10 @@ export async function drawIncarnation(engine: Engine): Promise<Incarnation> {
   return incarnation(revision)
 }
 
-/** The revision since which only members of this format have joined. Undefined if the last one had another. */
+/**
+ * The revision since which only members of this format have joined. Undefined if the last member to join had another
+ * format.
+ */
 export async function lastUpgrade(engine: Engine): Promise<Revision | undefined> {
   // In this order, a member that joins between the two reads cannot make an old upgrade look current.
   const last = await engine.get(incarnationKey)
@@ -182,7 +188,7 @@ export class Membership {
     })
   }
 
-  /** Changes the row of this member. Does nothing if that is gone. */
+  /** Changes the row of this member. Does nothing if the row is gone. */
   async update(
     self: Address,
     lease: Lease,
@@ -243,8 +249,9 @@ export class Membership {
   }
 
   /**
-   * A copy of the database has the rows of the original's members until their leases end there. So a member that was there
-   * before a restart or a restore is dialled only once it has renewed its lease here. Undefined if that is known.
+   * Waits until the member may be dialled; returns undefined if no wait is needed. A copy of the database keeps the
+   * rows of the original's members until their leases expire. So a member from before a restart or a restore is dialled
+   * only once it has renewed its lease in this database.
    * @throws CardumenError `unreachable`, and what the engine throws.
    */
   confirm({ address: of, leaseId = '' }: PeerRecord): Promise<void> | undefined {

@@ -46,11 +46,11 @@ export function tokenOf(at: Revision, grants = 0): number {
 
 export interface Claim {
   readonly key: string
-  /** Must differ from that of every other member's claim, so that a row left in doubt can be deleted safely. */
+  /** Must be unique to this member, so that it can safely delete the row after a write whose outcome is unknown. */
   readonly value: Uint8Array
-  /** Further rows, which are written with it under the lease. */
+  /** Further rows, which are written in the same transaction and under the same lease. */
   readonly also?: readonly Pick<Entry, 'key' | 'value'>[]
-  /** Whether a row that is in the way does not count as a claim. */
+  /** Whether an existing row may be overwritten, because it is not a valid claim. */
   readonly mayReplace?: (holder: Entry) => boolean
 }
 
@@ -145,7 +145,7 @@ export class Ownership {
   }
 
   /**
-   * Sends a transaction until the engine answers, however long that is away or full.
+   * Retries a transaction until the engine answers, however long the engine is unavailable or full.
    * @throws CardumenError `cancelled`, the member's `endError`, or an error of the engine that waiting does not solve.
    */
   async transact(transaction: Transaction, signal?: Signal): Promise<Settled> {
@@ -213,14 +213,14 @@ export class Ownership {
     this.onLapsed()
   }
 
-  /** Call this afterwards: rows that are left go with the lease. */
+  /** Call this after the member has given up its lease. The remaining rows are deleted with the lease. */
   close(): void {
     this.#abandoned.close()
   }
 
   /** Removes the rows of a claim if it stays in doubt whether `write` has written them. */
   async #claiming<Result>({ key, value, also = [] }: Claim, write: () => Promise<Result>): Promise<Result> {
-    // A late deletion would take this claim for an earlier one with the same value.
+    // The pending deletion of an earlier claim with the same value would also delete this claim.
     if (this.#abandoned.has({ key, value })) await this.#abandoned.deleteAll()
     try {
       return await write()
@@ -276,9 +276,9 @@ export class Owned {
   }
 
   /**
-   * For work that starts now. It aborts when the ownership ends or the lease guard lapses. If a late renewal continues
-   * the lease guard, the row is still this member's and there is a new signal; so an owner that stops must release the
-   * row.
+   * The signal for work that starts now. It aborts when the ownership ends or the lease guard lapses. After a late
+   * renewal of the lease the row is still this member's, and there is a new signal. So an owner that stops on an abort
+   * must release the row.
    */
   get signal(): Signal {
     if (this.#source === undefined || (this.#source.signal.aborted && this.isOurs())) {
@@ -290,8 +290,8 @@ export class Owned {
   }
 
   /**
-   * Calls one listener when the ownership has surely ended, and not while the lease is only in doubt. Returns the function
-   * that stops it.
+   * Calls the listener when the ownership has certainly ended, but not while the lease is only in doubt. There can be
+   * only one listener. Returns the function that removes it.
    */
   whenLost(listener: () => void): () => void {
     const unwatch = this.#ownership.whenEnded(listener)

@@ -1,11 +1,12 @@
 /**
- * Which members should leave the roles on which the system depends to another, a *substitute*. Each marks its own row.
+ * Decides whether this member should leave the system's roles to a better suited member, a *substitute*. Two kinds of
+ * member do so, and each marks its own row.
  *
  * An *unreachable* member cannot be dialled by other hosts, as on a laptop behind NAT (`members/status/client.ts` finds out).
  * It keeps a link to every other host's members, over which they can call what only it serves.
  * A *caller* has not served anything. It may be a web server that gets no CPU between its requests.
  *
- * Without a substitute, both do themselves what they need done.
+ * If there is no substitute, both kinds take on the roles that they need.
  */
 import { engineOutage } from '../base/temporary-errors.ts'
 import type { Address } from '../base/identifiers.ts'
@@ -36,7 +37,10 @@ export interface ReachOptions {
 export class Reach {
   /** Reports a member that was marked or unmarked. */
   readonly changed: Listeners<Address>
-  /** For the member of a job's thread: its owner, which starts servers in its place, since a job may block the thread. */
+  /**
+   * Set for the member of a job's thread: the thread's owner. The owner starts servers on its behalf, since a job may
+   * block the thread.
+   */
   delegate: string | undefined
   readonly #substitutesChanged: Listeners<void>
   readonly #options: ReachOptions
@@ -70,7 +74,7 @@ export class Reach {
     this.#isServing = true
   }
 
-  /** The other caller under whose lease a row is. */
+  /** The caller whose lease holds this row, unless that is this member. */
   callerWith({ lease }: Entry): Address | undefined {
     return this.otherCallers().find((address) => this.#options.membership.leaseOf(address) === lease)
   }
@@ -101,7 +105,9 @@ export class Reach {
       .sort(byFitness)
   }
 
-  /** The fittest first. Empty if this member serves and is reachable. */
+  /**
+   * The members to which this one can leave its roles, the fittest first. Empty if this member serves and is reachable.
+   */
   substitutes(): readonly MemberEntry[] {
     const { isCaller } = this
     if (this.isUnreachable())
@@ -138,7 +144,9 @@ export class Reach {
         await owned.release()
         continue
       }
-      const stop = this.onSubstitute(() => void (this.defersToDaemon && owned.forget()))
+      const stop = this.onSubstitute(() => {
+        if (this.defersToDaemon) owned.forget()
+      })
       owned.signal.addEventListener('abort', stop)
       return owned
     }
@@ -153,13 +161,12 @@ export class Reach {
   async isConfirmed(member: Address): Promise<boolean> {
     const { membership } = this.#options
     const record = await membership.identify(member)
-    return (
-      record !== undefined &&
-      (await (membership.confirm(record)?.then(
-        () => true,
-        () => false,
-      ) ?? true))
+    if (record === undefined) return false
+    const hasRenewed = membership.confirm(record)?.then(
+      () => true,
+      () => false,
     )
+    return await (hasRenewed ?? true)
   }
 
   /** @throws CardumenError what the engine throws. */

@@ -20,7 +20,7 @@ export const operationsPerServiceMax = 256
 /** A key must outlast the repetitions of its own call. */
 const keyRetentionMsMin = 60_000
 
-/** @internal A symbol, so that checks of option names pass it. */
+/** @internal A symbol, so that the checks of option names ignore it. */
 export const carriedCallKey: unique symbol = Symbol('cardumen.carriedCall')
 
 /** The contract of one operation of a service. */
@@ -58,7 +58,10 @@ export interface OperationDefinition {
   readonly oneWay?: boolean
   /** True: the operation of a durable object does not change its state, so it runs beside other calls. */
   readonly reads?: boolean
-  /** @internal For an operation that carries a program's call: `service.operation` of that, from an unchecked argument. */
+  /**
+   * @internal For an operation that forwards a program's call: reads that call's `service.operation` from the unchecked
+   * argument.
+   */
   readonly [carriedCallKey]?: (input: unknown) => string | undefined
 }
 
@@ -85,7 +88,10 @@ export interface ObjectOptions<Schema extends StandardSchemaV1 = StandardSchemaV
    * Stored fields that it does not know are kept.
    */
   readonly state: Schema
-  /** Each turns the state of one version into that of the next. Only append: an object stores how many it has had. */
+  /**
+   * Each function turns the state of one version into the next. Only append: an object stores how many were applied to
+   * it.
+   */
   readonly migrations?: readonly ((state: never) => unknown)[]
   /** True: reads are answered from a copy in the reader's memory. */
   readonly replicated?: boolean
@@ -179,7 +185,7 @@ export function isOperationName(text: string): boolean {
   return /^[A-Za-z][A-Za-z0-9_]{0,63}$/.test(text) && text !== 'then' && !(text in Object.prototype)
 }
 
-/** The value of a schema before (`Input`) and after (`Output`) it was checked; void without a schema. */
+/** The value that a schema accepts; nothing without a schema. */
 export type Given<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : void
 /** The value that a schema returns; nothing without a schema. */
 export type Checked<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : void
@@ -225,7 +231,7 @@ export type Priority = 0 | 1 | 2 | 3
  */
 export type Semantics = 'maybe' | 'at-least-once' | 'at-most-once'
 
-/** @internal A symbol, so that checks of option names pass it and copies of the options keep it. */
+/** @internal A symbol, so that the checks of option names ignore it and copies of the options keep it. */
 export const traceContextKey: unique symbol = Symbol('cardumen.traceContext')
 
 /** The options of a call. */

@@ -19,13 +19,14 @@ export class SharedTimer {
     return this.#next?.dueMs ?? Infinity
   }
 
-  /** Runs the task once: with those that already wait, or else after the period. */
+  /** Runs the task once: together with the tasks that already wait, or else after the period. */
   add(task: () => void): Cancel {
-    const next = (this.#next ??= {
+    this.#next ??= {
       dueMs: this.#clock.now() + this.#periodMs,
       tasks: new Set(),
       cancel: this.#clock.after(this.#periodMs, () => this.#onDue(), { background: true }),
-    })
+    }
+    const next = this.#next
     next.tasks.add(task)
     return () => {
       next.tasks.delete(task)

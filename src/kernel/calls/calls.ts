@@ -57,7 +57,10 @@ import { isVoted, votedCall } from './voted-call.ts'
 export const defaultTimeoutMs = 30_000
 /** Items of a stream that may be in transit or wait here. */
 export const streamWindow = 32
-/** One-way calls in progress beyond which a sender waits. Half the slots of a peer, so that other calls find one. */
+/**
+ * A sender waits above this many one-way calls in progress. It is half of a peer's slots, which leaves room for other
+ * calls.
+ */
 export const oneWayAheadMax = 512
 /** Tries of a call that certainly did not run. A call that may run twice is tried until its deadline. */
 const triesMax = 8
@@ -67,7 +70,10 @@ const searchDelayMsMax = 200
 const loadOfFullLink = 1_000_000
 /** Added to the load of an unresponsive member, which is called only if no other member serves the name. */
 const loadOfSilence = 1_000_000_000
-/** Calls leave the host when each server there has 4 more of them, and the site at 16. The half breaks ties. */
+/**
+ * A call leaves the host once each server there has 4 more calls in flight than a server elsewhere, and the site at 16.
+ * The half breaks ties.
+ */
 const loadOfDistance: Readonly<Record<Distance, number>> = { host: 0, site: 3.5, far: 15.5 }
 /** How long a server that had no room for a call counts like one whose link is full. */
 const crowdedMs = 250
@@ -75,7 +81,7 @@ const crowdedMs = 250
 const spillsMax = 4
 const retryMinMs = 20
 const retryMaxMs = 1_000
-/** How often a call is taken from a silent server. The call itself may be what keeps each of them busy. */
+/** How often a call may move away from a silent server. It is bounded because the call itself may block each server. */
 const movesMax = 2
 const noOptions: CallOptions = {}
 
@@ -98,7 +104,10 @@ interface PendingCall extends Begun {
   /** The server that currently has the call. */
   server: ServerEntry | undefined
   load: Load | undefined
-  /** The silent server for which the call waits here, so that it can still go to any other. */
+  /**
+   * The silent server that the call is waiting for. The call is not sent meanwhile, so it can still go to another
+   * server.
+   */
   heldFor: ServerEntry | undefined
   /** Why the call is being repeated. */
   lastFailure: Failure | undefined
@@ -144,7 +153,7 @@ export class Calls {
   readonly #loads = new Map<Port, Load>()
   /** Servers that had no room for a call a moment ago. */
   readonly #crowded = new Set<Port>()
-  /** The ends of the one-way calls in progress. */
+  /** One promise for each one-way call in progress. It resolves when the call ends. */
   readonly #oneWay = new Set<Promise<void>>()
   readonly #spansHosts: boolean
   #tokens = 0
@@ -188,7 +197,10 @@ export class Calls {
     return this.#pending.get(token)
   }
 
-  /** Undefined if the caller may go on without this answer: of a stream, a one-way call, or one of several replicas. */
+  /**
+   * The task that waits for a call. Undefined if the task can go on without the answer: a stream, or a one-way or voted
+   * call.
+   */
   originOf(token: number): Omit<TaskWait, 'kind' | 'on'> | undefined {
     const pending = this.#pending.get(token)
     if (pending === undefined || pending.stream !== undefined || isVoted(pending.options)) return undefined
@@ -472,7 +484,8 @@ export class Calls {
     pending.server = server
     pending.tries++
     pending.load = this.#loads.get(server.port) ?? { calls: 0 }
-    if (pending.load.calls++ === 0) this.#loads.set(server.port, pending.load)
+    if (pending.load.calls === 0) this.#loads.set(server.port, pending.load)
+    pending.load.calls++
     this.#options.submit({
       kind: 'call',
       token,
@@ -606,7 +619,7 @@ export class Calls {
     else this.#options.submit({ kind: 'cancel', token, to: pending.server.address })
   }
 
-  /** @param failure - of the last try; the outcome of earlier tries is added. */
+  /** @param failure - the failure of the last try. The error also says whether an earlier try may have run. */
   #fail(pending: PendingCall, failure: Failure, server = pending.heldFor): void {
     const { subject } = pending.binding
     const where = server === undefined ? subject : `${subject} at ${server.address}`
@@ -634,7 +647,8 @@ export class Calls {
   #releaseServer(pending: PendingCall): void {
     const { server, load } = pending
     if (server === undefined || load === undefined) return
-    if (--load.calls === 0) this.#loads.delete(server.port)
+    load.calls--
+    if (load.calls === 0) this.#loads.delete(server.port)
     pending.server = undefined
     pending.isMoving = false
   }

@@ -40,9 +40,15 @@ const restrictionKeys: readonly (keyof Restriction)[] = ['rights', 'operations',
 const shownCharactersMax = 80
 /** Tells the constructor that the bytes were already checked. */
 const wellFormed = Symbol('well-formed')
-/** It is global, because a daemon decodes the arguments of jobs whose module may use another copy of the package. */
+/**
+ * The symbol is global, because a daemon decodes the arguments of jobs whose module may use another copy of the
+ * package.
+ */
 const packedKey = Symbol.for('cardumen.capability.packed')
-/** These two spare a listing, whose capabilities mostly have one port and no caveats, an array for each row. */
+/**
+ * `sharedHeader` and `lastPort` save an allocation for each row of a listing, whose capabilities mostly have one port
+ * and no caveats.
+ */
 const sharedHeader = new Uint8Array(headerBytes)
 let lastPort: { readonly packed: string; readonly port: Port } | undefined
 
@@ -140,7 +146,8 @@ export class Capability {
     if (capability.#port !== undefined) return capability.#port
     const packed = capability.#packed.slice(1, objectStart)
     if (packed !== lastPort?.packed) lastPort = { packed, port: port(toHex(unpackBytes(packed))) }
-    return (capability.#port = lastPort.port)
+    capability.#port = lastPort.port
+    return lastPort.port
   }
 
   /** The contents, for people and servers, without any secret. */

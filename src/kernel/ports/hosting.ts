@@ -68,14 +68,14 @@ interface Serving {
   takesCalls: boolean
   /** Frees its port if the event loop gets blocked. */
   release?: StandingWrite | undefined
-  /** Set while it arrives or departs. Resolves when it is known which member serves it. */
+  /** Set while the service moves to or from this member. Resolves when it is known which member serves it. */
   moving?: Promise<void> | undefined
-  /** It has moved away, or may have. */
+  /** The service has moved away, or may have. */
   hasLeft?: true
   closing?: Promise<void> | undefined
 }
 
-/** Shared by all members, since a later one serves again what an earlier one has served. */
+/** Shared by all members of the process: after a rejoin, the new member resumes the services of the old one. */
 const servingsByHandle = new WeakMap<Served, Serving>()
 
 export class Hosting {
@@ -120,7 +120,7 @@ export class Hosting {
     const { of, handlers, options, service } = former
     this.#checkMayServe(of, options)
     const serving = this.#servingOf(of, handlers, service.identity, options)
-    // The engine has those of a kept identity.
+    // The revocations of a kept identity are loaded from the engine instead.
     if (service.identity.keptAs === undefined) serving.service.inherit(service.revoked())
     return await this.#start(serving)
   }
@@ -274,7 +274,9 @@ export class Hosting {
       this.#announce(serving, rows)
       serving.takesCalls = true
       // One turn later, so that handlers can use the `Served` that this resolves to.
-      clock.soon(() => serving.moving === undefined && this.#resume(serving))
+      clock.soon(() => {
+        if (serving.moving === undefined) this.#resume(serving)
+      })
       return this.#servedOf(serving, rows)
     } catch (error) {
       if (this.#isLatest(serving)) this.#forget(serving)
@@ -312,7 +314,7 @@ export class Hosting {
     await this.#moves.send({ service, operations, options, rows, checkIsOpen, pause, isBusy, seal, end }, to, given)
   }
 
-  /** Starts the calls that have waited for a move, unless a close has waited too. */
+  /** Starts the calls that waited during a move, unless the service has begun to close meanwhile. */
   #resume(serving: Serving): void {
     if (this.#endError !== undefined || !this.#isLatest(serving)) return
     if (serving.closing !== undefined) return
@@ -518,11 +520,11 @@ export class Hosting {
 
 /** Returns the function that ends the move. */
 function beginMove(serving: Serving): () => void {
-  let onEnded = (): void => {}
-  serving.moving = new Promise((resolve) => (onEnded = resolve))
+  const ended = Promise.withResolvers<void>()
+  serving.moving = ended.promise
   return () => {
     serving.moving = undefined
-    onEnded()
+    ended.resolve()
   }
 }
 

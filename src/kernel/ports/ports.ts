@@ -82,7 +82,10 @@ export class Ports {
     }
   }
 
-  /** Whether the engine no longer has the port at this address, which is then forgotten. For a server that does not answer. */
+  /**
+   * Asks the engine whether the port has left this address, and forgets the address if so. Call it when a server does
+   * not answer.
+   */
   async hasLeft(port: Port, at: Address): Promise<boolean> {
     const known = this.#known.get(port)
     if (known?.address !== at) return true
@@ -93,7 +96,7 @@ export class Ports {
       return 'unread' as const
     })
     if (entry === 'unread' || (entry !== undefined && decodePortRow(entry.value)?.address === at)) return false
-    // Unlike after `forget`, calls do not wait for it to come back: its caller may be the one to serve it.
+    // Unlike `forget`, this starts no grace period: the caller may be the next to serve the port.
     this.#options.driver.notHere(port, at)
     if (this.#known.get(port)?.address === at) this.#known.delete(port)
     return true

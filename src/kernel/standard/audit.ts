@@ -24,7 +24,7 @@ import { pagesOf } from '../engine-rows.ts'
 /** Records of one act that remain after trimming. Between two trimmings, each writer may add a few hundred. */
 export const auditRowsMax = 10_000
 export const auditTrimEvery = 256
-/** A writer reads all rows again after so many trimmings, to find those of members whose clocks are behind. */
+/** A writer reads all rows again after this many trimmings, to find the rows of members whose clocks are behind. */
 const trimsPerListing = 40
 const prefix = 'audit/'
 const nameCharactersMax = 1_024
@@ -108,7 +108,7 @@ export interface AuditOptions {
 
 /** A row that was written. Call `failed` to correct it if the act fails. */
 export interface Recorded {
-  /** @param engine - for a writer that has closed its own. */
+  /** @param engine - the engine to write to, if the writer has already closed its own. */
   failed(code: string, engine?: Engine): Promise<void>
 }
 
@@ -117,9 +117,15 @@ export class Audit {
   #written = 0
   #trimming: Promise<void> | undefined
   #isTrimDue = false
-  /** The keys that the last trimming has left, with their acts, the oldest first. A busy writer keeps them, and reads only recent rows. */
+  /**
+   * The keys that remained after the last trimming, with their acts, oldest first. A busy writer caches them, so that
+   * it reads only recent rows.
+   */
   #known: Map<string, AuditAct | undefined> | undefined
-  /** When the last two trimmings began. The next reads from the earlier, since rows are committed some time after their key is made. */
+  /**
+   * When the last two trimmings began. The next trimming reads from the earlier time, since a row is committed some
+   * time after its key is made.
+   */
   #trimmedAtMs: readonly [number, number] = [0, 0]
   #trimsSinceListing = 0
 
@@ -230,7 +236,8 @@ export class Audit {
     for (const { key, value } of await this.#rows(known && keyPrefixAt(sinceMs)))
       if (!keys.has(key)) keys.set(key, recordsIn(value)[0]?.what)
     const old = [...Map.groupBy(keys.keys(), (key) => keys.get(key)).values()].flatMap((alike) => {
-      for (let kept = 0; kept < auditRowsMax && alike.length > 0; ) kept += recordCountOf(alike.pop() ?? '')
+      let kept = 0
+      while (kept < auditRowsMax && alike.length > 0) kept += recordCountOf(alike.pop() ?? '')
       return alike
     })
     await Promise.all(
