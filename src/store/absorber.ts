@@ -1,9 +1,10 @@
 /**
- * Turns committed staged rows into writes of the engine, each once, and those of a lane in order.
+ * Applies committed staged rows to the engine. Each row is applied once, and the rows of a lane in order.
  *
- * Any number of processes may do this at once, and each may be stopped anywhere. A row takes effect in a transaction that
- * also writes its mark, on the condition that there is none. Marks are removed after their rows, together with a write of
- * the epoch. That is a second condition, so a process that still has an old row in memory cannot apply it again.
+ * Any number of processes may do this at once, and each may stop at any point. The transaction that applies a row also
+ * writes a *mark* for it, on the condition that the mark does not exist yet. A mark is removed only after its row, and
+ * after the *epoch* key has been rewritten. An unchanged epoch is the transaction's second condition, so a process that
+ * still has an old row in memory cannot apply it again.
  */
 import { reportAs } from '../base/background-errors.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
@@ -38,7 +39,7 @@ const marksPerSweepMax = 500_000
 const refusalsKeptDays = 30
 const refusedBytesMax = 65_536
 const empty = new Uint8Array(0)
-/** After any other error, the row stays and is tried again. */
+/** The errors that refuse a row permanently. After any other CardumenError, the row stays and is retried. */
 const refusals: ReadonlySet<ErrorCode> = new Set([
   'run-exists',
   'run-unknown',
@@ -60,16 +61,19 @@ const refusals: ReadonlySet<ErrorCode> = new Set([
 export type Writer = Pick<Engine, 'transact'>
 
 export interface Applier<Write extends StagedWrite = StagedWrite> {
-  /** How many of these writes of one lane go together. Default: only the first. */
+  /** How many of these writes of one lane, counted from the first, can be applied together. Default 1. */
   countTogether?(writes: readonly StagedWrite[]): number
-  /** Makes them take effect in at most one successful transaction of `writer`. */
+  /** Applies the writes in at most one successful transaction of `writer`. */
   apply(writes: readonly [Write, ...Write[]], writer: Writer): Promise<unknown>
 }
 
 export interface AbsorberParts {
   readonly member: Participant
   readonly staging: Staging
-  /** By kind. A row of another kind holds up its lane, until a process that knows the kind takes it. */
+  /**
+   * The applier for each kind of write. A row of an unknown kind blocks its lane until a process that knows the kind
+   * applies it.
+   */
   readonly appliers: Readonly<Record<string, Applier | undefined>>
   warn(text: string): void
 }
@@ -97,7 +101,8 @@ export class Absorber {
   }
 
   /**
-   * Works until no row is left. Without `only`, it gives way to a process that was first with the oldest row.
+   * Applies rows until none is left. `only` limits this to some lanes. Without it, this process stops if another has
+   * applied the oldest row first.
    * @throws CardumenError what the engine throws.
    */
   async absorb(only?: readonly string[]): Promise<Absorbed> {
@@ -155,7 +160,10 @@ export class Absorber {
       if (!isCardumenError(error) || member.endError !== undefined) throw error
       if (error.code === 'run-cancelling') return 'left'
       const warning = `Staged writes are held up, and will be retried: [${error.code}] ${error.message}`
-      if (!isTemporary(error) && warning !== this.#lastWarning) this.#parts.warn((this.#lastWarning = warning))
+      if (!isTemporary(error) && warning !== this.#lastWarning) {
+        this.#lastWarning = warning
+        this.#parts.warn(warning)
+      }
       return 'left'
     }
   }
@@ -189,7 +197,10 @@ export class Absorber {
     this.#isSweeping = false
   }
 
-  /** Removes the marks from before the last sweep, and old refusals. In bulk, because a new epoch makes all absorbers read again. */
+  /**
+   * Removes the marks from before the last sweep, and old refusals. It works in bulk, because each new epoch makes all
+   * absorbers read their rows again.
+   */
   async #sweep(epoch: Entry | undefined, nowMs: number): Promise<void> {
     const { member, staging } = this.#parts
     const { engine } = member
@@ -201,7 +212,8 @@ export class Absorber {
       const old = entries.filter(({ revision }) => revision < (epoch?.revision ?? 0)).map(({ key }) => key)
       // The process that wrote a mark may have died before it removed the row.
       if (old.length > 0) await staging.remove(old.map((key) => key.slice(donePrefix.length)))
-      if (keys.push(...old) >= marksPerSweepMax) break
+      keys.push(...old)
+      if (keys.length >= marksPerSweepMax) break
     }
     if (keys.length > 0) await renew([])
     for await (const { id, atMs } of refusedWrites(engine)) {
@@ -213,7 +225,10 @@ export class Absorber {
   }
 }
 
-/** Adds the marks of some rows to a transaction. It throws if they are there, since its caller would try again without end. */
+/**
+ * Adds the marks of some rows to a transaction. Throws `Outdated` if a mark exists or the epoch has changed, since an
+ * applier would retry a failed condition endlessly.
+ */
 class MarkingWriter implements Writer {
   hasMarked = false
   readonly #engine: Engine

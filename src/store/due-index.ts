@@ -40,7 +40,7 @@ export interface DueIndexOptions {
   lagMs?(): number
   /** Resolves to the number of runs that members took. */
   offer(keys: readonly string[]): Promise<number>
-  /** Gets the rows of an offer of which none was taken. Resolves to the number that it has removed from the index. */
+  /** Called when no run of an offer was taken. Resolves to the number of rows that it has removed from the index. */
   onRefused?(keys: readonly string[], indexKeys: readonly string[]): Promise<number>
 }
 
@@ -48,7 +48,9 @@ export class DueIndex {
   readonly #member: Member
   readonly #options: DueIndexOptions
   #nextAtMs = Number.POSITIVE_INFINITY
-  /** No known row lies before this. A list from the prefix would pass over all rows that the engine has yet to vacuum. */
+  /**
+   * No known row sorts before this key. Listing from the prefix would scan all deleted rows that are not vacuumed yet.
+   */
   #cursor: string | undefined
   #cancelTimer: Cancel | undefined
   #isOffering = false
@@ -73,8 +75,12 @@ export class DueIndex {
 
   #watch(): Promise<void> {
     return watchFromNow(this.#member.engine, this.#options.prefix, this.#options.signal, {
-      onListing: ([first]) => first && this.note(first.key),
-      onChange: ({ kind, key }) => void (kind === 'put' && this.note(key)),
+      onListing: ([first]) => {
+        if (first !== undefined) this.note(first.key)
+      },
+      onChange: ({ kind, key }) => {
+        if (kind === 'put') this.note(key)
+      },
     })
   }
 
@@ -118,7 +124,9 @@ export class DueIndex {
   async #offerAllDue(): Promise<void> {
     const { engine, clock } = this.#member
     const { prefix, signal } = this.#options
-    for (let entriesMax = firstPageEntries, refusals = 0; !signal.aborted; ) {
+    let entriesMax = firstPageEntries
+    let refusals = 0
+    while (!signal.aborted) {
       this.#nextAtMs = Number.POSITIVE_INFINITY
       const after = this.#cursor ?? ''
       this.#cursor = undefined
@@ -129,7 +137,10 @@ export class DueIndex {
       if (entries[0] !== undefined) this.#moveCursorBack(entries[0].key)
       const nowMs = clock.wallMs()
       const due = entries.filter(({ key }) => this.#dueAtMs(key) <= nowMs)
-      if (due.length === 0) return entries[0] && this.note(entries[0].key)
+      if (due.length === 0) {
+        if (entries[0] !== undefined) this.note(entries[0].key)
+        return
+      }
       const taken = await this.#offer(due)
       entriesMax = Math.min(keysPerOfferMax, Math.max(firstPageEntries, 4 * taken))
       if (taken > 0) refusals = 0
@@ -140,12 +151,14 @@ export class DueIndex {
   async #offer(first: readonly Entry[]): Promise<number> {
     const { engine, clock } = this.#member
     const { prefix, signal, skipsRefused = false } = this.#options
-    for (let due = first; ; ) {
+    let due = first
+    for (;;) {
       const after = due.at(-1)?.key
       if (after === undefined) return 0
       const indexKeys = due.map(({ key }) => key)
       const keys = indexKeys.map((key) => parseTimedKey(prefix, key).key)
-      const taken = (await this.#options.offer(keys)) || ((await this.#options.onRefused?.(keys, indexKeys)) ?? 0)
+      let taken = await this.#options.offer(keys)
+      if (taken === 0) taken = (await this.#options.onRefused?.(keys, indexKeys)) ?? 0
       if (taken > 0 || !skipsRefused || signal.aborted) return taken
       const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(keysPerOfferMax, 2 * due.length) })
       due = entries.filter(({ key }) => this.#dueAtMs(key) <= clock.wallMs())

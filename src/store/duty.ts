@@ -19,13 +19,14 @@ export interface Duty {
   readonly claim: (row: Claim) => Promise<Owned>
   /** The wait before the next claim. By default it grows with each term. */
   readonly retryDelayMs?: number
-  /** Default: until the member has ended. */
+  /** Whether this member still offers to do the duty. Default: true until the member has ended. */
   readonly isOffered?: () => boolean
 }
 
 /**
  * Claims the row, works, releases the row, and starts again, for as long as the duty is offered. A CardumenError only
- * ends the term, so that another member can try; a newer one may even read what this one cannot. Rejects only for a bug.
+ * ends the term, so that another member can try: a newer release may be able to read rows that this one cannot. Rejects
+ * only for a bug.
  */
 export async function offerDuty(member: Member, duty: Duty, work: (owned: Owned) => Promise<void>): Promise<void> {
   const { key, signal, retryDelayMs } = duty

@@ -1,7 +1,10 @@
 /** How a client that outlives its member reaches the current one. `src/services/rejoin-gate.ts` implements it. */
 import type { RequestOptions } from './request.ts'
 
-/** When a call that has failed with its member is made again by the next. `always` is for one that recognises its own writes. */
+/**
+ * Whether a call that failed because its member ended is repeated on the next member. Use `always` only for a call that
+ * recognises its own earlier writes.
+ */
 export type Repetition = 'never' | 'if-not-executed' | 'always'
 
 export interface MemberGate {

@@ -11,7 +11,7 @@ import type { Participant } from './participant.ts'
 import { retryCall } from './retry.ts'
 
 const timeoutMsDefault = 30_000
-/** These are decided from the run's rows, which show that no earlier attempt had an effect. */
+/** These errors are based on the run's rows, which prove that no earlier attempt had an effect. */
 const refusals: ReadonlySet<ErrorCode> = new Set([
   'run-exists',
   'run-unknown',
@@ -45,7 +45,7 @@ export class WriteGuard {
   /** What the request is waiting for; the hint of its error if the time is up. */
   obstacle: string | undefined
   readonly #engine: Pick<Engine, 'transact'>
-  /** Not counting those that have failed without effect. */
+  /** The number of writes sent, except those that failed without effect. */
   #writes = 0
   #givenUp: CardumenError | undefined
   #source: SignalSource | undefined
@@ -65,7 +65,8 @@ export class WriteGuard {
   /** Aborts when the caller gives up. Created on demand, since most requests never need it. */
   get signal(): Signal {
     if (this.#givenUp !== undefined) throw this.#givenUp
-    return (this.#source ??= signalSource()).signal
+    this.#source ??= signalSource()
+    return this.#source.signal
   }
 
   transact(transaction: Transaction): Promise<TransactionResult> {
@@ -103,7 +104,10 @@ export async function request<Answer>(
   const { clock, engine } = member
   const progress = new WriteGuard(engine)
   let lastError: CardumenError | undefined
-  const isWorthAnother = (error: CardumenError): boolean => isTemporaryFor('request', (lastError = error))
+  const isWorthAnother = (error: CardumenError): boolean => {
+    lastError = error
+    return isTemporaryFor('request', error)
+  }
   try {
     if (member.endError !== undefined) throw member.endError
     if (signal?.aborted === true) throw givenUp(signal, timeoutMs)
@@ -124,7 +128,10 @@ export async function request<Answer>(
   }
 }
 
-/** After a suspension, the request would otherwise count its delays and deadlines from the time before it. */
+/**
+ * Measures the system's time first. After the machine was suspended, delays and deadlines would otherwise count from a
+ * stale time.
+ */
 async function afterMeasuring<Answer>(engine: Engine, attempt: () => Promise<Answer>): Promise<Answer> {
   await engine.measureTime?.()
   return await attempt()
@@ -139,7 +146,7 @@ function givenUp(signal: Signal | undefined, timeoutMs: number, hint?: string): 
 /** The key of a step has up to this many characters, and is accepted wherever a key is. */
 export const keyCharactersMax = 255
 
-/** Does not repeat the text, which may be very long. */
+/** The error does not quote the text, which may be very long. */
 export function checkText(what: string, text: unknown, charactersMax: number): void {
   const refusal = (flaw: string): CardumenError =>
     new CardumenError('name-invalid', `${what} ${flaw}; it must be a text of 1 to ${charactersMax} characters.`)

@@ -36,7 +36,10 @@ export interface Asking {
   readonly isWorthAnother?: (error: CardumenError) => boolean | Promise<boolean>
 }
 
-/** @throws CardumenError the error of the last attempt; its `executed` also covers the earlier ones, and a timeout has the error before it as its cause. */
+/**
+ * @throws CardumenError the error of the last attempt. Its `executed` also covers the earlier attempts. The cause of a
+ * timeout is the previous error.
+ */
 export async function retryCall<Answer>(
   asker: Asker,
   { mayRunTwice, timeoutMs = Number.POSITIVE_INFINITY, signal, isWorthAnother }: Asking,

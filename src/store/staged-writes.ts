@@ -2,9 +2,9 @@
  * Writes that a program commits with a transaction of its own: starts, messages to runs, and messages of topics. Each is a
  * row of the engine's `Staging` until an `Absorber` makes it take effect.
  *
- * No library tells when a transaction ends, and a notification from within it would slow down every commit of the server.
- * So the process that has staged a row asks for its transaction, less often as that gets older. If the process dies, the
- * members hear of the row from their engine objects.
+ * No library reports the end of a transaction, and a notification from within it would slow down every commit of the
+ * server. So the process that has staged a row polls the transaction's status, less often as the transaction gets
+ * older. If the process dies, the members hear of the row from their engine objects.
  */
 import { reportAs } from '../base/background-errors.ts'
 import { toHex } from '../base/bytes.ts'
@@ -21,9 +21,12 @@ import { refusedPrefix, type RefusedWrite, stagedBellKey, type StagedWrite } fro
 
 const askMsMin = 2
 const askMsMax = 1_000
-/** The wait before the next question is this share of the transaction's age. */
+/** The delay before the next poll is this share of the transaction's age. */
 const askShare = 0.25
-/** An engine object reports rows at each read of its log. A member that has just looked, or lost to another, waits this long. */
+/**
+ * An engine object reports staged rows at each read of its log. After a pass, a member ignores these reports for this
+ * long.
+ */
 const restMs = 1_000
 
 /** A row that this process has staged. */
@@ -49,7 +52,7 @@ export class StagedWrites {
   readonly #absorber: Absorber
   /** The rows whose transactions may still be open, oldest first. */
   readonly #pending = new Set<Pending>()
-  /** How many of them each lane has. */
+  /** The number of pending rows in each lane. */
   readonly #pendingCounts = new Map<string, number>()
   /** The last write that is being staged in each transaction. The next one waits for it, so that they keep their order. */
   readonly #lastIn = new WeakMap<object, Promise<unknown>>()
@@ -98,7 +101,8 @@ export class StagedWrites {
     let row: StagedRow | undefined
     const earlier = this.#lastHandedOver
     const added = request(member, asked, async (progress) => {
-      const own = (row ??= this.#rowOf(...(await prepare())))
+      row ??= this.#rowOf(...(await prepare()))
+      const own = row
       await earlier
       await progress.write(() => staging.add(own))
     })
@@ -111,7 +115,10 @@ export class StagedWrites {
     await this.#absorber.absorb([lane])
   }
 
-  /** For a member: the engine has rows, or a thin client has rung. A spurious call is harmless. */
+  /**
+   * Call this when the engine reports staged rows, or a process has written `stagedBellKey` (`isRung`). A spurious call
+   * is harmless.
+   */
   onRows(isRung: boolean): void {
     const { untilMs, hasLost } = this.#rest
     if (this.#parts.member.clock.now() < untilMs && (hasLost || !isRung)) return
@@ -158,7 +165,7 @@ export class StagedWrites {
     }
   }
 
-  /** Keeps the process alive. */
+  /** Waits with a timer, which keeps the process alive. */
   async #until(promise: Promise<void>, signal: Signal): Promise<void> {
     while (!(await settlesWithin(this.#parts.member.clock, timerMsMax, promise, signal)))
       if (signal.aborted) throw signal.reason
@@ -177,7 +184,7 @@ export class StagedWrites {
     this.#nextAsk = undefined
     this.#isAsking = true
     const asked = [...this.#pending]
-    // What fails is left to the members.
+    // After a failure the rows stay pending, and any member may apply them.
     const ended =
       member.endError === undefined
         ? await this.#absorbEnded(asked).catch(reportAs(member, 'apply staged writes', anyOutage))
@@ -200,7 +207,7 @@ export class StagedWrites {
     return ended
   }
 
-  /** Without the bell, members find the rows a moment later. */
+  /** Tells the members that there are staged rows. If this write fails, they find the rows a moment later. */
   async #ring(): Promise<void> {
     await this.#parts.member.engine
       .put(stagedBellKey, new Uint8Array(0))
