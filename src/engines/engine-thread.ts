@@ -41,7 +41,7 @@ export type RequestedTask =
   | LeaseTask
 
 export type LeaseTask =
-  /** The thread writes to `deadline` until when the lease is held (`threaded-engine.ts`). */
+  /** The thread keeps the lease's expiry time up to date in `deadline` (`threaded-engine.ts`). */
   | { readonly kind: 'grant-lease'; readonly id: LeaseId; readonly ttlMs: number; readonly deadline: SharedArrayBuffer }
   | { readonly kind: 'revoke-lease'; readonly id: LeaseId }
 
@@ -75,15 +75,15 @@ export interface News {
   readonly timeSample?: TimeSample
   /** The changed keys begin with these texts. */
   readonly topics?: readonly string[]
-  /** Says more about them (`postgres/key-marks.ts`). */
+  /** Marks that narrow down which keys of these topics have changed (`postgres/key-marks.ts`). */
   readonly marks?: string
-  /** These revisions have no other changes. */
+  /** The revisions that this news covers. They contain no other changes. */
   readonly span?: Span | undefined
   /** The news of several commits, in the order of arrival. */
   readonly commits?: readonly News[]
-  /** News will come from now on, or no longer. */
+  /** Set when notifications start or stop arriving. */
   readonly isListening?: boolean
-  /** Why a renewal of the leases has failed; null for the first that succeeds after that. */
+  /** Why a renewal of the leases has failed; null for the first successful renewal after a failure. */
   readonly trouble?: Failure | null
 }
 

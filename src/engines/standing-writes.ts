@@ -1,8 +1,9 @@
 /**
  * Writes that the engine's thread makes when the program's event loop is blocked (`Engine.whenBlocked`).
  *
- * The thread probes the main thread while any write stands. It counts its own ticks instead of time, so a process that was
- * stopped as a whole blames nothing. Each write has a state in shared memory, which decides a race between the two threads.
+ * The thread probes the main thread while any such write is registered. It counts its own ticks instead of time, so a
+ * process that was stopped as a whole does not count as blocked. Each write has a state in shared memory, which decides
+ * a race between the two threads.
  */
 import type { ErrorCode } from '../base/error-codes.ts'
 import { engineOutage } from '../base/temporary-errors.ts'
@@ -86,7 +87,8 @@ export class StandingWrites {
 
   #tick(awake: Int32Array): void {
     if (Atomics.exchange(awake, 0, 0) === 1) this.#ticksSinceProbe = undefined
-    const isBlocked = this.#ticksSinceProbe !== undefined && ++this.#ticksSinceProbe >= ticksUntilBlocked
+    if (this.#ticksSinceProbe !== undefined) this.#ticksSinceProbe++
+    const isBlocked = this.#ticksSinceProbe !== undefined && this.#ticksSinceProbe >= ticksUntilBlocked
     let hasMade = false
     for (const [state, transaction] of this.#writes) {
       const before = isBlocked ? Atomics.compareExchange(state, 0, standing, made) : Atomics.load(state, 0)

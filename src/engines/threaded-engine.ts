@@ -14,9 +14,9 @@ import { monotonicMs } from './monotonic.ts'
 import { SharedStandingWrite } from './standing-writes.ts'
 
 /**
- * A deadline is two BigInt64. The first is a microsecond of the monotonic clock, 0 once the lease has ended. That clock
- * stands still while the machine is suspended, but an engine on other machines does not. Such an engine also sets the
- * second, a millisecond of the wall clock, and the earlier of the two counts.
+ * A deadline is two BigInt64 values. The first is in microseconds of the monotonic clock, and 0 once the lease has
+ * ended. That clock stops while the machine is suspended, but a remote engine keeps running. So a remote engine also
+ * sets the second value, in milliseconds of the wall clock, and the earlier of the two counts.
  */
 const deadlineBytes = 16
 
@@ -52,7 +52,8 @@ export abstract class ThreadedEngine {
       onBackgroundError: (task, error) => this.background.report(task, error),
       onFailed: (error) => this.fail(error),
     })
-    return (this.startedThread = thread)
+    this.startedThread = thread
+    return thread
   }
 
   get failure(): CardumenError | undefined {
@@ -171,7 +172,11 @@ export abstract class ThreadedEngine {
   }
 
   #onBlocked(): void {
-    for (const [write, onMade] of this.#awaited) if (write.isMade && this.#awaited.delete(write)) onMade()
+    for (const [write, onMade] of this.#awaited) {
+      if (!write.isMade) continue
+      this.#awaited.delete(write)
+      onMade()
+    }
   }
 
   #onLeaseEnded(id: LeaseId): void {

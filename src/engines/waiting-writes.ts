@@ -17,7 +17,7 @@ export class WaitingWrites<Write extends CheckedTransaction> {
   #isRunning = false
   #last: Promise<unknown> | undefined
 
-  /** @param sendNext - called while any wait, one call at a time. It must not reject. */
+  /** @param sendNext - called while transactions are waiting, one call at a time. It must not reject. */
   constructor(sendNext: () => Promise<void>) {
     this.#sendNext = sendNext
   }
@@ -45,7 +45,10 @@ export class WaitingWrites<Write extends CheckedTransaction> {
     return taken
   }
 
-  /** For an outage. Otherwise each request would wait for its own timeout, one after another. */
+  /**
+   * Fails all waiting transactions in an outage. Otherwise each request would wait for its own timeout, one after
+   * another.
+   */
   failUnsent(error: CardumenError): void {
     const unsent = restated(error, { executed: 'no' })
     for (const { reject } of this.take(this.#waiting.length)) reject(unsent)

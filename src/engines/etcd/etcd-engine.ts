@@ -36,7 +36,7 @@ import { compacted, untilKeyChanged, type WatchedKeys, type WatchEvent, watchPre
 import { openRecord, StoredSystem } from './stored-system.ts'
 import { WriteQueue } from './write-queue.ts'
 
-/** How often an engine asks for its system. This is how a watch finds out that its node is silent or cut off. */
+/** How often an engine reads its system's record. This is how a watch finds out that its node is silent or cut off. */
 const checkMs = 1_000
 
 export interface EtcdOptions extends EtcdAccess {

@@ -22,7 +22,7 @@ import { watchPrefix } from './prefix-watch.ts'
 import type { StoredSystem } from './stored-system.ts'
 
 const tickMs = 500
-/** While a process is watched whose death the operating system does not report. */
+/** The shorter interval while a process is watched whose death the operating system does not report. */
 const pollingTickMs = 50
 
 export interface HostDeathsOptions {
@@ -85,7 +85,8 @@ export class HostDeaths {
 
   async #follow(first: number): Promise<void> {
     const { signal } = this.#stopper
-    for (let listed: number | undefined = first; !signal.aborted; listed = undefined) {
+    let listed: number | undefined = first
+    while (!signal.aborted) {
       try {
         listed ??= await this.#list()
         this.#onHoldersChanged()
@@ -102,6 +103,7 @@ export class HostDeaths {
         reportFromThread('follow the leases of this host', error, engineOutage)
         await sleep(pollingTickMs)
       }
+      listed = undefined
     }
   }
 

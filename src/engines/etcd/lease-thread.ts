@@ -45,7 +45,7 @@ interface OwnLease {
   readonly deadline: BigInt64Array
   renewed: Moment
   isRenewing: boolean
-  /** Revocations on their way; meanwhile the lease does not count as held. */
+  /** The number of revocations in flight. While there are any, the lease does not count as held. */
   revocations: number
 }
 
@@ -83,14 +83,12 @@ class LeaseThread {
       close: (answered) => this.#close(answered),
     })
     setInterval(() => this.#renewDue(), tickMs)
-    setInterval(
-      () =>
-        this.#leases.size === 0 &&
-        void this.#system
-          .check()
-          .catch((error: unknown) => reportFromThread('check that the system still exists', error, engineOutage)),
-      renewalMsMax,
-    )
+    setInterval(() => {
+      if (this.#leases.size > 0) return
+      this.#system
+        .check()
+        .catch((error: unknown) => reportFromThread('check that the system still exists', error, engineOutage))
+    }, renewalMsMax)
     this.#report({ kind: 'ready', systemId: this.#system.record.systemId })
   }
 
@@ -129,7 +127,9 @@ class LeaseThread {
   async #renew(lease: OwnLease): Promise<void> {
     const options = { attemptTimeoutMs: renewalMsOf(lease), timeoutMs: lease.ttlMs / 3 }
     let sent = now()
-    const onAttempt = (): void => void (sent = now())
+    const onAttempt = (): void => {
+      sent = now()
+    }
     lease.isRenewing = true
     try {
       const renewal = await this.#system.call(

@@ -25,7 +25,7 @@ import type { StoredSystem } from './stored-system.ts'
 const unreadBytesMax = 1_048_576
 const reopenMs = 50
 const progressEveryMs = 1_000
-/** A requested notice, and those that must follow it. */
+/** A requested notice counts only after two more have followed it. */
 const noticesNeeded = 3
 
 export interface WatchEvent extends KeyValue {
@@ -149,7 +149,7 @@ function unlessAway<Result>(request: Promise<Result>, signal: AbortSignal): Prom
   })
 }
 
-/** It names no watch, and unlike a refusal it does not cancel one. */
+/** A requested notice has the watch id -1. So does a refusal, but that also has the flag `canceled`. */
 function isRequestedNotice(message: Fields): boolean {
   return message.number(2) === -1 && !message.boolean(4)
 }

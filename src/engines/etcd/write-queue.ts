@@ -90,7 +90,8 @@ export class WriteQueue {
       const { transaction, sizeBytes, isAlone } = write
       groupBytes += sizeBytes
       if ((group.length > 0 && (isAlone || groupBytes > groupBytesMax)) || !shared.admit(transaction)) break
-      if (group.push(transaction) === groupLengthMax || isAlone) break
+      group.push(transaction)
+      if (group.length === groupLengthMax || isAlone) break
     }
     return group
   }

@@ -1,8 +1,8 @@
 /**
  * The address of a system in PostgreSQL: a connection URL as libpq reads it, and a schema.
  *
- * `pg` gives `sslmode` other meanings than libpq, for which providers print their URLs, so we read the URL ourselves.
- * The URL contains a password. No message repeats any part of it that could belong to that.
+ * Providers print their URLs for libpq, and `pg` interprets `sslmode` differently, so we parse the URL ourselves. No
+ * message quotes a part of the URL that could belong to the password.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { homedir, userInfo } from 'node:os'
@@ -24,7 +24,7 @@ export interface Server {
   sslMode: SslMode
 }
 
-/** Plain data, with the variables and files already read, since a thread gets it too. */
+/** Plain data, with the environment variables and files already read, since it is also sent to the lease thread. */
 export interface PostgresAddress {
   /** In the order of the URL; at least one. */
   readonly servers: readonly Server[]
@@ -55,7 +55,7 @@ export interface PostgresAddress {
   readonly label: string
 }
 
-/** Gives a parameter of the URL, or else of its variable. */
+/** Returns a parameter of the URL, or else the value of its environment variable. */
 type Parameters = (name: string) => string | undefined
 
 const schemaDefault = 'cardumen'
@@ -68,7 +68,7 @@ const variables: Readonly<Record<string, string>> = {
 }
 
 /**
- * @param password - has priority over that of the URL.
+ * @param password - overrides the password in the URL.
  * @throws CardumenError `option-invalid`
  */
 export function parsePostgresAddress(
@@ -107,7 +107,7 @@ function choiceOf(get: Parameters, name: string, choices: readonly string[]): st
   return value === undefined || choices.includes(value) ? value : refuse(`${name} must be one of ${choices.join(', ')}`)
 }
 
-/** Other drivers have `ssl`. It counts only without `sslmode`. */
+/** Reads the parameter `ssl` of other drivers, which counts only without `sslmode`. */
 function isTlsSwitchedOn(given: ReadonlyMap<string, string>): boolean {
   const value = given.get('ssl')?.toLowerCase() || 'false'
   if (['true', '1', 'require', 'no-verify'].includes(value)) return true
@@ -145,7 +145,8 @@ function tlsOf(
   const rootFile = get('sslrootcert')
   const key = get('sslkey')
   const accepted = get('sslaccept')
-  const mode = get('sslmode') ?? (rootFile === 'system' ? 'verify-full' : isSwitchedOn ? 'require' : 'prefer')
+  const usualMode = isSwitchedOn ? 'require' : 'prefer'
+  const mode = get('sslmode') ?? (rootFile === 'system' ? 'verify-full' : usualMode)
   const asked = sslModes.find((each) => each === mode) ?? refuse(`sslmode must be one of ${sslModes.join(', ')}`)
   const acceptsAny = accepted === 'accept_invalid_certs'
   const isStrict = accepted !== undefined && !acceptsAny && asked !== 'disable'
@@ -161,7 +162,8 @@ function tlsOf(
       ? { ca: undefined, cert: undefined, key: undefined, pfx: undefined }
       : { ca, cert: key && get('sslcert'), key, pfx: prismaFile(get('sslidentity')) }
   const authority = fileOf(rootFile === undefined && prismaRoot ? 'sslcert' : 'sslrootcert', tlsFiles.ca)?.toString()
-  // Only sslrootcert replaces the authorities that Node trusts. Those vouch for a name, which only verify-full checks.
+  // Only sslrootcert replaces the authorities that Node trusts. They vouch only for a host name, so they are added only
+  // for verify-full, which checks that name.
   const others = authority && sslMode === 'verify-full' && rootFile === undefined ? getCACertificates() : []
   const tls = {
     ca: authority === undefined ? undefined : [authority, ...others],
@@ -182,7 +184,8 @@ function tlsOf(
 function defaultRootFile({ APPDATA = '', HOME }: NodeJS.ProcessEnv): string | undefined {
   return attempt(() => {
     const folder = process.platform === 'win32' ? join(APPDATA, 'postgresql') : join(HOME || homedir(), '.postgresql')
-    return [join(folder, 'root.crt')].find((path) => existsSync(path))
+    const path = join(folder, 'root.crt')
+    return existsSync(path) ? path : undefined
   })
 }
 

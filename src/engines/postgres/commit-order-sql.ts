@@ -1,13 +1,15 @@
 /**
  * How writers work and flush at the same time, and still commit in the order of their revisions.
  *
- * A writer that finds the system idle takes its *turn*, a lock of the whole system, until its commit is on disk. Writers
- * that meet share that lock. Each locks its keys, reserves revisions, and works. Then it waits for all lower revisions,
- * commits *asynchronously*, and waits for the disk in a further transaction, which holds no lock. So every snapshot, and
- * whatever a crash or a failover leaves, has all revisions up to one and none above.
+ * A writer that finds the system idle takes its *turn*, an exclusive lock of the whole system, until its commit is on
+ * disk. Concurrent writers take that lock in shared mode. Each locks its keys, reserves revisions, and works. Then it
+ * waits for all lower revisions, commits *asynchronously*, and waits for the disk in a further transaction, which holds
+ * no lock. So every snapshot, and the state after a crash or a failover, has all revisions up to some point and none
+ * above it.
  *
- * An asynchronous commit is visible before it is durable, and no client may learn of it meanwhile. The sequence `pending`
- * has the latest such revision, and `flushed` one that is known to be durable. A head above `pending` is durable too.
+ * An asynchronous commit is visible before it is durable, and no client may learn of it meanwhile. The sequence
+ * `pending` holds the latest asynchronous revision, and `flushed` a revision that is known to be durable. If the latest
+ * revision, the *head*, is above `pending`, it is durable too.
  */
 
 /** The role that has called a function with its owner's rights. */
@@ -25,7 +27,9 @@ const revisionLock = (revision: string): string => `-${space}, (${revision} % 21
 /** The server has one table of locks for all its users. A request that needs more than this part of it takes the turn. */
 const keyLocksMax = `current_setting('max_locks_per_transaction')::bigint * current_setting('max_connections')::int / 16`
 
-/** `pg_sequence_last_value`, which the view `pg_sequences` is made of, needs no statement. */
+/**
+ * `pg_sequence_last_value`, the function behind the view `pg_sequences`, reads a sequence without a further statement.
+ */
 const valueOf = (sequence: string): string => `coalesce(pg_sequence_last_value('@.${sequence}'), 0)`
 
 /** Whether the latest commit, or a request that has failed after it, was asynchronous and is not marked as flushed. */

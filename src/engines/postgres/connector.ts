@@ -17,7 +17,7 @@ import { askForToken, noAnswer } from '../shared-password.ts'
 const stateSql = `select case when pg_is_in_recovery() then 'it is a standby'
   when current_setting('transaction_read_only')::bool then 'it is read-only' end as objection`
 
-/** The making of one connection. */
+/** One attempt to open a connection. */
 interface Login {
   readonly index: number
   readonly server: Server
@@ -179,7 +179,9 @@ export class Connector {
     return cause
   }
 
-  /** A refusal says more than the list of servers that are away or are standbys. */
+  /**
+   * Chooses the error to report. One server's refusal is more useful than a list of unreachable servers and standbys.
+   */
   #summaryOf(failures: ReadonlyMap<Server, unknown>): unknown {
     const errors = [...failures.values()]
     if (this.#address.servers.length === 1) return errors[0]
@@ -198,7 +200,7 @@ export class Connector {
 async function checkAcceptsWrites(client: pg.Client): Promise<void> {
   const objection = (await client.query<{ objection: string | null }>(stateSql)).rows[0]?.objection
   if (typeof objection !== 'string') return
-  // It says goodbye, so that the server logs no error.
+  // Close the connection gracefully, so that the server logs no error.
   await client.end()
   throw new Error(objection)
 }

@@ -1,9 +1,9 @@
 /**
  * Connections to one database, and the one place where statements are timed, repeated and their errors translated.
  *
- * A statement takes one round trip and needs no state of its session, so it passes a pooler in transaction mode. Only a
- * connection that ends at the server itself prepares its calls of routines.
- * An idle connection keeps no process alive. The server has at most one process more than `connectionsMax` (`abandoned.ts`).
+ * A statement takes one round trip and needs no session state, so it works through a pooler in transaction mode. Only a
+ * direct connection prepares its calls of routines. An idle connection keeps no process alive. The server has at most
+ * one process more than `connectionsMax` (`abandoned.ts`).
  */
 import { randomBytes } from 'node:crypto'
 import { Socket } from 'node:net'
@@ -21,7 +21,7 @@ import { parseBytea } from './wire.ts'
 
 /** Raise it with any change of a function or procedure. `schema.ts` installs each version beside the earlier ones. */
 export const routinesVersion = 4
-/** As a value of a statement: the process id that its connection was told. */
+/** A placeholder among a statement's values, for the process id that the connection received at its login. */
 export const ownPid: unique symbol = Symbol('own pid')
 export const requestTimeoutMs = 15_000
 /** Connections beyond the first are closed after this time without a statement. */
@@ -59,7 +59,9 @@ export interface QueryOptions {
   readonly signal?: Signal | undefined
 }
 
-/** A function is told whether an earlier attempt may have run. */
+/**
+ * The values of a statement. A function is called for each attempt, and told whether an earlier attempt may have run.
+ */
 export type Values = readonly unknown[] | ((isRepeat: boolean) => readonly unknown[])
 
 /** The program may use the same copy of `pg`, and set its parsers. These keep its defaults for the types that we read. */
@@ -90,11 +92,11 @@ interface Statement {
   readonly name?: string
 }
 
-/** Its name tells its server process from all others, also behind a pooler. */
+/** A client with a unique `application_name`, which identifies its server process even behind a pooler. */
 class NamedClient extends pg.Client {
   readonly name: string
   declare readonly processID: number
-  /** Set by the warning that a commit no longer waits for the standby, which may never get it. */
+  /** Set when the server warns that a commit has stopped waiting for the standby, which may never get that commit. */
   isUnreplicated = false
   readsBinary = false
   #callCount = 0
@@ -106,8 +108,12 @@ class NamedClient extends pg.Client {
     super({ ...config, application_name: name })
     this.name = name
     this.once('connect', () => this.onUsed())
-    acceptBinaryRows(this, () => (this.readsBinary = true))
-    this.on('notice', ({ routine }) => (this.isUnreplicated ||= routine === 'SyncRepWaitForLSN'))
+    acceptBinaryRows(this, () => {
+      this.readsBinary = true
+    })
+    this.on('notice', ({ routine }) => {
+      if (routine === 'SyncRepWaitForLSN') this.isUnreplicated = true
+    })
   }
 
   /** The wall clock shows a suspension of the machine. */
@@ -126,7 +132,10 @@ class NamedClient extends pg.Client {
     return status === 'fulfilled'
   }
 
-  /** Counts a call. A pooler makes up the process id that it tells its client. */
+  /**
+   * Counts a call, and returns whether the connection is known to be direct. A pooler reports a made-up process id at
+   * the login.
+   */
   async mayPrepare(): Promise<boolean> {
     if (this.#callCount++ === unpreparedCalls) {
       const { rows } = await this.query<{ pid: number }>('select pg_backend_pid() pid')
@@ -174,14 +183,15 @@ export class Database {
     })
   }
 
-  /** The failure of the latest attempt, if it was recent and may pass. */
+  /** The failure of the latest attempt, if it was recent and temporary. */
   get lastError(): CardumenError | undefined {
     if (this.#failed === undefined || monotonicMs() - this.#failed.atMs > requestTimeoutMs) return undefined
     return postgresFailure(this.#failed.error, this.address, 'unknown')
   }
 
   /**
-   * Sends a statement, which is `expanded`, and sends it again after a passing failure. A commit without its standby is such a failure.
+   * Sends a statement (see `expanded`), and retries it after a temporary failure. A commit that the standby has not
+   * confirmed counts as such a failure.
    * @throws CardumenError `engine-failed`, `engine-refused`, `disk-full`, `state-damaged`, `state-in-use`, `closed`, `cancelled`
    */
   async query<Row extends pg.QueryResultRow = Record<string, unknown>>(
@@ -222,8 +232,9 @@ export class Database {
   }
 
   /**
-   * Whether its only connection has a session of the server to itself. A pooler in transaction mode hands out the session that
-   * was used last, or each in turn. Unlike a LISTEN, this test leaves nothing in a session that others get.
+   * Whether this pool's only connection has a server session to itself. A pooler in transaction mode hands out the
+   * session that was used last, or each in turn. Unlike a LISTEN, this test leaves no state in a session that other
+   * clients get.
    */
   async hasOwnSession(other: Database): Promise<boolean> {
     const pidOf = async (database: Database): Promise<number | undefined> =>
@@ -237,7 +248,8 @@ export class Database {
   /** Statements that are running fail with `reason`. */
   close(reason: CardumenError = new CardumenError('closed', 'the engine was closed')): Promise<void> {
     this.#endError ??= reason
-    return (this.#closing ??= this.#close())
+    this.#closing ??= this.#close()
+    return this.#closing
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -247,7 +259,7 @@ export class Database {
   async #close(): Promise<void> {
     if (this.#abandoned.count > 0)
       await Promise.race([this.#endAbandoned().catch(() => undefined), delay(cleanUpMsMax, undefined, { ref: false })])
-    // Idle connections say goodbye, so that the server logs no error. None waits for an answer.
+    // Idle connections close gracefully, so that the server logs no error. None waits for an answer.
     const ended = this.#pool.end()
     await new Promise((resolve) => setImmediate(resolve))
     for (const socket of this.#sockets) socket.destroy()
@@ -268,7 +280,10 @@ export class Database {
     return statement
   }
 
-  /** If one stale connection is dead, the others are not asked. */
+  /**
+   * Probes a stale connection before it is used. If that one is dead, other stale connections are dropped without a
+   * probe.
+   */
   async #connect(limitMs: number): Promise<pg.PoolClient & NamedClient> {
     for (let mayBeAlive = true; ; mayBeAlive = false) {
       const client = (await this.#connector.connect(this.#pool, limitMs)) as pg.PoolClient & NamedClient
@@ -288,9 +303,12 @@ export class Database {
     const client = await this.#connect(limitMs)
     // If the event loop was blocked, the answer may be waiting in the socket.
     let check: NodeJS.Immediate | undefined
-    const giveUp = (): void =>
-      void client.connection.stream.destroy(new Error(`no answer for ${Math.round(limitMs)} ms`))
-    const timer = setTimeout(() => (check = setImmediate(giveUp)), limitMs)
+    const giveUp = (): void => {
+      client.connection.stream.destroy(new Error(`no answer for ${Math.round(limitMs)} ms`))
+    }
+    const timer = setTimeout(() => {
+      check = setImmediate(giveUp)
+    }, limitMs)
     let isBroken = false
     try {
       if (this.#abandoned.count > 0) await this.#abandoned.check(client, client.processID, text, this.#connectionsMax)
@@ -327,8 +345,9 @@ export class Database {
 }
 
 /**
- * For a promise, `pg` assigns a function literal to a property, and V8 allocates those in the old generation. That would
- * keep the values and rows of every statement until the next full collection.
+ * Uses the callback form of `query`. In the promise form, `pg` assigns a function literal to a property, and V8
+ * allocates such functions in the old generation. That would keep the values and rows of every statement alive until
+ * the next full collection.
  */
 function resultOf<Row extends pg.QueryResultRow>(
   client: pg.ClientBase,

@@ -127,7 +127,10 @@ export class Loan {
     await this.#leases.get(id)?.revoke()
   }
 
-  /** The engine would renew the leases for good, so it keeps trying while the server is away. */
+  /**
+   * Ends the borrower's watches and leases. It retries during an outage, since the engine would otherwise renew the
+   * leases indefinitely.
+   */
   async end(): Promise<void> {
     this.#isEnded = true
     for (const id of this.#watches.keys()) await this.unwatch(id)

@@ -5,8 +5,9 @@
  * procedure that commits before it sends a byte: a client that has stopped reading cannot hold up the others.
  * Results are packed into one `bytea`, which `wire.ts` reads.
  *
- * A commit whose wait for the synchronous standby is cancelled becomes visible all the same, and only its client is told. So
- * clients keep the sequence `settled` at a revision that they know the standby to have, and use nothing above it unchecked.
+ * A commit whose wait for the synchronous standby is cancelled still becomes visible, and only its client is told. So
+ * clients record in the sequence `settled` a revision that the standby is known to have, and check any higher revision
+ * before they use it.
  *
  * Starting a statement or a routine costs the server more than writing a row, and each transaction compiles every expression
  * that it reaches. So requests and reads use few and simple statements, and keep what is rare behind one condition.
@@ -30,12 +31,12 @@ import {
 export const indexedBytesMax = 2_048
 /** The log has a row for each revision and *topic*: the first two segments of a key, cut to this length. */
 export const topicBytesMax = 64
-/** The log keeps the changes of this time. Watches trim it only if it has more than this many revisions. */
+/** The log keeps changes for `logKeptMs`. Watches trim it only if it has more than `revisionsKeptMin` revisions. */
 export const logKeptMs = 300_000
 export const revisionsKeptMin = 1_000
 /** One read of the watches covers about this many rows of the log. */
 export const logRowsPerRead = 500
-/** A read of fewer revisions is not worth measuring first. */
+/** A read of fewer revisions than this does not measure their size first. */
 const measuredRevisionsMin = 4
 /** After a start of the server or a restore, more revisions are skipped than a lost primary can have given out since the last commit. */
 const skippedPerSecond = 20_000
@@ -44,7 +45,7 @@ const skippedMax = 2 ** 28
 /** After a failed login at the server, PgBouncer refuses its clients for this long (`server_login_retry`). */
 const poolerRetryMs = 15_000
 
-/** The kinds of the parts of a request's answer. Each round ends with its revision, and has the others only if they apply. */
+/** The kinds of parts in a request's answer. Each round ends with its `revision` part; the other parts are optional. */
 export const partKinds = { revision: 0, failed: 1, entries: 2, lost: 3, absent: 4 } as const
 
 export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
@@ -103,7 +104,10 @@ const ring = (said: string): string => `
     || pg_notify(trim('"' from '@'), ${said} || encode(sha256(convert_to(${said} || system_id, 'UTF8')), 'base64'))::text end;
   commit;`
 
-/** Backups and `copy-facts.ts` of every release call these by their first names, so that they need no upgrade. */
+/**
+ * Backups and `copy-facts.ts` of every release call these routines without a version suffix, so that they need no
+ * upgrade.
+ */
 export const lastingRoutines = `
 create function @.sized(b bytea) returns bytea language sql immutable return coalesce(int4send(length(b)) || b, int4send(-1));
 create function @.num(n bigint) returns bytea language sql immutable return float8send(coalesce(n, 0)::float8);

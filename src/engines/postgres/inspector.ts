@@ -23,28 +23,31 @@ export interface ServerReport {
   readonly isReadable: boolean
   readonly isStandby: boolean
   readonly isReadOnly: boolean
-  /** Those of `fsync` and `full_page_writes` that are off. */
+  /** The names of the settings `fsync` and `full_page_writes`, if they are off. */
   readonly unsafeSettings: readonly string[]
   readonly waitsForStandby: boolean
   /** Standbys, and other readers of the server's log. */
   readonly replicas: number
   /** How many more synchronous standbys would have to be connected for a commit to end. */
   readonly missingStandbys: number
-  /** Whether a commit of Cardumen has been waiting for a standby for seconds. Those of other roles are hidden. */
+  /**
+   * Whether a commit of Cardumen has been waiting for a standby for seconds. The commits of other roles are not
+   * visible.
+   */
   readonly isCommitStuck: boolean
-  /** What keeps members waiting with a lock. A prepared transaction has no process. */
+  /** The session whose lock blocks the members. A prepared transaction has no `pid`. */
   readonly blocker: { readonly pid: number | null; readonly application: string | null } | null
   readonly hasAutovacuum: boolean
   /** The table of the system with the most dead rows. */
   readonly deadRows: { readonly table: string; readonly dead: number; readonly live: number } | null
-  /** What keeps dead rows longest. Its age in time is hidden if it belongs to another role. */
+  /** The snapshot that holds back the vacuum most. `ageMs` is not visible if it belongs to another role. */
   readonly oldestSnapshot: {
     readonly kind: 'process' | 'slot' | 'prepared'
     readonly name: string
     readonly transactions: number
     readonly ageMs: number | null
   } | null
-  /** Of the server's limit, the database's and the role's, the one that is nearest. */
+  /** The connection limit that is closest to being reached: the server's, the database's or the role's. */
   readonly connections: { readonly of: 'server' | 'database' | 'role'; readonly most: number; readonly used: number }
   readonly canCreateSchema: boolean
 }
@@ -189,20 +192,26 @@ export class PostgresInspector implements AsyncDisposable {
     }
   }
 
-  /** @throws CardumenError `state-newer`; `state-in-use` if the system is closed; `state-damaged` if the schema has other tables. */
   async clockOffset(): Promise<ClockOffset> {
     const time = newTime()
     await measureTime(this.#database, time, this.#options)
     return time.offset
   }
 
+  /**
+   * @throws CardumenError `state-newer`; `state-in-use` if the system is closed; `state-damaged` if the schema has
+   * other tables.
+   */
   async hasSystem(): Promise<boolean> {
     const id = await openSchema(this.#database, { creates: false }).catch(recoverWith(undefined, 'system-absent'))
     if (id === undefined) await checkSchemaIsEmpty(this.#database, this.#options)
     return id !== undefined
   }
 
-  /** Medians. `flushMs` is what a commit takes beyond a round trip, with the wait for a synchronous standby. */
+  /**
+   * Returns median times. `flushMs` is what a commit takes beyond a round trip, including the wait for a synchronous
+   * standby.
+   */
   async measure(): Promise<{ readonly roundTripMs: number; readonly flushMs: number } | 'forbidden' | 'stuck'> {
     const roundTripMs = await medianMs(this.#database, 'select', this.#options)
     await using flushing = new Database(this.address, { role: 'flush', connectionsMax: 1 })
@@ -224,7 +233,11 @@ export class PostgresInspector implements AsyncDisposable {
     let ownPid = 0
     const onConnect = (client: pg.ClientBase): void => {
       ownPid = (client as { processID?: number }).processID ?? 0
-      client.on('notification', (news) => news.channel === channel && ++count === notifications && heard.resolve(true))
+      client.on('notification', (news) => {
+        if (news.channel !== channel) return
+        count++
+        if (count === notifications) heard.resolve(true)
+      })
     }
     await using listening = new Database(this.address, { role: 'probe', connectionsMax: 1, onConnect })
     const { rows } = await listening.query<{ pid: number }>('select pg_backend_pid() as pid', [], this.#options)

@@ -2,9 +2,10 @@
  * The thread of the PostgreSQL engine: it grants, renews and ends leases on a connection of its own, and listens for
  * notifications there. A busy loop in the program does not delay it.
  *
- * A lease is held for its time to live from the moment when a renewal was sent. Every renewal shows the leases of the
- * others, and a member ends one that it has seen unchanged for that time, by its own clock. It counts only while the
- * server answers, so an outage ends no lease. Members that live too briefly for that rely on the server's clock.
+ * A lease is held for its time to live from the moment when a renewal was sent. Every renewal also returns the other
+ * members' leases. A member ends a lease that it has seen unchanged for its time to live, by its own clock. That time
+ * counts only while the server answers, so an outage ends no lease. Members that live too briefly to observe this rely
+ * on the server's clock.
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -35,7 +36,7 @@ const renewalsPerTtl = 5
 const renewalMsMax = 2_000
 /** Timers do not count a suspension of the machine, so the thread looks at the wall clock at least this often. */
 const sleepMsMax = 500
-/** The pause after a renewal. One that failed before it was sent is due again at once. */
+/** The pause after a renewal. Without it, a renewal that failed before it was sent would be repeated at once. */
 const pauseMsMin = 10
 /** If two renewals and this time pass without an answer, the leases of the others get their full time again. */
 const outageMs = 500
@@ -44,7 +45,7 @@ const closeMsMax = 3_000
 interface OwnLease {
   readonly ttlMs: number
   readonly deadline: BigInt64Array
-  /** Revocations on their way; meanwhile the lease does not count as held. */
+  /** The number of revocations in flight. While there are any, the lease does not count as held. */
   revocations: number
 }
 
@@ -63,7 +64,10 @@ class LeaseThread {
     reportFromThread,
   )
   readonly #leases = new Map<LeaseId, OwnLease>()
-  /** By id: the beat of another member's lease, since when it is known, and when the lease ends unless it changes. */
+  /**
+   * The other members' leases by id: the renewal counter (`beat`), when that value was first seen, and when the lease
+   * ends unless it changes.
+   */
   #others = new Map<number, { readonly beat: number; readonly sinceMs: number; readonly endMs: number }>()
   #writes: WriteQueue | undefined
   #answeredAtMs = 0
@@ -99,7 +103,7 @@ class LeaseThread {
   async #grant(id: LeaseId, lease: OwnLease): Promise<void> {
     await this.#renew(new Map([[id, lease]]), requestTimeoutMs, Math.ceil(lease.ttlMs))
     this.#leases.set(id, lease)
-    // Connecting may have taken a good part of its time.
+    // Connecting may have used up much of the lease's time to live.
     if (monotonicMs() - this.#renewed.monotonicMs > lease.ttlMs / renewalsPerTtl) await this.#renewAll()
     this.#renewWhenDue()
   }

@@ -1,10 +1,11 @@
 /**
  * Listens for the notifications of a system on the connection of the leases, whose renewals show that it is alive.
  *
- * A pooler in transaction mode accepts LISTEN, and then gives the session to others. So where the connection does not end
- * at the server itself, it must prove that it keeps its session, and then that a notification on another channel arrives.
+ * A pooler in transaction mode accepts LISTEN, and then gives the session to other clients. So a connection through a
+ * pooler must prove that it keeps its session, and then that a notification on a test channel arrives.
  *
- * A commit that concerns no watch does not wake the main thread. Watches only pass over its revisions, so it goes with later news.
+ * A commit that concerns no watch does not wake the main thread at once. Watches only skip its revisions, so its
+ * notification is held back and sent with later ones.
  */
 import { createHash } from 'node:crypto'
 import type pg from 'pg'
@@ -49,32 +50,29 @@ export class Listener {
   onConnect(client: pg.ClientBase, database: Database): void {
     const connection = { client, state: 'new' as const }
     this.#connection = connection
-    client.once('end', () => this.#connection === connection && this.#onNews({ isListening: false }))
+    client.once('end', () => {
+      if (this.#connection === connection) this.#onNews({ isListening: false })
+    })
     client.on('notification', ({ channel, payload = '' }) => {
-      if (channel === probeChannel) return void this.#onProbe(payload, database)
-      this.#onCommit(payload)
+      if (channel === probeChannel) void this.#onProbe(payload, database)
+      else this.#onCommit(payload)
     })
     this.#onNews({ isListening: false })
     // The statement for which the connection was made goes first.
-    setImmediate(
-      () =>
-        void this.#start(database).catch((error: unknown) =>
-          reportFromThread('listen for commits', error, engineOutage),
-        ),
-    )
+    setImmediate(() => {
+      this.#start(database).catch((error: unknown) => reportFromThread('listen for commits', error, engineOutage))
+    })
   }
 
   #onCommit(payload: string): void {
     const [writer, topics = '', marks = '', after, upTo, hash = ''] = payload.split(':')
     if (writer === this.#writer) return
-    const isOurs =
-      hash ===
-      createHash('sha256')
-        .update(payload.slice(0, -hash.length) + this.#systemId)
-        .digest('base64')
+    const signed = payload.slice(0, -hash.length) + this.#systemId
+    const isOurs = hash === createHash('sha256').update(signed).digest('base64')
     const span = isOurs && after !== upTo ? { after: Number(after), upTo: Number(upTo) } : undefined
     const news = { topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())), marks, span }
-    if (this.#held.push(news) >= heldMax || this.#watched.mayBeIn(news)) this.#passOn()
+    this.#held.push(news)
+    if (this.#held.length >= heldMax || this.#watched.mayBeIn(news)) this.#passOn()
     else this.#timer ??= setTimeout(() => this.#passOn(), heldMsMax)
   }
 

@@ -1,7 +1,8 @@
 /**
- * Tells the user of a member when the database keeps it from working, once for each cause, and again when that has passed.
+ * Warns when the database keeps a member from working, once for each cause, and reports when it works again.
  *
- * Renewals, writes and reads fail apart: a full disk may stop only writes, and a changed password only new connections.
+ * Renewals, writes and reads fail independently: a full disk may stop only writes, and a changed password only new
+ * connections.
  */
 import type { CardumenError } from '../../base/cardumen-error.ts'
 import type { Failure } from '../engine-thread.ts'
@@ -17,11 +18,15 @@ const outageCodes: readonly string[] = ['engine-failed', 'engine-refused', 'disk
 export class Outages {
   /** Set while the engine is open. Before and after that, the caller gets the error. */
   warn: ((text: string) => void) | undefined
-  /** Gets each write that the server rejects. By its code, a task takes that for an outage, and retries in silence. */
+  /**
+   * Gets each write that the server rejects. The error has the code of an outage, so a task would retry it silently.
+   */
   onRejected: ((error: CardumenError) => void) | undefined
   readonly #label: string
   readonly #failing = new Map<Activity, Failure>()
-  /** The hints of the causes that were told in this outage. Messages differ in their details. */
+  /**
+   * The causes that were reported in this outage. They are identified by their hints, since messages differ in details.
+   */
   readonly #told = new Set<string | undefined>()
   #beganMs = 0
   #calmMs = calmMs.usual

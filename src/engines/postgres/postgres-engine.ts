@@ -76,8 +76,9 @@ export async function openPostgresEngine(options: PostgresOptions): Promise<Post
     connectionsMax: readConnectionsMax,
     onOutcome: outages.onStatement,
   })
-  const cancel = (): void =>
+  const cancel = (): void => {
     void database.close(new CardumenError('cancelled', `Opening ${address.label} was cancelled.`))
+  }
   signal?.addEventListener('abort', cancel)
   options.onOpening?.(database)
   try {
@@ -168,7 +169,9 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   measureTime(): Promise<void> {
-    this.#measuring ??= measureTime(this.database, this.time).finally(() => (this.#measuring = undefined))
+    this.#measuring ??= measureTime(this.database, this.time).finally(() => {
+      this.#measuring = undefined
+    })
     return this.#measuring
   }
 
@@ -176,7 +179,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     return inheritedLeases(this.database)
   }
 
-  /** A broken link proves no death, and no host vouches for its processes here. */
+  /** Does nothing: a broken link does not prove a death, and this engine cannot check whether a process is alive. */
   override suspect(): void {}
 
   /** Commits a transaction of another thread's engine object (`engine-lender.ts`). */
@@ -213,9 +216,14 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     clearInterval(this.#logExpiry)
     this.#watches.close()
     const settled = this.#writes.settled().then(() => true)
-    // It gives up only on a server that has answered nothing in that time.
-    for (let seen = -1n; seen !== (seen = Atomics.load(this.#system.seen, 0)); )
+    // Wait for the writes for as long as the server shows a new revision within each `closeMsMax`.
+    let seenBefore = -1n
+    for (;;) {
+      const seen = Atomics.load(this.#system.seen, 0)
+      if (seen === seenBefore) break
+      seenBefore = seen
       if (await Promise.race([settled, delay(closeMsMax, false, { ref: false })])) break
+    }
     await Promise.all([this.database.close(), this.#writing.close(), this.startedThread?.close()])
   }
 
@@ -242,7 +250,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
       watched: this.#watches.keys.counts,
     }
     const thread = new EngineThread(siblingModule(import.meta.url, 'lease-thread'), data)
-    // Its failure also reaches the grant that has started it.
+    // A failure to open also rejects the `grantLease` that has started the thread.
     thread.opened.catch(() => undefined)
     return thread
   }

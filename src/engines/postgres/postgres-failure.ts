@@ -34,7 +34,7 @@ export function stillWaiting(cause: keyof typeof waits): Obstacle {
   return new Obstacle(message, hint)
 }
 
-/** A passing failure that is not the server's own error. Its message continues "PostgreSQL at ADDRESS". */
+/** A temporary failure that is not an error sent by the server. Its message continues "PostgreSQL at ADDRESS". */
 export class Obstacle extends Error {
   readonly hint: string
 

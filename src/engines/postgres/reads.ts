@@ -1,4 +1,4 @@
-/** Gets and lists. One statement is on its way at a time, and those that wait meanwhile are sent together in the next. */
+/** Batches gets and lists. One statement is in flight at a time, and the reads that arrive meanwhile form the next. */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision } from '../../base/identifiers.ts'
 import type { Entry, Listing, ListOptions } from '../../platform/engine.ts'

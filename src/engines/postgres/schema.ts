@@ -1,8 +1,9 @@
 /**
  * Finds the system in its schema, creates it if there is none, and installs this version's functions and procedures.
  *
- * Creation is one transaction. Of several first joins one succeeds; the others fail at a name that exists, and look again.
- * The same holds for an upgrade, which changes no table and removes no routine, so running members continue.
+ * Creation is one transaction. If several processes create the system at once, one succeeds; the others fail on a name
+ * that exists, and read again. The same holds for an upgrade, which changes no table and removes no routine, so running
+ * members continue.
  */
 import { randomBytes } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -40,7 +41,10 @@ const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.g
 
 const tablesSql = engineTables + objectTable + stagingTable + dumpGuardSql
 export const routinesSql: string = engineRoutines + transferRoutines + stagingRoutines
-/** The routines of versions 1 and 2 call their `head` first. With ours, they tell their clients of no commit before it is durable. */
+/**
+ * Replaces the `head` that the routines of versions 1 and 2 call first, so that they too show no commit before it is
+ * durable.
+ */
 const earlierHeadsSql = ['head', 'head_2'].map(
   (
     name,
@@ -49,8 +53,8 @@ begin return @.head(system_id, seen); end $$;`,
 )
 const isCurrentSql = `to_regproc('@.turn_${routinesVersion}') is not null`
 /**
- * The routines belong to the owner of the tables, whichever of its members installs them. A second run changes nothing, so
- * it cannot undo a later upgrade either. The lock makes simultaneous runs take turns, and blocks no read or write.
+ * The routines belong to the role that owns the tables, whichever role installs them. A second run changes nothing, so
+ * it cannot undo a later upgrade either. The lock serialises concurrent runs, and blocks no read or write.
  */
 const upgradeSql = `do $upgrade$ begin
   perform set_config('role', pg_get_userbyid(relowner), true) from pg_class where oid = '@.system'::regclass;
@@ -59,7 +63,7 @@ const upgradeSql = `do $upgrade$ begin
   execute $routines$${routinesSql}${earlierHeadsSql.join('\n')}$routines$;
 end $upgrade$;`
 
-/** The tables belong to the owner of the schema, so that all its members can use them, whichever came first. */
+/** The tables belong to the role that owns the schema, so that every role that was granted that role can use them. */
 const asOwnerSql = `do $$ begin
   perform set_config('role', pg_get_userbyid(nspowner), true) from pg_namespace where oid = to_regnamespace('@');
 exception when insufficient_privilege then null;
@@ -126,7 +130,11 @@ export async function readSystem(database: Database, options: QueryOptions): Pro
   }
 }
 
-/** For a schema without a system. Tools such as `prisma migrate reset` would drop one that shared the user's. @throws CardumenError `state-damaged` */
+/**
+ * Call this for a schema without a system. A system must not share a schema with the user's tables, since tools such as
+ * `prisma migrate reset` would drop it.
+ * @throws CardumenError `state-damaged`
+ */
 export async function checkSchemaIsEmpty(database: Database, options: QueryOptions): Promise<void> {
   const { label, schema } = database.address
   const sql = `select relname::text as name from pg_class where relnamespace = to_regnamespace('@') and relkind not in ('i', 'I')
@@ -173,7 +181,7 @@ export async function createSystem(
   return undefined
 }
 
-/** @throws CardumenError `engine-refused` if the role may not install them, and the errors of the database. */
+/** @throws CardumenError `engine-refused` if the role may not install the routines, and the errors of the database. */
 export async function upgradeRoutines(
   database: Database,
   { signal, timeoutMs = openTimeoutMs }: QueryOptions,

@@ -3,7 +3,10 @@ import { SystemTime, systemTimeFields } from '../../platform/system-time.ts'
 import { machineClocks, monotonicMs } from '../monotonic.ts'
 import type { Database, QueryOptions } from './database.ts'
 
-/** By system. A process that joins again keeps its time, which its job threads share. */
+/**
+ * The time of each system, by its id. A process that rejoins keeps the same object, because its job threads share that
+ * memory.
+ */
 const times = new Map<string, SystemTime>()
 
 export function timeOfSystem(systemId: string): SystemTime {

@@ -1,16 +1,17 @@
 /**
- * A position of the table `staged` up to which no row is left, and none can appear. Readers begin after it, because the server
- * keeps deleted rows for as long as any session has an old snapshot, and each read would visit them all.
+ * The *floor* of the table `staged`: a position at or below which no row is left, and none can appear. Readers begin
+ * after it, because the server keeps deleted rows for as long as any session has an old snapshot, and each read would
+ * visit them all.
  *
- * A transaction locks the table before it draws a position. So the positions that were drawn at some moment are decided once the
- * holders of that moment's locks have ended.
+ * A transaction locks the table before it draws a position. So once the transactions that held such a lock at some
+ * moment have ended, no row can appear at a position that was drawn before that moment.
  */
 import { type BackgroundOwner, reportAs } from '../../base/background-errors.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { Database } from './database.ts'
 
-/** Passing over fewer rows is not worth two statements. */
+/** Skipping fewer rows than this is not worth the two statements that raise the floor. */
 const positionsMin = 64
 const pauseMs = 1_000
 /** After a crash of the server, positions that no commit has used may be drawn again. So the floor is found again this often. */
@@ -44,13 +45,20 @@ export class StagedFloor {
     this.#nextTryMs = Infinity
     void this.#raise(drawn)
       .catch(reportAs(this.#engine, 'pass over applied staged writes', engineOutage))
-      .finally(() => (this.#nextTryMs = monotonicMs() + pauseMs))
+      .finally(() => {
+        this.#nextTryMs = monotonicMs() + pauseMs
+      })
   }
 
   async #raise(drawn: number): Promise<void> {
     const locks = await this.#database.query<{ holder: string }>(holdersSql, [], { isRead: true })
     const holders = locks.rows.map(({ holder }) => holder)
-    const pending = holders.length === 0 ? { drawn, holders } : (this.#pending ??= { drawn, holders })
+    let pending = this.#pending
+    if (holders.length === 0) pending = { drawn, holders }
+    else if (pending === undefined) {
+      pending = { drawn, holders }
+      this.#pending = pending
+    }
     if (holders.some((holder) => holder === 'prepared' || pending.holders.includes(holder))) return
     this.#pending = holders.length === 0 ? undefined : { drawn, holders }
     const from = this.position

@@ -17,7 +17,9 @@ import { StagedFloor } from './staged-floor.ts'
 const rowsPerRead = 256
 /** A read ends with the row that reaches this size. */
 const bytesPerRead = 8 * 1_048_576
-/** Programs repeat their transaction after these, so they are thrown as their library has made them. */
+/**
+ * Programs retry their transaction after a serialisation failure or a deadlock, so these errors are thrown unchanged.
+ */
 const conflicts: readonly unknown[] = ['40001', '40P01']
 
 export const stagingTable = `
@@ -27,9 +29,9 @@ create table @.staged (position bigint generated always as identity unique, id t
 create index on @.staged (lane);`
 
 /**
- * `stage` has the rights of its owner, so the program's role needs only "usage" of the schema. A role that may read the tables
- * has that too, so it needs "insert" of `staged`. The function has no version: replacing it keeps what was granted on it, and
- * leaves no earlier one to call.
+ * `stage` runs with its owner's rights, so the program's role needs only "usage" of the schema. A read-only role has
+ * "usage" too, so a role that may read the tables also needs "insert" on `staged`. The function has no version suffix:
+ * replacing it keeps its grants, and leaves no earlier version to call.
  */
 export const stagingRoutines: string = `
 grant select on @.staged_position_seq to public;
@@ -47,7 +49,7 @@ begin
   return 'staged';
 end $$;`
 
-/** It cannot fail in another database, so the program's transaction stays usable. */
+/** This statement also succeeds in the wrong database, so the program's transaction stays usable. */
 const probeSql = `select pg_current_xact_id()::text as transaction, current_database()::text as database, current_user::text as role,
   (select has_schema_privilege(space.oid, 'usage')::text from pg_namespace space join pg_proc on pronamespace = space.oid
    where nspname = $1::text and proname = 'stage') as allowed`
@@ -57,7 +59,7 @@ export class StagingTable implements Staging {
   readonly #systemId: string
   readonly #database: Database
   readonly #listeners: (() => void)[] = []
-  /** A pooler may know the database by another name. */
+  /** The database's name on the server. A pooler may know it by another name. */
   #name: string | undefined
 
   constructor(engine: BackgroundOwner, systemId: string, database: Database) {
@@ -66,7 +68,10 @@ export class StagingTable implements Staging {
     this.floor = new StagedFloor(engine, database)
   }
 
-  /** Two statements are in one transaction if they have the same transaction id. That tells for every library. */
+  /**
+   * Checks that the transaction is open by comparing the transaction ids of two statements, which works with every
+   * library.
+   */
   async addIn(transaction: unknown, { id, lane, value }: StagedRow): Promise<string> {
     const { schema, label } = this.#database.address
     const query = this.#queryIn(transaction)
@@ -93,7 +98,7 @@ export class StagingTable implements Staging {
     throw outcome === 'outside' ? notOpen() : elsewhere()
   }
 
-  /** A repetition is safe: if the row has been taken in meanwhile, its mark is still there. */
+  /** A repetition is safe: if the row was applied and removed meanwhile, its mark is still there. */
   async add({ id, lane, value }: StagedRow): Promise<void> {
     await this.#database.query(
       `insert into @.staged (id, lane, value) select $1::text, $2::text, $3::bytea
@@ -115,18 +120,21 @@ export class StagingTable implements Staging {
    * that has lost the program's transaction. So a read that finds rows waits for the standby; the subquery runs only then, and once.
    */
   async read({ only, except }: Lanes): Promise<readonly StagedRow[]> {
+    const laneLists = only === undefined ? [except] : [except, only]
     const rows = await this.#read<{ id: string; lane: string; value: Buffer }>(
       `select id, lane, value, (select @.durably()) from (
          select *, sum(length(value)) over (order by position) - length(value) as before from (
            select * from @.staged where position > $1 and lane <> all($2::text[]) ${only === undefined ? '' : 'and lane = any($3::text[])'}
            order by position limit ${rowsPerRead}) first) counted
        where before < ${bytesPerRead} order by position`,
-      [this.floor.position, ...[except, ...(only === undefined ? [] : [only])].map((lanes) => lanes.map(escaped))],
+      [this.floor.position, ...laneLists.map((lanes) => lanes.map(escaped))],
     )
     return rows.map(({ id, lane, value }) => ({ id, lane: decodeURI(lane), value: plainView(value) }))
   }
 
-  /** Rows that another process is removing are waited for, in one order. */
+  /**
+   * Waits for rows that another process is removing. All processes lock rows in the same order, which avoids deadlocks.
+   */
   async remove(ids: readonly string[]): Promise<void> {
     await this.#database.query(
       'delete from @.staged where id in (select id from @.staged where id = any($1::text[]) order by id for update)',
@@ -142,7 +150,7 @@ export class StagingTable implements Staging {
     this.#listeners.push(listener)
   }
 
-  /** A look of the watches has found that the table has rows. */
+  /** `Watches` calls this when its periodic check finds rows in the table. */
   onFound(): void {
     for (const listener of this.#listeners) listener()
   }

@@ -2,7 +2,8 @@
  * One system in PostgreSQL, as it was when it was opened.
  *
  * Every request carries the system's identifier and the greatest revision that either thread has seen. If the server
- * lacks that history, the system must not be used on, since this process may have acted on it. `onLost` reports that.
+ * has lost that history, this process must stop using the system, since it may have acted on lost commits. `onLost`
+ * reports that.
  *
  * A process sees a revision only when the synchronous standby has it, if there is one. So no failover to that standby loses it.
  */
@@ -25,7 +26,7 @@ const notReplayed = new Obstacle(
 
 export class StoredSystem {
   readonly id: string
-  /** One number, in memory that both threads share. */
+  /** The greatest revision seen so far, in memory that both threads share. */
   readonly seen: BigInt64Array
   readonly #onLost: (error: CardumenError) => void
   #lastRead: Promise<void> = Promise.resolve()
@@ -46,7 +47,10 @@ export class StoredSystem {
     if (revision > Atomics.load(this.seen, 0)) Atomics.store(this.seen, 0, BigInt(revision))
   }
 
-  /** Tells other processes that the standby has what this one has seen, so that they need no commit to find that out. */
+  /**
+   * Records that the standby has every revision that this process has seen, so that other processes need no commit to
+   * find that out.
+   */
   async confirm(database: Database, onError: (error: unknown) => void): Promise<void> {
     const isSending = this.#confirmation !== 'none'
     this.#confirmation = 'outdated'

@@ -1,9 +1,11 @@
 /**
- * Splits a URL of PostgreSQL into its parameters. One that selects the system or its TLS is understood, or named.
+ * Splits a PostgreSQL URL into its parameters. A parameter that selects the system or its TLS is never ignored
+ * silently.
  *
- * An application shares its URL with other drivers, and providers add parameters of their own, so an unknown name is not
- * an error. A misspelling of one of ours is refused. What another driver would act on gets a warning, since it may be meant
- * for that driver alone. No message repeats a value, which could be a part of the password.
+ * An application shares its URL with other drivers, and providers add parameters of their own, so an unknown name is
+ * not an error. A misspelling of one of our parameters is refused. A parameter that only another driver would act on
+ * gets a warning, since it may be meant for that driver alone. No message quotes a value, which could be a part of the
+ * password.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { intendedName, lettersOf } from '../../base/misspelling.ts'
@@ -39,7 +41,7 @@ export const selectingNames: readonly string[] = [
   'sslnegotiation',
   'channel_binding',
 ]
-/** Other words for them, as `lettersOf` gives them. */
+/** Synonyms of `selectingNames`, in the form that `lettersOf` returns. */
 const synonyms: ReadonlyMap<string, string> = new Map([
   ['system', 'schema'],
   ['schemaname', 'schema'],

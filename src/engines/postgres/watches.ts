@@ -37,7 +37,10 @@ const quietPollMs = 100
 const pollMsMax = 500
 /** Watches pass over other changes before these fill a read, so that their own next change takes only one. */
 const passedRowsMax = logRowsPerRead - 3 * rowsPerSweep
-/** Spans are kept for watches that were being read, and because notifications may overtake each other. */
+/**
+ * The number of spans kept. They are needed by watches that were being read, and because notifications may arrive out
+ * of order.
+ */
 const spansMax = 256
 
 interface Watch {
@@ -45,7 +48,7 @@ interface Watch {
   readonly isExact: boolean
   readonly mark: number | undefined
   readonly batches: WatchBatch[]
-  /** The first revision that has not been read for it. */
+  /** The first revision that has not been read for this watch. */
   next: number
   isBeingRead: boolean
   /** About this many rows were added to the log since `next` has last moved. */
@@ -69,7 +72,7 @@ export class Watches {
   readonly #watches = new Set<Watch>()
   /** The watches by `groupOf` their prefixes. */
   readonly #groups = new Map<string, Set<Watch>>()
-  /** The log may have something for these, each up to a revision. */
+  /** The watches for which the log may have changes, each with the revision up to which it must be read. */
   readonly #due = new Map<Watch, number>()
   #unsweptRows = 0
   #lookTimer: NodeJS.Timeout | undefined
@@ -118,7 +121,9 @@ export class Watches {
     signal?.addEventListener('abort', stop)
     if (signal?.aborted === true) stop()
     const started = start.then(
-      (first) => void (watch.next = first),
+      (first) => {
+        watch.next = first
+      },
       (error: unknown) => this.#end(watch, error),
     )
     const next = async (): Promise<IteratorResult<WatchBatch>> => {
@@ -144,9 +149,12 @@ export class Watches {
    */
   ring({ topics = [''], marks: packedMarks = '', span }: News = {}, rounds?: readonly RoundResult[]): void {
     let marks: ReadonlySet<number> | undefined
-    const isConcerned = ({ prefix, mark }: Watch): boolean =>
-      topics.some((topic) => topic.startsWith(prefix) || prefix.startsWith(topic)) &&
-      (mark === undefined || (marks ??= unpackMarks(packedMarks))?.has(mark) !== false)
+    const isConcerned = ({ prefix, mark }: Watch): boolean => {
+      if (!topics.some((topic) => topic.startsWith(prefix) || prefix.startsWith(topic))) return false
+      if (mark === undefined) return true
+      marks ??= unpackMarks(packedMarks)
+      return marks === undefined || marks.has(mark)
+    }
     const groups = topics.every(isWholeTopic)
       ? ['', ...topics].map((topic) => this.#groups.get(topic))
       : [this.#watches]
@@ -166,7 +174,7 @@ export class Watches {
     else if (this.#due.size > 0) void this.#readWhileDue()
   }
 
-  /** This engine object has written, so answers of others are likely. */
+  /** Call this after a write of this engine object. Other members are likely to respond, so polling speeds up. */
   onWritten(news: News, rounds: readonly RoundResult[]): void {
     const wasSlow = this.#pollMs > pollMsMin
     this.#pollMs = pollMsMin
@@ -194,7 +202,10 @@ export class Watches {
     let batch: { readonly revision: Revision; readonly changes: Change[] } | undefined
     for (const { revision, change } of logged) {
       if (revision < watch.next || !covers(watch, change.key)) continue
-      if (batch?.revision !== revision) watch.batches.push((batch = { revision, changes: [] }))
+      if (batch?.revision !== revision) {
+        batch = { revision, changes: [] }
+        watch.batches.push(batch)
+      }
       batch.changes.push(change)
     }
     watch.next = Math.max(watch.next, upTo + 1)
@@ -216,8 +227,9 @@ export class Watches {
   }
 
   /**
-   * A span that concerns a watch makes it due, and it stays due or is being read until it is past that span.
-   * @param ends - where other watches have got to, by where they were.
+   * Advances a watch over the notified spans that follow its position. None of them concerns the watch: such a span
+   * makes it due, and it stays due or is being read until it is past that span.
+   * @param ends - caches the new position for each old position, for the other watches of a sweep.
    */
   #passOver(watch: Watch, ends?: Map<number, number>): void {
     const from = watch.next
@@ -349,15 +361,15 @@ export class Watches {
   }
 }
 
-/** Removes the old part of the log, in small transactions. Of several members that try, one does. */
+/** Removes the old part of the log, in small transactions. If several members try at once, only one proceeds. */
 export async function trimLog(
   database: Database,
   keptMs: number = logKeptMs,
   keptRevisions: number = revisionsKeptMin,
 ): Promise<void> {
-  for (let isLeft = true; isLeft; ) {
+  for (;;) {
     const { rows } = await database.query<{ more: boolean }>('select @.trim($1, $2) more', [keptMs, keptRevisions])
-    isLeft = rows[0]?.more === true
+    if (rows[0]?.more !== true) return
   }
 }
 

@@ -85,7 +85,9 @@ export function parseBytea(text: string): Buffer {
   for (let at = 0; at < text.length; length++) {
     const isOctal = text[at] === '\\' && text[at + 1] !== '\\'
     bytes[length] = isOctal ? 64 * digit(at + 1) + 8 * digit(at + 2) + digit(at + 3) : text.charCodeAt(at)
-    at += isOctal ? 4 : text[at] === '\\' ? 2 : 1
+    if (isOctal) at += 4
+    else if (text[at] === '\\') at += 2
+    else at += 1
   }
   return Buffer.from(bytes.subarray(0, length))
 }
@@ -153,6 +155,8 @@ export class Answer {
   }
 
   #skip(length: number): number {
-    return (this.#at += length) - length
+    const start = this.#at
+    this.#at += length
+    return start
   }
 }

@@ -1,9 +1,9 @@
 /**
  * Executes the transactions of one engine object in the order of the calls.
  *
- * One request is on its way at a time, and the transactions that wait meanwhile are one commit in the next. The server
- * knows a request by its writer and number. So one whose answer was lost is sent again, and one that was given up can no
- * longer run after a later one.
+ * One request is in flight at a time, and the transactions that arrive meanwhile form one commit in the next. The
+ * server identifies a request by its writer and number. So a request whose answer was lost can be sent again, and an
+ * abandoned request cannot run after a later one.
  */
 import { randomInt } from 'node:crypto'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -51,7 +51,10 @@ export class WriteQueue {
   readonly values: KnownValues = new KnownValues()
   #requestCount = 0
   #lastWritten = Infinity
-  /** Writers that were answered by one flush come back together. The first of them must not keep the turn through its own. */
+  /**
+   * Writers that were answered by one flush send their next requests together. Until this time a request commits
+   * asynchronously, so that it does not hold the turn (`commit-order-sql.ts`) during its flush.
+   */
   #expectsOthersUntilMs = 0
   #isEarlierOpen = false
 
@@ -120,8 +123,15 @@ export class WriteQueue {
     const request = new WriteRequest(rounds, this.values)
     const parameters = request.parameters()
     const sentMs = monotonicMs()
+    // See "attempt" in `engine-sql.ts`.
+    const attemptOf = (isRepeat: boolean): number => {
+      if (isRepeat) return 2
+      return this.#isEarlierOpen ? 1 : 0
+    }
     const row = await this.#system.call(this.#database, writeSql, (isRepeat) => [
-      ...[this.writer, number, isRepeat ? 2 : this.#isEarlierOpen ? 1 : 0],
+      this.writer,
+      number,
+      attemptOf(isRepeat),
       sentMs < this.#expectsOthersUntilMs,
       marks,
       ...parameters,

@@ -133,7 +133,10 @@ export class WriteRequest {
         this.#gets.owners.push(owner)
         this.#gets.keys.push(indexed(key))
       } else if (lastWrites.get(key) !== index) {
-        if (kind === 'delete') (deleted ??= new Set()).add(key)
+        if (kind === 'delete') {
+          deleted ??= new Set()
+          deleted.add(key)
+        }
       } else {
         this.#addWrite(operation, owner, holding)
         if (kind === 'put' && deleted?.has(key) === true) this.#recreated.push(this.#writes.owners.length)
@@ -225,15 +228,14 @@ function readsOf(
   const table: TransactionTable = {
     revision: head,
     get: (key) => (own.has(key) ? own : before).get(key),
-    put: (key, value, lease) =>
-      void own.set(key, {
-        key,
-        value,
-        lease,
-        revision: head,
-        createdRevision: table.get(key)?.createdRevision ?? head,
-      }),
-    delete: (key) => own.set(key, undefined).has(key),
+    put: (key, value, lease) => {
+      const createdRevision = table.get(key)?.createdRevision ?? head
+      own.set(key, { key, value, lease, revision: head, createdRevision })
+    },
+    delete: (key) => {
+      own.set(key, undefined)
+      return true
+    },
     advance: () => head,
   }
   return (applyTransaction({ then: branch }, table, () => true) as Done).reads ?? []
@@ -244,7 +246,8 @@ function codeOf(condition: Condition): number {
   return Number.isSafeInteger(condition.equals) && condition.equals > 0 ? condition.equals : conditionCodes.impossible
 }
 
-/** 0 for none, and -1 for one that cannot exist. */
+/** Returns 0 for no lease, and -1 for an id that cannot exist. */
 function leaseNumberOf(lease: LeaseId | undefined): number {
-  return lease === undefined ? 0 : /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1
+  if (lease === undefined) return 0
+  return /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1
 }

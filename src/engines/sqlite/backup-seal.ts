@@ -24,7 +24,11 @@ export async function seal(path: string, options: CopyOptions = {}): Promise<voi
   const { size } = await file.stat()
   const sealed = await sealOf(file, size, options)
   try {
-    for (let at = 0; at < sealBytes; ) at += (await file.write(sealed, at, sealBytes - at, size + at)).bytesWritten
+    let at = 0
+    while (at < sealBytes) {
+      const { bytesWritten } = await file.write(sealed, at, sealBytes - at, size + at)
+      at += bytesWritten
+    }
   } catch (error) {
     await file.truncate(size)
     throw error

@@ -227,7 +227,7 @@ export async function lastRevision(folder: string): Promise<number> {
   return countersOf(connection.database).revision
 }
 
-/** Where a state is kept that is replaced now. */
+/** The path at which to keep a state that is being replaced. */
 export function replacedPath(folder: string): string {
   return join(folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
 }
@@ -244,7 +244,9 @@ function isState(database: DatabaseSync, path: string): boolean {
   return movedOf(database) !== undefined || isRecognised(database, path)
 }
 
-/** In a container, a repeated command has the process number of the one that was killed. */
+/**
+ * The name has a random part, because in a container a repeated command gets the pid of the command that was killed.
+ */
 function partialOf(path: string): string {
   return `${path}.${process.pid}-${randomBytes(4).toString('hex')}.partial`
 }
@@ -310,7 +312,8 @@ export function openBackup(file: string): DatabaseSync {
  * @throws CardumenError `state-in-use`
  */
 async function lockExisting(files: StateFiles): Promise<DatabaseSync | undefined> {
-  for (const deadline = performance.now() + lockWaitMs; ; ) {
+  const deadline = performance.now() + lockWaitMs
+  for (;;) {
     let database: DatabaseSync | undefined
     try {
       using locks = new OuterLocks(identityOf(files.database))
@@ -376,7 +379,8 @@ function replaceState(files: StateFiles, present: DatabaseSync | undefined, repl
   if (generationOf(existing) > 0) removeSuperseded(files, existing)
   const generations = generationFiles(files)
   rmSync(files.alarm, { force: true })
-  // Windows does not replace a file that is open. That also stops this if a member opens it once the lock is gone.
+  // Windows does not replace an open file. So the replacement also fails if a member opens the file after the lock is
+  // released.
   const isWindows = process.platform === 'win32'
   if (isWindows) present?.close()
   try {

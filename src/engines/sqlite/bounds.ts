@@ -53,7 +53,7 @@ export const freeShareReserved = 1 / 32
 
 /** How often an engine checks for changes when nothing else is due and it was not notified. */
 export const tickMs = 500
-/** The same, while it watches a process whose death the operating system does not report. */
+/** The shorter interval while an engine watches a process whose death the operating system does not report. */
 export const pollingTickMs = 50
 export const tickMsMin = 10
 /** How often an engine checks that its file is still the one in the folder. */
@@ -81,7 +81,10 @@ export const copyIdleMsMax = 500
 /** After a switch to a copy, the processes that were blocked have this long to renew their leases. */
 export const switchHoldMs = 400
 export const openWaitMsDefault = 10_000
-/** How long an opening waits for a pause between the commits of others. After that, their process counts as stopped. */
+/**
+ * How long opening the state waits for a pause between other processes' commits. After that, the lock's holder counts
+ * as stopped.
+ */
 export const openingTurnMsMax = 1_000
 /** A waiting mark that was not refreshed for this long belongs to a process that died or is stopped. */
 export const waitingMarkMsMax = 30

@@ -102,13 +102,14 @@ export class Connection implements Disposable {
 
   /** Repeats `read` until its result is from the current generation. */
   read<Result>(read: () => Result, revision: () => number): Result {
-    for (; ; this.follow()) {
+    for (;;) {
       try {
         const result = read()
         if (this.isCurrent(revision)) return result
       } catch (error) {
         if (!this.isSuperseded()) throw error
       }
+      this.follow()
     }
   }
 
@@ -175,7 +176,10 @@ export class Connection implements Disposable {
     this.close()
   }
 
-  /** A removed log is still open here. It fits the state file as long as no process has continued without it. */
+  /**
+   * Copies a log that was removed, but is still open here, to the state file. That is safe only if no process has
+   * changed the state file since.
+   */
   #saveRemovedLog(): void {
     if (identityOf(`${this.path}-wal`) !== undefined || this.#isReplaced()) return
     if (modifiedMsOf(this.path) !== this.#modifiedMs) return
@@ -230,7 +234,10 @@ function openCurrent(files: StateFiles, access: Access): OpenFile {
   }
 }
 
-/** SQLite copies and removes the log if it finds no other user. It may be wrong, and the log may no longer be this one's. */
+/**
+ * On closing, SQLite copies and removes the log if it finds no other user. This prevents that if SQLite may have missed
+ * a user, or if the log no longer belongs to this file.
+ */
 function closeFile(file: OpenFile, access: Access): void {
   const { database, path, identity } = file
   using locks = file.locks

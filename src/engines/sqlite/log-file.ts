@@ -69,7 +69,7 @@ export class LogFile {
     if (frames >= 0 && this.#sizeBytes() > endBytes) truncateSync(this.#path, endBytes)
   }
 
-  /** Whether it was completed; undefined if it could not begin. */
+  /** Returns whether the checkpoint was completed; undefined if it could not begin. */
   #checkpoint(mode: 'PASSIVE' | 'FULL' | 'TRUNCATE'): boolean | undefined {
     const connection = this.#connection
     return connection.locks.holding(mode === 'PASSIVE' ? ['checkpoint'] : ['checkpoint', 'write'], () => {

@@ -5,7 +5,8 @@
  * data folder does just that. Another process would then write at the same time, or take itself for the last user and
  * remove the log. These locks are out of such a program's way. They are SQLite databases, since Node has no other file locks.
  *
- * They only add to SQLite's own locks. So they are left out where they cannot be created, and earlier releases still fit in.
+ * These locks only supplement SQLite's own. So they are skipped where they cannot be created, and earlier releases can
+ * still share the state file.
  */
 import {
   accessSync,
@@ -76,7 +77,10 @@ export class OuterLocks implements Disposable {
     }
   }
 
-  /** Stops counting as a user. True if no other is left; none can then come until this is closed. */
+  /**
+   * Stops counting as a user of the state file. True if no other user is left; none can then open it until these locks
+   * are closed.
+   */
   leave(): boolean {
     this.release('presence')
     return this.#tryBegin('presence', 'BEGIN EXCLUSIVE')
@@ -161,7 +165,9 @@ function isStale(link: string, identity: string | undefined): boolean {
   return path !== undefined && attempt(() => identityOf(path)) !== identity
 }
 
-/** It ignores TMPDIR, on which processes may disagree. Windows needs none, since its locks belong to a handle. */
+/**
+ * Ignores TMPDIR, on which processes may disagree. Windows needs no outer locks, since its locks belong to a handle.
+ */
 function lockFolder(): string | undefined {
   const user = process.geteuid?.()
   if (user === undefined) return undefined

@@ -174,8 +174,10 @@ class WriterThread {
   #write(transaction: Transaction): void {
     if (this.#isClosed) return
     const { answers, changed } = this.#writer.commit([{ kind: 'transact', transaction, sizeBytes: 0 }], () => [])
-    if (changed) this.#bell.ring()
-    if (changed) this.#report({ kind: 'news' })
+    if (changed) {
+      this.#bell.ring()
+      this.#report({ kind: 'news' })
+    }
     if (!this.#hasFailed() && answers[0]?.kind === 'failed') throw errorOf(answers[0].failure)
   }
 
@@ -202,7 +204,9 @@ class WriterThread {
   /** Takes the requests that arrived while waiting for the write lock, as far as they fit. */
   #takeLate(first: readonly RequestedTask[]): readonly RequestedTask[] {
     if (!hasRealPort) return []
-    for (let late = receiveMessageOnPort(this.#port); late !== undefined; late = receiveMessageOnPort(this.#port)) {
+    for (;;) {
+      const late = receiveMessageOnPort(this.#port)
+      if (late === undefined) break
       this.#onRequests(late.message as readonly Request[])
     }
     const takenBytes = first.reduce((sum, task) => sum + sizeOf(task), 0)
@@ -225,7 +229,7 @@ class WriterThread {
   #close(): void {
     const revocations = this.#leases.heldIds.map((id): Task => ({ kind: 'revoke-lease', id }))
     if (revocations.length > 0 && this.#writer.commit(revocations, () => []).changed) this.#bell.ring()
-    // After a purge, no other process may be there to do it.
+    // After a purge, no other process may be left to compact the file.
     if (!this.#connection.isLost()) this.#maintainFile()
     if (this.#hasFailed()) return
     this.#release()

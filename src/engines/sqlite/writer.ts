@@ -139,7 +139,10 @@ export class Writer {
     return 'code' in outcome ? this.#fail(tasks, outcome) : outcome
   }
 
-  /** A member's tasks take these failures for an outage, and retry in silence. Until it has joined, its caller gets them. */
+  /**
+   * Logs a failure that a member's tasks would treat as an outage and retry silently. Before the first write, the
+   * caller of `join` gets the failure instead.
+   */
   #warn(failure: Failure): void {
     if (this.#hasWritten) reportFromThread('write to the state file', errorOf(failure), ['state-damaged'])
   }
@@ -182,8 +185,8 @@ export class Writer {
   }
 
   /**
-   * Whether the last commit is part of the state for good. One that changed no key cannot be recognised in a copy, but is
-   * safe to repeat.
+   * Whether the last commit is permanently part of the state. A commit that changed no key cannot be recognised in a
+   * copy, but is safe to repeat.
    */
   #isKept(changed: boolean): boolean {
     if (this.#connection.isCurrent()) return true
@@ -206,7 +209,7 @@ export class Writer {
 
   /** Undefined if the tasks have to be executed again. */
   #executeAll(tasks: readonly Task[]): Committed | Failure | undefined {
-    // With an index that others no longer share, this commit could overwrite theirs.
+    // If other processes no longer share this connection's log index, this commit could overwrite their commits.
     if (this.#connection.isLost()) return this.#rollBack({ ...this.#connection.loss, executed: 'no' })
     const nowMs = monotonicMs()
     const hasRoom = this.#room.isEnough() || this.#room.canReuse(spaceOf(this.#connection).freeBytes)
