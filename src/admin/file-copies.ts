@@ -5,7 +5,7 @@ import type { System } from '../services/system.ts'
 
 export type CopiesState = 'ok' | 'short' | 'lost'
 
-/** The hosts, up or down, that could have a copy. */
+/** Counts the hosts, up or down, that could have a copy. */
 export async function countHosts({ internals: { member } }: System): Promise<number> {
   const drained = await readDrainedHosts(member.engine)
   const enrolled = (await hostRows.list(member.engine)).map(({ name }) => name)

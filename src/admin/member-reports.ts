@@ -107,7 +107,7 @@ function isStray(record: DaemonRecord, entries: readonly MemberEntry[]): boolean
   return !entries.some((entry) => entry.id === record.name) || !isStarting(record)
 }
 
-/** A daemon that has left in order is no member either, for the moment until its process ends. */
+/** Waits briefly for daemons that have left the system but not exited yet, so that they are not reported as stuck. */
 async function withoutExiting(records: readonly DaemonRecord[]): Promise<readonly DaemonRecord[]> {
   const mayBeExiting = (record: DaemonRecord): boolean => livenessOf(record) === 'alive' && !isStarting(record)
   for (let waitedMs = 0; waitedMs < exitMsMax && records.some(mayBeExiting); waitedMs += exitPollMs)
@@ -119,7 +119,7 @@ function isStarting(record: DaemonRecord): boolean {
   return livenessOf(record) !== 'stopped' && Date.now() - record.startedMs < startingMsMax
 }
 
-/** Undefined if it has died in the meantime. */
+/** Undefined if the member has died in the meantime. */
 async function reportOf(
   system: System,
   entry: MemberEntry,

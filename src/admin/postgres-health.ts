@@ -1,4 +1,7 @@
-/** Judges a PostgreSQL server. `doctor` shows every check, and the list of problems those that come and go, in the same words. */
+/**
+ * Checks the health of a PostgreSQL server. `doctor` shows every check; the list of problems shows only the temporary
+ * faults.
+ */
 import { counted, duration, size } from './units.ts'
 import type { PostgresAddress } from '../engines/postgres/address.ts'
 import { PostgresInspector, type ServerReport } from '../engines/postgres/inspector.ts'
@@ -8,7 +11,7 @@ import { clockAdvice, isClockWrong, offsetText } from './clock-offset.ts'
 
 export { PostgresInspector }
 
-/** Between those of an idle member and a busy one. */
+/** An estimate between the needs of an idle member and a busy member. */
 const connectionsPerMember = 4
 const freeMembersMin = 3
 /** Vacuum starts at 2 % of a table, so this many are left only if it is held up. */

@@ -11,7 +11,7 @@ export type ChangeOptions = Readonly<
 
 export const unlessRemoved = recoverWith(undefined, 'run-unknown')
 
-/** What a bulk retry leaves out. A filter by the state `cancelled` asks for those runs. */
+/** The kinds of runs that a bulk retry leaves out. A filter by the state `cancelled` includes cancelled runs. */
 export function exclusionsFor(include: readonly Exclusion[] = [], state?: string): Exclusion[] {
   return exclusions.filter((each) => each !== state && !include.includes(each))
 }

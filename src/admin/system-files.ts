@@ -10,7 +10,7 @@ import { reportsOf } from './member-reports.ts'
 import { membersOf } from './members.ts'
 import { locationOf, programName, programsOf } from './programs.ts'
 
-/** For each state. Any other run can still be opened by its name. */
+/** The number of runs listed for each state. Any other run can still be opened by its name. */
 const runsListedMax = 1_000
 const listedStates = ['running', 'ready', 'waiting', 'stopped', 'failed'] as const
 const nameBytesMax = 255
@@ -78,7 +78,7 @@ async function machineOf(system: System, host: string): Promise<object | undefin
   )
 }
 
-/** The figures by which `exec` chooses. Another host tells them only if it runs programs. */
+/** The figures by which `exec` chooses a host. Another host reports them only if it runs programs. */
 async function offerOf(
   system: System,
   host: string,
@@ -100,7 +100,10 @@ async function offerOf(
 
 async function firstKeys(runs: AsyncIterable<{ readonly key: string }>): Promise<string[]> {
   const keys: string[] = []
-  for await (const { key } of runs) if (keys.push(key) === runsListedMax) break
+  for await (const { key } of runs) {
+    keys.push(key)
+    if (keys.length === runsListedMax) break
+  }
   return keys
 }
 

@@ -13,7 +13,10 @@ import type { Found } from './work.ts'
 import { ownHostOf } from '../../node/daemons/daemon-records.ts'
 import { isClockWrong, offsetText } from '../clock-offset.ts'
 
-/** A death counts for this long, unless a member takes the name. Those of programs are random, and never return. */
+/**
+ * A death is reported for this long, unless a new member takes the name. The names of programs are random, and never
+ * return.
+ */
 const daemonDeathMs = 3_600_000
 const programDeathMs = 300_000
 const answerTimeoutMs = 1_500
@@ -70,7 +73,7 @@ export async function deathProblems(system: System, nowMs: number): Promise<Foun
       }),
     ),
     ...hosts.flatMap(({ name, certifiedUntilMs = Infinity }) =>
-      // The problems of the engine have that of this host.
+      // `engine.ts` reports the certificate of this host.
       certifiedUntilMs - nowMs >= renewalMs || name === ownHostOf(system)
         ? []
         : problem('certificate', {

@@ -16,9 +16,9 @@ export interface Problem {
   readonly sinceMs?: number | undefined
   readonly why: string
   readonly next: string
-  /** The first shows more; the others change something. */
+  /** The first command shows details; the others change something. */
   readonly commands: readonly string[]
-  /** Of runs, messages or files. With `isCut` there may be more. */
+  /** The number of runs, messages or files. With `isCut` there may be more. */
   readonly count?: number | undefined
   readonly isCut?: boolean | undefined
   /** The run, subscription or copy that `why` is about. */
@@ -218,7 +218,7 @@ export function problem(
   return { kind, severity, summary: summaryOf(facts), next, commands: [], ...facts, why }
 }
 
-/** These are found without joining. */
+/** Problems of these kinds can be found without joining. */
 export function isAboutEngine(kind: ProblemKind): boolean {
   return ['engine-space', 'engine-health', 'certificate', 'host-address'].includes(kind)
 }

@@ -1,8 +1,8 @@
 /**
  * The one list of a system's problems, which `status`, `doctor`, the console and the metrics show, and the facts behind it.
  *
- * Each part is looked at by itself and within a time limit. One that fails becomes a problem, so that an empty list always
- * means that all is well.
+ * Each part of the system is checked separately, within a time limit. A check that fails becomes a problem itself, so
+ * that an empty list always means that all is well.
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
@@ -60,9 +60,9 @@ export class Surveyor implements AsyncDisposable {
   readonly #folder: string
   readonly #system: System | undefined
   readonly #openEngine: () => Promise<EngineReader>
-  /** The looks that have not ended. One that is overdue is not begun again. */
+  /** The checks in progress, by part. A later survey waits for an overdue check instead of starting it again. */
   readonly #looks = new Map<string, Promise<unknown>>()
-  /** When each problem was first seen, for those whose beginning nothing records. */
+  /** When each problem without a recorded beginning was first seen. */
   #seenMs = new Map<string, number>()
   #engine: Promise<EngineReader> | undefined
 
@@ -78,7 +78,7 @@ export class Surveyor implements AsyncDisposable {
     void member?.ended.then(() => this[Symbol.asyncDispose]())
   }
 
-  /** @param reports - of the members, if the caller has asked them already. */
+  /** @param reports - the members' reports, if the caller has already asked for them. */
   async survey(
     reports?: Promise<readonly MemberReport[]>,
     nowMs: number = (this.#system?.clock ?? hostClock).wallMs(),
@@ -95,14 +95,22 @@ export class Surveyor implements AsyncDisposable {
         if (!isCardumenError(error)) throw error
         why = error.message
       }
-      return void failures.set(why, [...(failures.get(why) ?? []), part])
+      failures.set(why, [...(failures.get(why) ?? []), part])
+      return undefined
     }
     const inSystem = <Result>(part: string, find: (system: System, nowMs: number) => Promise<Result>) =>
       system && look(part, () => find(system, nowMs))
     let asked = reports
-    const membersOf = (joined: System): Promise<readonly MemberReport[]> => (asked ??= reportsOf(joined))
+    const membersOf = (joined: System): Promise<readonly MemberReport[]> => {
+      asked ??= reportsOf(joined)
+      return asked
+    }
     const [engine, queues, schedules, subscriptions, services, deaths, ...others] = await Promise.all([
-      look('the engine', async () => (await (this.#engine ??= this.#openEngine())).read()),
+      look('the engine', async () => {
+        this.#engine ??= this.#openEngine()
+        const reader = await this.#engine
+        return reader.read()
+      }),
       inSystem('queues', queueProblems),
       inSystem('schedules', scheduleProblems),
       inSystem('subscriptions', subscriptionProblems),
@@ -161,6 +169,7 @@ export class Surveyor implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const opened = this.#engine
     this.#engine = undefined
-    await (await opened?.catch(() => undefined))?.[Symbol.asyncDispose]()
+    const reader = await opened?.catch(() => undefined)
+    await reader?.[Symbol.asyncDispose]()
   }
 }

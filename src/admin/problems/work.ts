@@ -52,7 +52,7 @@ const betweenJobsMsMax = 1_000
 const lateMsMax = 30_000
 const flappingFailuresMin = 3
 const flappingWindowMs = 900_000
-/** After the last failure. */
+/** A service counts as flapping for this long after its last failure. */
 const flappingMs = 300_000
 
 export async function runProblems(system: System, nowMs: number): Promise<Problem[]> {
@@ -69,7 +69,7 @@ export async function runProblems(system: System, nowMs: number): Promise<Proble
         ...facts,
         subject: isUnreadable ? 'an unknown function' : functionName,
         why: cause,
-        // A segment is no run.
+        // A key that ends in "/" names a segment, not a run.
         example: key.endsWith('/') ? undefined : key,
         commands: isUnreadable ? ['cardumen work damaged'] : [all, `${all} --retry`],
       })
@@ -87,7 +87,7 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
   const queues = await rowsOf(system, queueTable)
   const facts = await Promise.all(queues.map((queue) => surveyQueue(member, queue, jobRowsMax)))
   const looks = facts.map(async (queue) => {
-    const { path: subject, oldestWaitMs, isPaused, running, ready, rate, ratePerGroup, concurrency } = queue
+    const { path: subject, oldestWaitMs, isPaused, running, ready, rate, ratePerGroup } = queue
     const waitMs = oldestWaitMs === undefined ? 0 : oldestWaitMs + nowMs - member.clock.wallMs()
     const show = `cardumen work queues ${shellWord(subject)}`
     let isIdle = running === 0 && (isPaused || (rate ?? ratePerGroup) === undefined)
@@ -97,17 +97,17 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
     const common = { subject, sinceMs: nowMs - waitMs, count: ready, isCut: queue.cutStates.includes('ready') }
     const waiting = `${common.isCut ? 'At least ' : ''}${counted(ready, 'job is', 'jobs are')} ready, the oldest for ${duration(waitMs)}.`
     if (isPaused) return problem('queue-paused', { ...common, why: waiting, commands: [show, `${show} --resume`] })
-    const cause = isIdle
-      ? 'None is running.'
-      : running >= (concurrency ?? Infinity)
-        ? `Its concurrency of ${concurrency} is used up.`
-        : rate === undefined
-          ? `${counted(Math.max(1, running), 'job is', 'jobs are')} running.`
-          : `Its rate allows ${rate.calls} in ${duration(rate.perMs)}.`
+    const cause = isIdle ? 'None is running.' : bottleneckOf(queue)
     const why = queue.problem ?? `${waiting} ${cause}`
     return problem('queue-behind', { ...common, why, commands: [show], severity: isIdle ? 'error' : 'warning' })
   })
   return { facts, problems: (await Promise.all(looks)).flat() }
+}
+
+function bottleneckOf({ running, concurrency, rate }: QueueFacts): string {
+  if (running >= (concurrency ?? Infinity)) return `Its concurrency of ${concurrency} is used up.`
+  if (rate !== undefined) return `Its rate allows ${rate.calls} in ${duration(rate.perMs)}.`
+  return `${counted(Math.max(1, running), 'job is', 'jobs are')} running.`
 }
 
 export async function scheduleProblems(system: System, nowMs: number): Promise<Found<ScheduleFacts>> {
@@ -158,8 +158,10 @@ export async function alarmProblems(system: System, nowMs: number): Promise<Prob
 
 export async function refusalProblems(system: System): Promise<Problem[]> {
   const refused = []
-  for await (const { id, atMs, subject, message } of refusedWrites(system.internals.member.engine))
-    if (refused.push({ id, atMs, why: `${subject}: ${message}` }) === refusedWritesMax) break
+  for await (const { id, atMs, subject, message } of refusedWrites(system.internals.member.engine)) {
+    refused.push({ id, atMs, why: `${subject}: ${message}` })
+    if (refused.length === refusedWritesMax) break
+  }
   return refused.slice(0, 1).map(({ id, atMs: sinceMs, why }) => {
     const commands = ['cardumen work staged', `cardumen work staged --remove ${lastArgument(id)}`]
     const count = refused.length
@@ -181,7 +183,7 @@ export async function subscriptionProblems(system: System, nowMs: number): Promi
       const show = `cardumen work topics ${shellWord(topic)}`
       const common = { subject: topic, example: name }
       const own = `${show} ${shellWord(name)}`
-      // Without messages, it tells of some that have expired, or of a damaged row.
+      // Without unacknowledged messages, `why` is about expired messages or a damaged row.
       if (why !== undefined && (lagMs > standstillMsMax || unacknowledged === 0))
         found.problems.push(
           problem('subscription-stalled', { ...common, sinceMs: openMs, count: unacknowledged, why, commands: [show] }),
@@ -240,7 +242,6 @@ export async function serviceProblems(system: System, nowMs: number): Promise<Fo
   return { facts, problems }
 }
 
-/** As the last pass of repair has found them. A content is short only if there are more hosts that could have it. */
 export async function bucketProblems(system: System): Promise<Problem[]> {
   const origins = await (await system.internals.contents.shared)?.origins.describe()
   if (origins === undefined || origins.inherited.length === 0) return []
@@ -248,6 +249,7 @@ export async function bucketProblems(system: System): Promise<Problem[]> {
   return [problem('objects-inherited', { subject: 'bucket', why: inheritanceText(origins), commands })]
 }
 
+/** Reports the findings of the last repair pass. A content lacks copies only if more hosts could store it. */
 export async function fileProblems(system: System): Promise<Problem[]> {
   const { engine } = system.internals.member
   const shortage = await readShortage(engine)
