@@ -221,7 +221,10 @@ export class Thread<Result = unknown> implements Shareable {
   async terminate(): Promise<void> {
     const key = this.#started()
     // The thread that started it may have passed on this handle before the service received the start.
-    while (isRunning(key) && (await askService('terminate', key.id)) !== true);
+    while (isRunning(key)) {
+      const isTerminated = await askService('terminate', key.id)
+      if (isTerminated === true) return
+    }
   }
 
   /** @throws CardumenError `thread-state` before `start` */

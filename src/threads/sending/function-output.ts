@@ -4,7 +4,7 @@
  *     function ──[ item | progress ]──▶ caller
  *     function ◀──[ credit | cancel ]── caller     one credit for each item that the loop has taken
  *
- * Between threads each call has a message port for this. The result takes its usual way.
+ * Between threads, each call has a message port for this. The function's result is sent separately.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Transferable } from 'node:worker_threads'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -31,7 +31,7 @@ export interface Output {
 
 export type OutputReply = 'credit' | 'cancel'
 
-/** The function's end. */
+/** The function's side: sends items and progress. */
 export class OutputWriter {
   readonly job: RunningJob
   readonly wanted: WantedOutput
@@ -44,7 +44,8 @@ export class OutputWriter {
         const { value, transfer } =
           given instanceof HandedOver ? (given as HandedOver<unknown>) : new HandedOver(given, [])
         const packed = packArguments([value], { what: () => `The ${kind}`, transfer, to })
-        const [shared] = kind === 'item' && to === 'thread' ? [] : packed.shared
+        const mayShare = kind === 'item' && to === 'thread'
+        const shared = mayShare ? undefined : packed.shared[0]
         if (shared) throw new CardumenError('cannot-travel', `The ${kind} contains a ${shared.kind}; send plain data.`)
         post({ kind, value: packed }, transfer)
       } catch (error) {
@@ -81,7 +82,7 @@ export class OutputWriter {
   }
 }
 
-/** The caller's end. */
+/** The caller's side: receives items and progress. */
 export class OutputReader {
   /** Sends a reply to the function. Set by `openPort`, or else by the owner. */
   reply: (reply: OutputReply) => void = () => undefined

@@ -34,7 +34,10 @@ export function deadlineOf(options: WaitOptions | undefined): number {
 
 const waitOptionNames = ['timeoutMs', 'signal', 'count'] as const
 
-/** `count` is an option of semaphores. The options of a wait on behalf of another process are our own. */
+/**
+ * Accepts `count`, an option of semaphores. A wait on behalf of another process is not checked, since Cardumen sets its
+ * options.
+ */
 export function warnOfWaitOptions(options: ServedWaitOptions | undefined): void {
   if (options?.elsewhere === undefined) warnOfUnknownOptions('A wait', options as AsyncWaitOptions, waitOptionNames)
 }
