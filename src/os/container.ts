@@ -31,7 +31,9 @@ export function containerMegabytes(): number {
   return limitBytes > 0 && limitBytes < totalmem() ? limitBytes / bytesPerMegabyte : Infinity
 }
 
-/** What counts against that limit. Cached files do not, since the kernel drops them first. */
+/**
+ * The memory that counts against the container's limit. Cached files do not count, since the kernel drops them first.
+ */
 export function usedContainerMegabytes(read: ReadGroupFile = readGroupFile): number {
   // The files describe the whole machine unless they have this process's limit.
   const isOwn = Number(read('memory.max') || read('memory/memory.limit_in_bytes')) === process.constrainedMemory()

@@ -30,13 +30,15 @@ const pollMsMax = 250
  * Threads rarely allocate faster than this, so the next check can wait until the thread could have reached its limit.
  */
 const megabytesPerMs = 4
-/** This much of a container stays free. Ending a smaller thread would not help. */
+/**
+ * This much of a container's memory is kept free. A thread smaller than this is not ended, since that would not help.
+ */
 const reserveMegabytes = 48
 /** The latest size of each thread whose memory is watched. */
 const megabytesOfThreads = new Map<Worker, number>()
 const bytesPerMegabyte = 1_048_576
 
-/** Versions of Node that have the flag. Others would print a warning about it. */
+/** Versions of Node that have the V8 flag that `prepare` sets. Others would print a warning about it. */
 const versionsWithFlag = /^v2[456]\./
 let isPrepared = false
 
@@ -100,7 +102,8 @@ export class ProgramWorker {
             : `its container of ${Math.round(containerMax)} MB was nearly full`
         const detail = `it used ${Math.ceil(used)} MB, and ${limit}`
         this.#end ??= { reason: 'out-of-memory', detail }
-        return void this.worker.terminate()
+        void this.worker.terminate()
+        return
       }
       const pollMs = Math.min(
         pollMsMax,
