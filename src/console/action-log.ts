@@ -11,7 +11,7 @@ import type { Outcome, Unchanged } from './work/many-changes.ts'
 
 export type Input = Readonly<Record<string, unknown>>
 
-/** A page polls, so one entry covers what a user sees of one thing for this long. */
+/** Pages poll, so repeated views of one thing by one user get one audit entry in this time. */
 const revealMs = 600_000
 const revealsMax = 1_000
 /** These must work while the engine takes no writes: a stopped member may be what blocks it. */
@@ -34,7 +34,8 @@ export class ActionLog {
     run: (onContinued: OnContinued) => unknown,
   ): Promise<unknown> {
     const { key, path, id: _id, action, isPaused, ...details } = input
-    const pausing = isPaused === undefined ? undefined : isPaused === true ? 'pause' : 'resume'
+    let pausing: 'pause' | 'resume' | undefined
+    if (isPaused !== undefined) pausing = isPaused === true ? 'pause' : 'resume'
     const what = actsByAction.get(action ?? pausing ?? actionsByOperation[operation])
     const name = subjectText(what === undefined ? [operation, action, key, path] : [key, path], details)
     const written = this.#record(visitor, what ?? 'requested', name)

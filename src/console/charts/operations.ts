@@ -62,7 +62,7 @@ export interface Charts<Name extends string = LineName> {
   readonly timesMs: readonly number[]
   /** A value for each time; null where there is none. */
   readonly lines: Readonly<Record<Name, readonly (number | null)[]>>
-  /** The events of all members, since one's death shows in the charts of the others. Newest first. */
+  /** The events of all members, since a member's death shows in the charts of the others. Newest first. */
   readonly marks: readonly Mark[]
   readonly hasMoreMarks: boolean
   /** Whether the member, or any member, runs now, so that samples will come. */
@@ -111,7 +111,7 @@ export function chartsOperations({ system, signal: closing }: ConsoleContext) {
       const rangeMs = rangesMs[range]
       return chartsOf(lines, { rangeMs, member }, (toMs) => readSeries(yielding(signal), toMs, rangeMs, member))
     }),
-    /** The range is shorter while the samples would only fill the edge of an hour. */
+    /** Uses a shorter range while there are too few samples to fill the chart of an hour. */
     lastHour: query(objectOf({}), async (_input, signal): Promise<Charts<LoadLineName>> => {
       const nowMs = clock.wallMs()
       const series = await readLoads(yielding(signal), nowMs, rangesMs['1h'])

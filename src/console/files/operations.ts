@@ -1,7 +1,8 @@
 /**
  * The operations of the view Files. `transfers.ts` has upload and download, which are not JSON.
  *
- * Each target is a path from the console's directory, so they can do only what a holder of its capability could.
+ * Each target is a path from the console's directory, so the operations have only the rights of that directory's
+ * capability.
  */
 import { type CopiesState, copiesStateOf, countHosts, type Location, weakestOf } from '../../admin/file-copies.ts'
 import { byName } from '../../admin/members.ts'
@@ -79,8 +80,10 @@ export function filesOperations({ system, capability }: ConsoleContext) {
       const folder = checkedPath(input.path)
       const stats: Stat[] = []
       try {
-        for await (const stat of files.withoutHashing().list(folder, { stat: true, after, signal }))
-          if (stats.push(stat) > filesPerPage) break
+        for await (const stat of files.withoutHashing().list(folder, { stat: true, after, signal })) {
+          stats.push(stat)
+          if (stats.length > filesPerPage) break
+        }
       } catch (error) {
         return unlessAbsent(error) ?? null
       }
@@ -150,7 +153,8 @@ async function deletedPage(files: Files, below: string, skip: number, signal: Ab
   try {
     for await (const deleted of files.deleted(below, { signal: AbortSignal.any([signal, timeLimit]) })) {
       if (rows.length === filesPerPage) return { rows, hasMore: true, isCut: false }
-      if (++seen > skip) rows.push({ ...deleted, label: markedPath(deleted.path) })
+      seen++
+      if (seen > skip) rows.push({ ...deleted, label: markedPath(deleted.path) })
     }
   } catch (error) {
     if (timeLimit.aborted) return { rows, hasMore: false, isCut: true }

@@ -71,7 +71,7 @@ export function metricsTextOf(readings: readonly Reading[], facts: SystemFacts, 
   const lines: string[] = []
   const write = ({ name, type, unit, help }: Omit<Family, 'samplesOf'>, samples: readonly Sample[]): void => {
     const isClassic = format === 'classic'
-    const whole = name + ((isClassic && classicSuffixes[type]) || '')
+    const whole = isClassic ? name + (classicSuffixes[type] ?? '') : name
     lines.push(`# TYPE ${whole} ${isClassic && type === 'info' ? 'gauge' : type}`)
     if (unit !== undefined && !isClassic) lines.push(`# UNIT ${name} ${unit}`)
     lines.push(`# HELP ${whole} ${isClassic ? help : help.replaceAll('"', '\\"')}`)

@@ -25,7 +25,7 @@ const runRowsMax = 10_000
 const countMsMax = 5_000
 const jobStates = ['ready', 'running', 'waiting', 'failed'] as const
 
-/** Where the survey has stopped counting the jobs of a queue, a worker is asked. */
+/** If a queue has more jobs than the survey counts, this asks a worker for the full counts. */
 export async function readSystemFacts(system: System, surveyor: Surveyor): Promise<SystemFacts> {
   const { member, queues: all } = system.internals
   const inTime = async <Result>(work: Promise<Result>): Promise<Result | undefined> =>

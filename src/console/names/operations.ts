@@ -1,8 +1,9 @@
 /**
  * The operations of the view Names.
  *
- * Each target is a path from the console's directory, so they can do only what a holder of its capability could. The
- * text of a capability leaves the server only as the result of `narrow`, which is therefore a change.
+ * Each target is a path from the console's directory, so the operations have only the rights of that directory's
+ * capability. The text of a capability leaves the server only as the result of `narrow`, which therefore counts as a
+ * change.
  */
 import { hiddenFields } from '../../admin/hiding.ts'
 import { usageError } from '../../admin/errors.ts'
@@ -90,7 +91,7 @@ export function namesOperations({ system, capability: top }: ConsoleContext) {
       for (const each of await at(given)) await system.revoke(each, { branch })
     }),
 
-    /** @param version - that of the row which the person saw. */
+    /** @param version - the version of the row that the user saw. */
     revokeAll: change(objectOf({ path, version: wholeNumber() }), async (input) => {
       if ((await at(input.path)).some((each) => isSameObject(each, top)))
         throw usageError(

@@ -1,4 +1,4 @@
-/** The operations of the view System: one look at hosts, members and departures, and the ways to end a member. */
+/** The operations of the view System: an overview of hosts, members and departures, and the ways to end a member. */
 import process from 'node:process'
 import { commandTag, membersOf } from '../../admin/members.ts'
 import type { Problem } from '../../admin/problems/problem.ts'
@@ -23,7 +23,7 @@ import { type Departure, Departures } from './departures.ts'
 import { type Holding, readHoldings } from './holdings.ts'
 
 const problemsSentMax = 200
-/** Pages that ask within this time share one look. After a slow one they share it for longer. */
+/** Pages that ask within this time share one survey of problems. A slow survey is shared for longer. */
 const sharedMsMin = 1_000
 const sharedMsPerMs = 4
 const sharedMsMax = 5_000
@@ -47,15 +47,15 @@ export interface Overview {
   /** Whether members hold more than was counted. */
   readonly isCut: boolean
   readonly departures: readonly Departure[]
-  /** The engine did not answer, so all but the members' own figures are from an earlier look. */
+  /** The engine did not answer, so all but the members' own figures are from an earlier overview. */
   readonly isEngineAway: boolean
 }
 
-/** The process id keeps a confirmation that stood open from hitting a successor of the same name. */
+/** With the process id, a dialog that was left open cannot hit a later member of the same name. */
 const target = { name: text(256), pid: wholeNumber() }
 const answerMsMax = 1_500
 const engineMsMax = 2_000
-/** Pages that ask within this time share one look. */
+/** Pages that ask within this time share one overview. */
 const pollMs = 400
 
 type Stored = Pick<Overview, 'hosts' | 'isCut' | 'departures'> & { readonly holdings: readonly Holding[] }
@@ -88,9 +88,10 @@ export function systemOperations(context: ConsoleContext) {
     }
   }
 
-  /** While the engine is away, the members still answer. */
+  /** Waits only briefly for the engine, since the members still answer while it is unavailable. */
   async function isEngineRead(): Promise<boolean> {
-    const read = (reading ??= readEngine())
+    reading ??= readEngine()
+    const read = reading
     return (await settlesWithin(system.clock, engineMsMax, read)) && (await read)
   }
 
@@ -172,7 +173,7 @@ async function signalMember(system: System, wanted: Target & { readonly signal: 
   await killElsewhere(system, entry)
 }
 
-/** Asks a neighbour if there is one, because a member that must be killed may not answer. */
+/** Asks another member on the victim's host if there is one, because a member that must be killed may not answer. */
 async function killElsewhere(system: System, victim: MemberEntry): Promise<void> {
   const isNeighbour = ({ host, user, state, address }: MemberEntry): boolean =>
     host === victim.host && user === victim.user && state === 'live' && address !== victim.address
@@ -210,5 +211,10 @@ function problemOperations({ system, signal }: ConsoleContext) {
     }
   }
 
-  return { problems: query(objectOf({}), () => (looking ??= look())) }
+  return {
+    problems: query(objectOf({}), () => {
+      looking ??= look()
+      return looking
+    }),
+  }
 }

@@ -1,8 +1,8 @@
 /**
  * One wait-for graph, made from the reports of members and of threads, and the part of it that a page shows.
  *
- * A member does not tell which of its tasks holds a thing, so all its tasks are one party. So is the main thread of its
- * process, which connects the waits of members with those of threads.
+ * A member does not report which of its tasks holds a thing, so all its tasks are one party. The main thread of its
+ * process belongs to the same party, which connects the waits of members with the waits of threads.
  */
 import { awaitedMembers } from '../../admin/member-waits.ts'
 import { isSuspected } from '../../services/members/wait-operations.ts'
@@ -58,7 +58,7 @@ export interface ShownWaits extends WaitGraph {
 
 export const waitsShownMax = 200
 export const deadlocksShownMax = 10
-/** A busy system has thousands of shorter waits, which would be others at each look. */
+/** A busy system has thousands of shorter waits, and they would be different ones at each poll. */
 const waitShownMsMin = 1_000
 const holdersShownMax = 8
 const textCharactersMax = 300
@@ -86,7 +86,7 @@ export function graphOfMembers({ waits, cycles }: WaitsReport): WaitGraph {
   }
 }
 
-/** @param member - the one whose process this is (`isOwn`), or that started it. */
+/** @param member - the member that runs in this process (`isOwn`), or that started the process. */
 export function graphOfThreads({ pid, threads, deadlocks }: ThreadsReport, member: string, isOwn: boolean): WaitGraph {
   const byName = new Map(threads.map((thread) => [holderName(thread), thread]))
   const byEnd = new Map(threads.map((thread) => [`the end of ${joinedName(thread)}`, holderName(thread)]))
@@ -144,8 +144,11 @@ export function shownWaits(graphs: readonly WaitGraph[], selected: string | unde
   const waits = Map.groupBy(lasting, ({ key }) => key)
   // A cycle may have closed after its members had listed their waits, or have been cut from a long list.
   for (const [key, wait] of marks) if (!waits.has(key)) waits.set(key, [{ ...wait, forMs: undefined }])
-  const rankOf = ({ deadlock, party, on }: Wait): number =>
-    [deadlock !== undefined, [party, ...on].some(isSelected), on.length > 0, true].indexOf(true)
+  const rankOf = ({ deadlock, party, on }: Wait): number => {
+    if (deadlock !== undefined) return 0
+    if (isSelected(party) || on.some(isSelected)) return 1
+    return on.length > 0 ? 2 : 3
+  }
   const ranked = [...waits]
     .map(([key, equal]) => merged(equal, marks.get(key)))
     .map((wait) => ({ wait, rank: rankOf(wait) }))
@@ -180,7 +183,7 @@ function merged(equal: readonly Wait[], mark: Wait | undefined): Wait {
   return { ...longest, on, count: equal.length, ...(mark?.deadlock !== undefined && { deadlock: mark.deadlock }) }
 }
 
-/** A search may find the same cycle from any of its parties, but its sentence must not change. */
+/** Rotates a cycle to a fixed start. A search may find it from any of its parties, but its text must not change. */
 function fromFirstParty({ certainty, cycle }: Deadlock): Deadlock {
   const keys = cycle.map(keyOf)
   const first = keys.indexOf(keys.toSorted()[0] ?? '')

@@ -74,7 +74,7 @@ export async function changeWithProgress(
   return { ...outcome, continues: true }
 }
 
-/** Those of the last hour that have not finished, and the latest that has. */
+/** The unfinished changes of the last hour, and the latest finished change. */
 export async function recentChanges(engine: Engine): Promise<(ChangeProgress & { readonly id: string })[]> {
   const all = (await storedChanges(engine)).filter(({ atMs }) => Date.now() - atMs <= keptMs)
   for (const each of all)

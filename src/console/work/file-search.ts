@@ -15,12 +15,15 @@ const rowsPerFolderMax = 5_000
 const walkMsMax = 3_000
 const statMsMax = 2_000
 
-/** Resolves to their paths. For a path, it lists only the names in that folder that begin like the last one. */
+/**
+ * Resolves to the paths of the matching files. If `text` is a path, only its folder is searched, with its last name as
+ * a prefix.
+ */
 export async function findFiles(context: ConsoleContext, text: string, asked: AbortSignal): Promise<Scanned<string>> {
   const signal = AbortSignal.any([asked, AbortSignal.timeout(walkMsMax)])
   const candidates = new Map<string, Capability>()
   const isCut = await walk(context, text, signal, candidates)
-  // Only its server can tell a file from the other objects that have names, and that may be away.
+  // Only an object's server knows whether it is a file, and that server may be unavailable.
   const late = delay(statMsMax, { kind: 'late' } as const, { ref: false })
   const stats = await Promise.all(
     Array.from(candidates.values(), (each) =>
@@ -57,8 +60,10 @@ async function walk(
     try {
       const prefix = isPath(text) && lastName(text) !== '' && { prefix: lastName(rowPathOf(text)) }
       for await (const row of directory.list(rowPathOf(folder), { capabilities: true, signal, ...prefix })) {
-        if (++rows > rowsMax || candidates.size === rowsPerPage) return true
-        if (++rowsOfFolder > rowsPerFolderMax) break
+        rows++
+        if (rows > rowsMax || candidates.size === rowsPerPage) return true
+        rowsOfFolder++
+        if (rowsOfFolder > rowsPerFolderMax) break
         const name = fileNameOf(row.name)
         const path = pathWithin(folder, name)
         const capability = row.capabilities?.[0]

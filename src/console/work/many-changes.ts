@@ -1,4 +1,4 @@
-/** Changes all that match a filter. One that fails does not keep the others from being changed. */
+/** Applies one change to many items. A failure of one item does not stop the others. */
 import { messageOf } from '../../base/thrown.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
 import type { UnchangedRun } from '../../services/durable/types.ts'
@@ -13,12 +13,12 @@ export type ChangeAnswer = true | string | Unchanged
 
 export interface Outcome {
   changed: number
-  /** Those that were gone, or whose state did not allow it. */
+  /** Items that no longer existed, or whose state did not allow the change. */
   unchanged: number
   failed: number
-  /** Those that a retry has not tried, because they were cancelled or forked. */
+  /** Runs that a retry has skipped, because they were cancelled or forked. */
   leftOut?: number
-  /** Counts the unchanged ones and those left out by their reason. */
+  /** Counts the items in `unchanged` and `leftOut` by reason. */
   reasons?: Partial<Record<Reason, number>>
   firstError?: string
   /** Set if the change has not ended yet. */
@@ -47,9 +47,13 @@ export async function changeMany<Item>(
     signal.throwIfAborted()
     const some = items.slice(start, start + changesAtOnce)
     for (const result of await Promise.allSettled(some.map(async (item) => await change(item)))) {
-      if (result.status === 'fulfilled') countAnswer(outcome, result.value)
-      else if (++outcome.failed === items.length) throw result.reason
-      else outcome.firstError ??= messageOf(result.reason)
+      if (result.status === 'fulfilled') {
+        countAnswer(outcome, result.value)
+        continue
+      }
+      outcome.failed++
+      if (outcome.failed === items.length) throw result.reason
+      outcome.firstError ??= messageOf(result.reason)
     }
   }
   return outcome

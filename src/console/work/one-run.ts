@@ -31,7 +31,7 @@ const pagesPerTurn = 16
 
 const runInput = objectOf({
   key: idText,
-  /** Without it, the last steps. */
+  /** The page of steps. Default: the last page. */
   page: optional(wholeNumber()),
   name: optional(idText),
   hasFailed: optional(truth()),
@@ -129,10 +129,12 @@ class Timelines {
     this.#engine = engine
   }
 
-  /** Reads take turns, as a timeline demands. */
+  /** Serialises the reads, since a `Timeline` allows only one at a time. */
   read(key: string, choice: StepChoice, signal: AbortSignal): Promise<[StoredRun, TimelinePage]> {
     const read = (): Promise<[StoredRun, TimelinePage]> => this.#read(key, choice, signal)
-    return (this.#lastRead = this.#lastRead.then(read, read))
+    const result = this.#lastRead.then(read, read)
+    this.#lastRead = result
+    return result
   }
 
   async #read(key: string, choice: StepChoice, signal: AbortSignal): Promise<[StoredRun, TimelinePage]> {
@@ -144,7 +146,10 @@ class Timelines {
     clearTimeout(this.#idle)
     this.#idle = setTimeout(() => this.#kept.clear(), idleMs).unref()
     let pages = 0
-    const pause = async (): Promise<unknown> => ++pages % pagesPerTurn === 0 && (await nextTurn(undefined, { signal }))
+    const pause = async (): Promise<void> => {
+      pages++
+      if (pages % pagesPerTurn === 0) await nextTurn(undefined, { signal })
+    }
     return [run, await timeline.read(run, choice, pause)]
   }
 }

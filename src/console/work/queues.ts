@@ -6,7 +6,7 @@ import { type ConsoleContext, query } from '../operation.ts'
 import { described, pageOf, type Scanned } from './listing.ts'
 import { listInput, type Named, pathInput, type ResourceFinder } from './resources.ts'
 
-/** For each state, shared by the queues of a page. */
+/** The most jobs that are counted in each state. The queues of a page share this limit. */
 const jobsCountedMax = 10_000
 
 export function queueOperations(context: ConsoleContext, resources: ResourceFinder) {

@@ -11,7 +11,7 @@ export const actionFields = {
   action: oneOf('retry', 'cancel', 'send', 'fork', 'runNow'),
   force: optional(truth()),
   skipUnasked: optional(truth()),
-  /** Of the message, or of the step at which the fork begins. */
+  /** The name of the message, or of the step at which the fork begins. */
   name: optional(text(256)),
   /** The value of the message. An empty text sends none. */
   json: optional(text(32_768)),

@@ -76,7 +76,9 @@ export class RunIndex {
     return [...this.#cutStates]
   }
 
-  /** Whether so many runs have left a state that was cut, that those which were dropped should take their place. */
+  /**
+   * Whether a state whose older runs were dropped is now less than half full, so that the runs should be read again.
+   */
   get isDepleted(): boolean {
     return this.cutStates.some((state) => (this.#runs.get(state)?.size ?? 0) < this.#runsMax / 2)
   }
@@ -144,8 +146,8 @@ export class RunIndex {
   /** The jobs of a segment that was unpacked have rows of their own, and stay. */
   #onDeleted(key: string): void {
     this.#remove(key)
-    for (const job of (isSegmentKey(key) && drawnKeysOf(key)) || [])
-      if (this.get(job)?.segment === key) this.#remove(job)
+    if (!isSegmentKey(key)) return
+    for (const job of drawnKeysOf(key) ?? []) if (this.get(job)?.segment === key) this.#remove(job)
   }
 
   /** Returns the number of runs in the rows. */

@@ -24,7 +24,7 @@ const actions = ['retry', 'cancel', 'send', 'fork', 'runNow'] as const
 const idleMs = 15_000
 const firstAnswerMs = 100
 const rereadMsMin = 30_000
-/** Typing leaves a search behind for each letter. */
+/** Typing starts a search for each letter, so an unfinished search is dropped after this time without a request. */
 const searchIdleMs = 4_000
 const indexesMax = 16
 const keysMax = 200
@@ -41,7 +41,7 @@ const filterSchema = objectOf({
   functionName: optional(idText),
   tag: optional(idText),
   member: optional(idText),
-  /** Its id or its path. */
+  /** The queue's id or path. */
   queue: optional(idText),
   release: optional(idText),
   awaits: optional(idText),
@@ -57,7 +57,7 @@ export type RunFilter = NonNullable<(typeof filterSchema)['~standard']['types']>
 
 interface Match extends IndexedRun {
   readonly problem: string | undefined
-  /** The problem is that of a child, so changes of all stuck runs leave this one alone. */
+  /** The problem belongs to a child, so a change of all stuck runs skips this run. */
   readonly isHeldUp?: boolean
   /** Why a bulk retry would leave it out, as far as the indexes tell. The retry itself checks the stored rows too. */
   readonly exclusions?: readonly Exclusion[]
@@ -138,7 +138,10 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
       },
     ),
 
-    /** `count` and `revision` are those of the list that the user has confirmed: later runs are left alone. A cut list has no count. */
+    /**
+     * `count` and `revision` come from the list that the user has confirmed, so that later runs are left alone. A
+     * truncated list has no count.
+     */
     workChangeRuns: change(
       objectOf({
         filter: filterSchema,
@@ -176,7 +179,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
 /** Owns the index of all runs and those of filters. Each exists only while pages ask for it. */
 export class RunFinder {
   readonly #context: ConsoleContext
-  /** By their criteria, the least recently used first. */
+  /** The indexes by their criteria, the least recently used first. */
   readonly #indexes = new Map<string, { readonly index: RunIndex; readonly sinceMs: number; idle?: NodeJS.Timeout }>()
 
   constructor(context: ConsoleContext) {
@@ -186,7 +189,7 @@ export class RunFinder {
     })
   }
 
-  /** Waits at most `waitMsMax` for it to have read all runs. */
+  /** Returns the index for the criteria, after waiting at most `waitMsMax` for it to read all runs. */
   async index(waitMsMax: number, criteria?: Criteria): Promise<RunIndex> {
     const endMs = performance.now() + waitMsMax
     for (;;) {
@@ -240,7 +243,10 @@ export class RunFinder {
     return { ...others, queueId: named?.queueId ?? queue, hidden: hiddenFields() }
   }
 
-  /** @param whole - has the children that hold up a match, and knows more of the members that have worked on it. */
+  /**
+   * @param whole - the index of all runs. It has the children that block a match, and knows more of the members that
+   * have worked on it.
+   */
   async #matches(index: RunIndex, whole: RunIndex, { member, pattern }: RunFilter): Promise<Match[]> {
     const problems = new Map<string, string | undefined>()
     const all = new Map<string, Match>()
@@ -341,8 +347,10 @@ function exclusionOf(run: Match, unless: readonly Exclusion[]): Exclusion | unde
 async function refusedOf(engine: Engine): Promise<string[]> {
   const texts: string[] = []
   if (engine.staging === undefined) return texts
-  for await (const { subject, code } of refusedWrites(engine))
-    if (texts.push(`${subject} [${code}]`) === refusedShownMax) break
+  for await (const { subject, code } of refusedWrites(engine)) {
+    texts.push(`${subject} [${code}]`)
+    if (texts.length === refusedShownMax) break
+  }
   return texts
 }
 

@@ -25,7 +25,7 @@ export interface Found {
   readonly kind: 'run' | 'member' | 'file' | 'function' | 'tag' | 'error' | KindWithPage
   /** For an error, the pattern of its group. */
   readonly id: string
-  /** The runs of a function, a tag or an error, as far as the console keeps them. */
+  /** The number of runs with this function, tag or error, among the runs that the console has indexed. */
   readonly count?: number
 }
 
@@ -41,7 +41,7 @@ export interface Finders {
   readonly runs: RunFinder
 }
 
-/** Whole matches hide those that only begin with the text. Links lead here, so a run's key costs no wider search. */
+/** Exact matches hide prefix matches. Links to runs lead here too, so an exact key returns without a wider search. */
 export async function search(
   context: ConsoleContext,
   { resources, runs }: Finders,
@@ -92,7 +92,7 @@ export async function search(
     .map(({ pattern, count }) => ({ kind: 'error', id: pattern, count }) as const)
   const isIndexCut = index.progress !== undefined || index.cutStates.length > 0
   const isPartial = whole.length === 0
-  // The index of all runs keeps only the newest. That of a text keeps its matches, however old they are.
+  // The index of all runs keeps only the newest. An index for the text also finds older matches.
   const needsScan = isPartial && isIndexCut && mayBeKey && text !== ''
   const keyIndex = needsScan ? await runs.index(indexWaitMsMax, { text, hidden: hiddenFields() }) : index
   const containing = runsContaining(keyIndex, text).filter(({ id }) => !keys.includes(id))

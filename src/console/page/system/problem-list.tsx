@@ -7,7 +7,7 @@ import type { Answer, ResultOf } from '../api.ts'
 import { counted, duration, language, number, time, words } from '../language.ts'
 import { Answered, Badge, Copyable, Link, Text } from '../parts.tsx'
 
-/** The shell asks, since the menu counts them on every view. */
+/** The page's shell fetches the problems, since the menu shows their count in every view. */
 export const problems = signal<Answer<ResultOf<'problems'>>>({})
 
 const t = words(
@@ -231,7 +231,8 @@ export function ProblemList(): JSX.Element {
 function Shown({ problem, nowMs }: { readonly problem: Problem; readonly nowMs: number }): JSX.Element {
   const { kind, severity, sinceMs, why, commands, example } = problem
   const [summary = problem.summary, next] = language === 'es' ? spanish[kind](problem) : []
-  const [tone, place] = [severity === 'error' ? 'bad' : 'warning', placeOf(problem)] as const
+  const tone = severity === 'error' ? 'bad' : 'warning'
+  const place = placeOf(problem)
   const agoMs = Math.max(1_000, nowMs - (sinceMs ?? 0))
   return (
     <article class={`problem ${tone}`}>

@@ -1,4 +1,4 @@
-/** Failed runs by their error, each group with its changes. */
+/** Failed runs grouped by their error, with buttons that retry or fork each group. */
 import type { JSX } from 'preact'
 import type { RunAction } from '../../work/run-actions.ts'
 import type { RunFilter } from '../../work/runs.ts'
@@ -28,13 +28,13 @@ const t = words(
   },
 )
 
-/** Above a list of runs in all states. */
+/** The number of groups shown unless the list is filtered by the state `failed`. */
 const previewMax = 3
 
 export function FailureGroups(props: {
   readonly runs: ResultOf<'workRuns'>
   readonly filter: RunFilter
-  /** False while the list is that of another filter, or incomplete. */
+  /** False while the list is incomplete, or still shows the result of another filter. */
   readonly mayChange: boolean
 }): JSX.Element | undefined {
   const { runs, filter, mayChange } = props
@@ -43,7 +43,9 @@ export function FailureGroups(props: {
   if (groups.length === 0) return undefined
   const button = (of: RunAction, pattern: string, count: number, leftOut = 0): JSX.Element => (
     <ActionButton
-      {...{ of, count, isCut }}
+      of={of}
+      count={count}
+      isCut={isCut}
       subject={pattern}
       run={async (action) => {
         const chosen = {

@@ -25,7 +25,10 @@ const t = words(
   },
 )
 
-/** What the counts of this list include, so that a change applies to the runs that its button has counted. */
+/**
+ * The kinds of runs that this list's counts include. A change passes them on, so that it applies to the runs that its
+ * button has counted.
+ */
 export function includedIn({ unless }: Runs): Exclusion[] | undefined {
   const included = (['cancelled', 'forked'] as const).filter((each) => !unless.includes(each))
   return included.length === 0 ? undefined : included

@@ -79,7 +79,7 @@ export function actionTitle(action: Action, count: number | undefined): string {
 export function ActionButton(props: {
   /** Its `name` and `occurrence` are suggestions, unless one run is forked. */
   readonly of: RunAction
-  /** Set for a selection. */
+  /** The number of selected runs. Unset on the button of a single run. */
   readonly count?: number
   /** More runs may match than were counted. */
   readonly isCut?: boolean
@@ -93,7 +93,7 @@ export function ActionButton(props: {
   const { action } = props.of
   const text =
     count === undefined ? t.one[action] : t.many[action](t.runs(count) + (props.isCut === true ? t.orMore : ''))
-  // The dialog keeps the fields and the function of one rendering, so they share this draft whatever is drawn later.
+  // The dialog keeps the fields and the `run` callback of the render that opened it, so both use the same draft.
   const draft = { ...props.of }
   const says = (
     <>

@@ -170,7 +170,7 @@ function RunValues({ run }: { readonly run: Run }): JSX.Element {
   return (
     <div class="work-values">
       {values.map(
-        ([title, text, part]) => text && <JsonValue key={title} {...{ title, text }} source={{ key, part }} />,
+        ([title, text, part]) => text && <JsonValue key={title} title={title} text={text} source={{ key, part }} />,
       )}
       {error !== undefined && <JsonValue title={t.error} text={error} source={{ key, part: 'error' }} isError />}
     </div>

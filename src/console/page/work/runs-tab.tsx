@@ -17,7 +17,7 @@ type Runs = ResultOf<'workRuns'>
 type Run = Runs['rows'][number]
 
 interface Ticks {
-  /** By key, each as it was last listed. */
+  /** The ticked runs by key, each as it was last listed. */
   readonly runs: ReadonlyMap<string, Run>
   set(runs: readonly Run[], isTicked: boolean): void
 }
@@ -104,7 +104,7 @@ const t = {
 
 const states = Object.keys(tones) as ShownState[]
 const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow']
-/** As many as the server takes in one request. */
+/** The most runs that the server accepts in one request. */
 const ticksMax = 200
 const hourMs = 3_600_000
 const example = "await system.import('./orders.ts').fulfil.with({ key: 'order-42' }).start(42)"
@@ -178,18 +178,18 @@ export function RunsTab(): JSX.Element {
               {runs.changes.map((each) => (
                 <Progress key={each.id} of={each} />
               ))}
-              <FailureGroups {...{ runs, filter, mayChange }} />
+              <FailureGroups runs={runs} filter={filter} mayChange={mayChange} />
               {runs.total > 0 && (
                 <div class="tools">
                   <Button onClick={() => ticks.set(runs.rows, true)}>{t.tickPage}</Button>
                   {ticks.runs.size > 0 ? (
-                    <ChangeTicked {...{ ticks, runs }} />
+                    <ChangeTicked ticks={ticks} runs={runs} />
                   ) : (
-                    mayChange && <ChangeAll {...{ filter, runs }} />
+                    mayChange && <ChangeAll filter={filter} runs={runs} />
                   )}
                 </div>
               )}
-              <IncludeChoice {...{ runs, include }} onChange={setInclude} />
+              <IncludeChoice runs={runs} include={include} onChange={setInclude} />
               {(['large', 'unreadable'] as const)
                 .filter((kind) => runs.skipped[kind] > 0)
                 .map((kind) => (
@@ -216,7 +216,7 @@ export function RunsTab(): JSX.Element {
   )
 }
 
-/** The address has the instant, so a link means the same runs in every zone. */
+/** The URL stores an absolute time, so a link selects the same runs in every time zone. */
 function TimeFilter({ name, title }: { readonly name: string; readonly title: string }): JSX.Element {
   const field = useRef<HTMLInputElement>(null)
   const atMs = pageNumber(name) ?? Number.NaN
@@ -284,7 +284,7 @@ function StateCounts(props: {
   )
 }
 
-/** The choice goes when the filter changes, since it was made for other runs. */
+/** The kinds of runs that the user includes in a bulk retry. The choice is reset when the filter changes. */
 function useInclude(filter: string): [Exclusion[], (include: Exclusion[]) => void] {
   const [state, setState] = useState({ filter, include: [] as Exclusion[] })
   if (state.filter !== filter) Object.assign(state, { filter, include: [] })
@@ -343,7 +343,7 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
   )
 }
 
-/** Like the command line, it needs a filter. */
+/** The buttons that change all matching runs. As on the command line, that needs a filter. */
 function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs: Runs }): JSX.Element | undefined {
   if (!Object.values(filter).some(Boolean)) return undefined
   const button = (action: Action, count: number): JSX.Element => (

@@ -116,7 +116,7 @@ export function tabAt(kind: Kind, others: Parameters = {}): Parameters {
   return { ...noFilter, ...wholeRun, kind, ...others }
 }
 
-/** The address of a run, above the list as it is. */
+/** The address that opens a run above the list, and keeps the list's filters. */
 export function runAt(key: string): Parameters {
   return { ...wholeRun, kind: 'runs', id: key }
 }
@@ -180,7 +180,7 @@ export function Filter(props: { readonly kind: Kind; readonly name?: string; rea
 interface ListProps<Row> {
   readonly label: string
   readonly columns: readonly Column<NoInfer<Row>>[]
-  /** The text for an empty list, filtered or not. */
+  /** The text and the example for an empty list without a filter. */
   readonly empty: readonly [text: string, command: string]
   readonly isByMember?: boolean
   readonly cutText?: string
@@ -197,7 +197,8 @@ export function List<Row>(
     <>
       {page.total > 0 ? (
         <Table
-          {...{ label, columns }}
+          label={label}
+          columns={columns}
           rows={page.rows}
           keyOf={(row) => props.keyOf(row)}
           isSelected={(row) => props.idOf(row) === parameter('id')}
@@ -280,7 +281,7 @@ export function Details<Result>(props: {
   const { result, failure } = useSteady(props.answer, id)
   const heading = useRef<HTMLHeadingElement>(null)
   const isShown = result !== undefined && result !== null
-  // The link that opened it may be far down the list.
+  // Move the focus to the card, since the link that opened it may be far down the list.
   useLayoutEffect(() => {
     if (isShown && document.activeElement?.matches('main input') !== true) heading.current?.focus()
   }, [id, isShown])
@@ -318,8 +319,9 @@ export function PauseButton(props: {
 }): JSX.Element {
   const { kind, of } = props
   const action = of.isPaused ? 'resume' : 'pause'
-  const run = async (): Promise<void> =>
-    void (await ask('workPause', { kind, id: of.id, path: of.path, isPaused: !of.isPaused }))
+  const run = async (): Promise<void> => {
+    await ask('workPause', { kind, id: of.id, path: of.path, isPaused: !of.isPaused })
+  }
   return (
     <ChangeButton title={`${t[action]} ${of.path}`} says={t[kind][action]} run={run}>
       {t[action]}
@@ -327,7 +329,7 @@ export function PauseButton(props: {
   )
 }
 
-/** For all that match the filter, on all pages. */
+/** Pauses or resumes all queues or schedules that match the filter, on all pages. */
 export function PauseAll(props: {
   readonly kind: 'queue' | 'schedule'
   readonly count: number | undefined

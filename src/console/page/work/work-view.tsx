@@ -105,7 +105,7 @@ const searchPauseMs = 10_000
 /** The server gives up a search of runs that no page asks about. */
 const unfinishedSearchPauseMs = 1_000
 const countsPauseMs = 3_000
-/** What other views show. */
+/** The kinds of matches that belong to another view, with that view. */
 const viewOf: Readonly<Partial<Record<Found['kind'], string>>> = { service: 'services', file: 'files' }
 const tabs: Readonly<Record<Kind, FunctionComponent>> = {
   runs: RunsTab,
@@ -150,11 +150,16 @@ export function WorkView(): JSX.Element {
   )
 }
 
-/** A single match is opened at once, unless another view has it: its selection could then never come to this one. */
+/**
+ * A single match is opened at once, unless it belongs to another view. Otherwise a user with that id selected could
+ * never switch to this view.
+ */
 function Matches({ text, found }: { readonly text: string; readonly found: ResultOf<'workSearch'> }): JSX.Element {
   const { rows, isCut, skipped = [] } = found
   const only = rows.length === 1 && !isCut ? rows[0] : undefined
-  useLayoutEffect(() => void (only !== undefined && !(only.kind in viewOf) && adjust(addressFor(only, text))), [only])
+  useLayoutEffect(() => {
+    if (only !== undefined && !(only.kind in viewOf)) adjust(addressFor(only, text))
+  }, [only])
   return (
     <>
       {isCut && <p class="notice">{skipped.map((each) => t.skipped[each]).join(' ')}</p>}
