@@ -173,7 +173,9 @@ export class VirtualEngine implements Engine {
         return state === 'made'
       },
       suspend,
-      resume: () => void (state === 'suspended' && (state = 'standing')),
+      resume: () => {
+        if (state === 'suspended') state = 'standing'
+      },
       cancel: () => {
         this.#standing.delete(make)
         return suspend()

@@ -75,7 +75,10 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
   readonly #counts: WorldCounts
   readonly #options: MachineWorldOptions<State, Message, Timer, Call, Outcome, Persisted>
   readonly #agenda: Agenda
-  /** Messages that were lost as they were sent. Their events follow that of the step. */
+  /**
+   * The trace events of messages that were lost when they were sent. They are emitted after the event of the sending
+   * step.
+   */
   readonly #sendLosses: TraceEvent[] = []
   readonly #digest = new Digest()
   readonly #network: NetworkConditions
@@ -271,7 +274,8 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
         sinceMs = entry.atMs
         events = 0
       }
-      if (++events > eventsPerMsMax) throw new BrokenInvariant(`the world is in an endless loop at ${sinceMs} ms`)
+      events++
+      if (events > eventsPerMsMax) throw new BrokenInvariant(`the world is in an endless loop at ${sinceMs} ms`)
       host.nowMs = entry.atMs
       entry.run()
     }
@@ -321,8 +325,9 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
           this.start(member.name)
         return
       case 'pause':
-        if (isOn) return this.pause(self)
-        return this.#active.last('pause', member.name) === undefined ? this.resume(self) : undefined
+        if (isOn) this.pause(self)
+        else if (this.#active.last('pause', member.name) === undefined) this.resume(self)
+        return
       case 'slow':
         member.slowMs = this.#active.last('slow', member.name)?.eventMs ?? 0
         return

@@ -350,7 +350,9 @@ export class Flow {
   readonly #pump = (): void => {
     this.#isPumpDue = false
     if (this.isEmpty) return
-    for (let next = this.#backlog.first; next !== undefined && this.#fits(next); next = this.#backlog.first) {
+    for (;;) {
+      const next = this.#backlog.first
+      if (next === undefined || !this.#fits(next)) break
       this.#backlog.shift()
       this.#backlogBytes -= sizeOf(next)
       this.#transmit(next)

@@ -44,7 +44,7 @@ export function planOf(scenario: Scenario, seed: number, options: PlanOptions = 
   if (scenario.layout === undefined && (hosts ?? sites) !== undefined)
     throw new CardumenError('option-invalid', `"${scenario.name}" runs a protocol alone, so it has no hosts or sites.`)
   const sizes = { members, ...(hosts !== undefined && { hosts }), ...(sites !== undefined && { sites }) }
-  // A scenario with hosts of its own has chosen among their faults.
+  // A scenario that defines its own hosts already lists the host faults that it allows.
   const gainsHosts = hosts !== undefined && scenario.layout?.hosts === undefined
   const kinds = gainsHosts ? withHostKinds(scenario.faultKinds) : scenario.faultKinds
   const bounds = { names, places: layoutOf(scenario, sizes).places, kinds }
