@@ -17,7 +17,7 @@ const ratedQueue = '/queues/tenants'
 const ratePerGroup = { calls: 1, perMs: 80_000 }
 const finishMsMax = 120_000
 const settleMs = 15_000
-/** Between a claim and the beginning of its job, when nothing fails. */
+/** The longest time between a claim and the beginning of its job, when nothing fails. */
 const latencyMsMax = 2_000
 const pollMs = 300
 
@@ -36,7 +36,7 @@ class ControlsRun extends SystemRun {
   }
   readonly #taken = new Set<number>()
   readonly #synced = new Set<string>()
-  /** By the keys of their runs. */
+  /** The token of each run, by the run's key. */
   readonly #tokens = new Map<string, string>()
   readonly #notedAtMs: number[] = []
   #next = 0
@@ -52,7 +52,10 @@ class ControlsRun extends SystemRun {
     if (world.random.below(2) === 0)
       clients.push(world.sleep(2_000).then(() => this.interruptEngine(world.names, 2_000)))
     const uses = [() => this.#sendBurst(), () => this.#answerTwice(), () => this.#triggerBurst()]
-    await this.runClients({ perMember: 1, gapMsMax: 2_000 }, async () => void clients.push(this.pick(uses)()))
+    await this.runClients({ perMember: 1, gapMsMax: 2_000 }, async () => {
+      const use = this.pick(uses)
+      clients.push(use())
+    })
     await world.calm()
     await this.#within('progress', 'a client is still busy', Promise.all(clients), 2)
     if (!this.#isGivenUp) await this.#replaceWorker()
@@ -126,11 +129,11 @@ class ControlsRun extends SystemRun {
     this.count('triggers')
   }
 
-  /** A new worker reads the recent starts by its own wall clock. */
+  /** Skipped under clock faults, since a new worker judges the recent starts by its own wall clock. */
   async #replaceWorker(): Promise<void> {
     const { world } = this
     if (world.names.length < 2 || world.faults.some(({ kind }) => kind.startsWith('clock-'))) return
-    // Leases that faults have weakened end now or never.
+    // Waits out the leases whose renewals were delayed by faults. A lease that survives this wait stays alive.
     await world.sleep(settleMs)
     await world.calm()
     for (const key of ['first', 'second'])

@@ -1,9 +1,9 @@
 /**
  * The scenario `deployments`: members are replaced one by one with other releases, newer and older, under load and faults.
  *
- * A release has one of four shapes of code. `audited` fits the journals of all but `checked`, and `checked` its own. So
- * once both have been deployed, every run must have ended, without any retry. The pinned `contract` fits no other release
- * than its own, which is usually gone when it wakes.
+ * A release has one of four shapes of code. The shape `audited` can replay the journals of every shape but `checked`,
+ * and `checked` can replay its own. So once both have been deployed, every run must have ended, without any retry. A
+ * run of the pinned `contract` must stay on its first release, which is usually gone when the run wakes.
  */
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -29,7 +29,7 @@ interface Shop {
 
 const url = 'file:///simulated/shop.ts'
 const periodMs = 2_000
-/** Leases that faults have weakened end within this time, or never. */
+/** A lease whose renewals were delayed by faults ends within this time, or stays alive. */
 const settleMs = 15_000
 /** A member that has not closed by then is killed. */
 const graceMs = 500
@@ -44,9 +44,9 @@ export const deploymentsScenario = scenarioFactory(() => DeploymentsRun, {
 
 class DeploymentsRun extends SystemRun {
   protected override readonly runnable = { modules: { 'shop.ts': (thread: ModuleSurroundings) => this.#shop(thread) } }
-  /** By the number of the release. */
+  /** The shape of each release, by the release's number. */
   readonly #shapes: Shape[] = ['plain']
-  /** By member, the release of its next life, and that of its current one. */
+  /** By member: the release of its next life (`#wanted`), and of its current life (`#running`). */
   readonly #wanted = new Map<string, number>()
   readonly #running = new Map<string, number>()
   readonly #keys: string[] = []

@@ -29,7 +29,7 @@ const retryDelayMs = 300
 const takeOverMsMax = 15_000
 /** After the last fault, every run ends within this time. */
 const finishMsMax = 90_000
-/** The sleeps and backoffs of one run. */
+/** The most sleeps and backoffs in one run. */
 const waitsMax = 3
 /** Other runs that are under way when the director removes an owner. */
 const bystanders = 12
@@ -70,9 +70,11 @@ class DurableRun extends SystemRun {
   protected async direct(): Promise<void> {
     const { world } = this
     const clients: Promise<void>[] = []
-    // Not with every seed, since such offers also rescue a run that the workers have overlooked.
+    // Only some seeds do this, since such offers would hide a run that the workers have overlooked.
     if (world.random.below(3) === 0) clients.push(world.on('m1', (system) => this.#offerToAll(system)).catch(tolerate))
-    await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => void clients.push(this.#use(this.#drawTask())))
+    await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => {
+      clients.push(this.#use(this.#drawTask()))
+    })
     await world.calm()
     if (await this.#expectEnd(clients)) await this.#removeOwner()
     for (const verdict of checkRuns(this.#sightings)) world.check(verdict)
@@ -89,7 +91,7 @@ class DurableRun extends SystemRun {
     return { work }
   }
 
-  /** Refers runs to all workers, whatever their state, which must be harmless. */
+  /** Offers the open runs to all workers, whatever the runs' state. That must be harmless. */
   async #offerToAll(system: System): Promise<void> {
     const { workers } = system.internals
     await workers.start()
@@ -157,7 +159,10 @@ class DurableRun extends SystemRun {
     this.count('cancelled')
   }
 
-  /** Takes the run from an owner that is still a member, so only the fence stops its writes. False if it was done. */
+  /**
+   * Takes the run from an owner that is still a member, so only the fence stops its writes. False if the run had
+   * already ended.
+   */
   async #endByForce(run: string): Promise<boolean> {
     if (!(await this.#insist(run, 'cancel', ({ runs }) => runs.get(run).cancel({ force: true })))) return false
     await this.world.sleep(2_000)
@@ -203,7 +208,7 @@ class DurableRun extends SystemRun {
   async #removeOwner(): Promise<void> {
     const { world } = this
     if (world.names.length < 2) return
-    // Leases that faults have weakened end now or never.
+    // Waits out the leases whose renewals were delayed by faults. A lease that survives this wait stays alive.
     await world.sleep(takeOverMsMax)
     await world.calm()
     await this.#start({ run: 'moved', parts: ['branches', 'race', 'endless'] })

@@ -1,6 +1,7 @@
 /**
- * The last round of the scenario `workers`. Workers with different slots and queues go through a backlog, and meet one
- * incident. The director knows which executions that may interrupt, so it judges limits, order, fairness and progress.
+ * The last round of the scenario `workers`. Workers with different slots and queues go through a backlog while one
+ * incident occurs. The director knows which executions the incident may interrupt, so it can check limits, order,
+ * fairness and progress.
  */
 import { defineWork } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
@@ -44,7 +45,7 @@ interface Worker {
   readonly slots: number
   readonly sources: readonly Source[]
   state: 'healthy' | 'frozen' | 'closing' | 'gone'
-  /** The last time at which it was full, or had a reason not to be. */
+  /** The last time at which the worker had no free slot, or no job to take. */
   busyAtMs: number
   /** From this time on, the others can claim the jobs that it had. */
   releasedAtMs: number
@@ -93,7 +94,7 @@ export class Fleet {
     await system.open(defineWork<Functions>('fleet')).work.with(options).start(job)
   }
 
-  /** The first two workers serve all queues, so that each queue outlives the loss of one. */
+  /** The first two workers serve all queues, so that each queue is still served after the loss of one worker. */
   async #serve(name: string, release: number): Promise<void> {
     const world = this.#world
     const only = world.names.indexOf(name) < 2 ? undefined : pick(world.random, ['open', 'narrow', 'grouped'] as const)
@@ -118,7 +119,7 @@ export class Fleet {
   async #cause(incident: Incident): Promise<void> {
     const world = this.#world
     await world.sleep(500 + world.random.below(2_000))
-    // These would take the slot of an interrupted job, if that kept only its place.
+    // These urgent jobs would take the slot of an interrupted job, if that job kept only its position in the queue.
     for (const group of ['g0', 'g1']) await world.on('m1', (system) => this.#add(system, 'grouped', group, 0))
     const victim = pick(world.random, this.#workers)
     switch (incident) {
@@ -199,7 +200,7 @@ export class Fleet {
     this.#world.expect(isInOrder, 'group-order', text)
   }
 
-  /** A worker may leave an interrupted job to another for a moment, but must not go on with later ones. */
+  /** A worker may leave an interrupted job to another worker for a moment, but must not keep starting later jobs. */
   #checkPlace(next: Execution): void {
     const releasedAtMs =
       this.#executions.findLast(({ number }) => number === next.number)?.worker.releasedAtMs ?? Infinity

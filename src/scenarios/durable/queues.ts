@@ -23,7 +23,7 @@ export const losses = ['process', 'machine', 'close', 'pause', 'outage'] as cons
 const outageMs = 120_000
 const settleMs = 15_000
 const finishMsMax = 120_000
-/** Between a claim and the beginning of its job, when nothing fails. */
+/** The longest time between a claim and the beginning of its job, when nothing fails. */
 const latencyMsMax = 2_000
 
 interface Job {
@@ -197,7 +197,7 @@ class QueuesRun extends SystemRun {
   async #disturb(): Promise<void> {
     const { world } = this
     if (world.names.length < 2) return
-    // Leases that faults have weakened end now or never.
+    // Waits out the leases whose renewals were delayed by faults. A lease that survives this wait stays alive.
     await world.sleep(settleMs)
     await world.calm()
     await this.#steer('pause')
@@ -244,7 +244,7 @@ class QueuesRun extends SystemRun {
     }
   }
 
-  /** A new worker reads the recent starts by its own wall clock. */
+  /** Skipped under clock faults, since a new worker judges the recent starts by its own wall clock. */
   #checkRate(timesMs: readonly number[]): void {
     const { world } = this
     if (world.faults.some(({ kind }) => kind.startsWith('clock-'))) return

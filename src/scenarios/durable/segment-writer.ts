@@ -20,7 +20,7 @@ interface SegmentJob extends Pick<RunRow, 'startId'> {
   readonly input: Uint8Array
 }
 
-/** @param id - a drawn key. */
+/** @param id - a generated key. */
 export function segmentKeyOf(id: string, count: number, hasDrawnKeys: boolean): string {
   return `${id}${hasDrawnKeys ? '-' : '+'}${count.toString(36).padStart(2, '0')}/`
 }

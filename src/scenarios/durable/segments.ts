@@ -46,7 +46,7 @@ class SegmentsRun extends SystemRun {
     },
   }
   readonly #jobs: Job[] = []
-  /** By label. */
+  /** How often each job has run, by its label. */
   readonly #executions = new Map<string, number>()
   readonly #lingering = new Set<string>()
   /** A job that is cancelled by force gives up its slot while its code still runs. */
@@ -62,7 +62,9 @@ class SegmentsRun extends SystemRun {
     const clients = [this.#useBacklog()]
     if (world.random.below(3) === 0)
       clients.push(world.sleep(1_000).then(() => this.interruptEngine(world.names, 1_000)))
-    await this.runClients({ perMember: 1, gapMsMax: 5_000 }, async () => void clients.push(this.#useBurst()))
+    await this.runClients({ perMember: 1, gapMsMax: 5_000 }, async () => {
+      clients.push(this.#useBurst())
+    })
     await world.calm()
     if (await this.#expectEnd(Promise.all(clients))) await this.#expectEnd(this.#disturbCalmly())
   }
@@ -162,7 +164,7 @@ class SegmentsRun extends SystemRun {
 
   async #disturbCalmly(): Promise<void> {
     const { world } = this
-    // Leases that faults have weakened end now or never.
+    // Waits out the leases whose renewals were delayed by faults. A lease that survives this wait stays alive.
     await world.sleep(settleMs)
     await world.calm()
     await this.insist((system) => system.queue('/queues/limited').pause())

@@ -65,10 +65,12 @@ class WorkersRun extends SystemRun {
   protected async direct(): Promise<void> {
     const { world } = this
     const clients: Promise<unknown>[] = []
-    await this.runClients({ perMember: 1, gapMsMax: 1_500 }, async () => void clients.push(this.#operate()))
+    await this.runClients({ perMember: 1, gapMsMax: 1_500 }, async () => {
+      clients.push(this.#operate())
+    })
     await world.calm()
     if (!(await this.#expectEnd(clients))) return
-    // Leases that faults have weakened end now or never.
+    // Waits out the leases whose renewals were delayed by faults. A lease that survives this wait stays alive.
     await world.sleep(settleMs)
     await world.calm()
     this.#executions.length = 0
@@ -262,10 +264,13 @@ class WorkersRun extends SystemRun {
     let run = ''
     for (let count = 0; count < 3; count++) {
       await this.world.sleep(this.pick([0, 10, 30]))
-      ;[last, run] = await this.insist(async (system) => {
+      const started = await this.insist(async (system) => {
         const job = this.#drawJob(path, 3)
-        return [job.key, (await this.#start(system, 'quick', job, { debounce })).key] as const
+        const handle = await this.#start(system, 'quick', job, { debounce })
+        return { jobKey: job.key, runKey: handle.key }
       })
+      last = started.jobKey
+      run = started.runKey
     }
     await this.#isDone(run)
     this.world.expect(this.#hasReturned(last), 'last-arguments', `${run} has ended without running ${last}`)

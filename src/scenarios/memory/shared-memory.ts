@@ -40,7 +40,7 @@ interface Mapped {
   kept?: Readonly<Int32Array>
 }
 
-/** Its times count events. */
+/** `began` and `ended` are logical times: they count the beginnings and ends of writes. */
 interface Write {
   readonly cell: number
   readonly generation: string
@@ -71,10 +71,10 @@ export const sharedMemoryScenario = scenarioFactory(() => SharedMemoryRun, {
 class SharedMemoryRun extends SystemRun<Variant> {
   readonly #mapped = new WeakMap<System, Mapped>()
   readonly #budgets = new WeakMap<System, number>()
-  /** By their value. */
+  /** The writes, by the value that each has written. */
   readonly #writes = new Map<number, Write>()
   readonly #sections: Section[] = []
-  /** In the order in which they began. */
+  /** The generations of the segment, in the order in which they began. */
   readonly #generations: string[] = []
   readonly #firstValues = new Map<string, number>()
   #events = 0
@@ -209,8 +209,10 @@ class SharedMemoryRun extends SystemRun<Variant> {
       ...limits,
     })
     const segment = await system.segments.restore(path, limits)
-    if (!this.#generations.includes(segment.generation) && this.#generations.push(segment.generation) > 1)
-      this.count('restored')
+    if (!this.#generations.includes(segment.generation)) {
+      this.#generations.push(segment.generation)
+      if (this.#generations.length > 1) this.count('restored')
+    }
     const residentBytesMax = this.#budgets.get(system) ?? this.pick(budgets)
     this.#budgets.set(system, residentBytesMax)
     const protection = system.internals.member.id === reader ? 'read' : 'read-write'
@@ -284,7 +286,10 @@ class SharedMemoryRun extends SystemRun<Variant> {
     for (const value of values) (this.#writes.get(value) as Write).ended = ++this.#events
   }
 
-  /** The value in the first element; null, the checkers' initial value, for the one that the generation began with. */
+  /**
+   * Returns the value in the first element. If the generation began with that value, returns null, the checkers'
+   * initial value.
+   */
   #seen({ generation }: Segment, cell: number, elements: Readonly<Int32Array>): number | null {
     const value = elements[0] ?? 0
     const write = this.#writes.get(value)
