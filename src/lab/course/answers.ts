@@ -1,5 +1,6 @@
 /**
- * Judges the answers of a `predict-*` exercise, such as `a = 12`, on one line or several. A report never gives the right one.
+ * Judges the answers of a `predict-*` exercise, such as `a = 12`, on one line or several. A report never reveals the
+ * right answer.
  *
  * Only values of the kind that the question asks for count, so a unit, a calculation or a remark beside them does no harm.
  */
@@ -10,7 +11,7 @@ import { eventsText, type Verdict } from './grade.ts'
 /** The kind of answer that a question asks for. */
 interface Form extends Words {
   readonly value: RegExp
-  /** Without it, the answer is a set of any size. */
+  /** The number of values in the answer. If unset, the answer is a set of any size. */
   readonly count?: number
 }
 
@@ -80,7 +81,10 @@ function formOf(right: ReturnType<Question['answer']>): Form {
   return { value: numeral, count: right.length, en: `${right.length} numbers`, es: `${right.length} números` }
 }
 
-/** A bracket begins a remark, unless it closes before an `=`. Of the sides of an equation, the last that has the form counts. */
+/**
+ * A bracket begins a remark, unless it closes before an `=`. In an equation, the last side that has the expected form
+ * is the answer.
+ */
 function answerIn(text: string, form: Form): string | undefined {
   const [stated = ''] = text.split(/\((?![^=]{0,80}\)[^()=]{0,80}=)|\/\/|\b(?:because|since|porque|pues)\b/, 1)
   const readings = [stated, text].flatMap((each) => (negation.test(each) ? [] : [...each.split('=').reverse(), each]))

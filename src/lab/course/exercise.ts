@@ -50,7 +50,7 @@ export interface Level {
   readonly seeds: number
   /** Draws the members and faults of a seed. */
   plan(scenario: Scenario, seed: number): Plan
-  /** Further runs, after those seeds. */
+  /** Further runs, after the usual seeds. */
   readonly extremes?: readonly Extreme[]
   /**
    * The claims that are checked, by name, and what each is worth. Points count only if all earlier checks have passed.
@@ -63,7 +63,7 @@ export interface Level {
 
 /** Runs with clocks, delays or clients that a level allows, but that its usual seeds never have. */
 export interface Extreme {
-  /** In kebab-case. Saved runs have it. */
+  /** In kebab-case. Saved runs refer to the extreme by this name. */
   readonly name: string
   readonly seeds: number
   /** Whether these runs are fair to a solution. By default they are. */

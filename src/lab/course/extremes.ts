@@ -1,6 +1,6 @@
 /**
- * Runs that break what the usual seeds grant although no statement promises it: a common clock, short delays, a group of
- * three to five, and clients that all make a few calls.
+ * Runs that catch a solution which relies on something that holds in the usual seeds, but that no exercise promises: a
+ * common clock, short delays, a group of three to five, or clients that all make a few calls.
  *
  * A long delay is played by moving the clocks forward while messages are held. That fires a timeout of any usual length, and
  * costs a solution that repeats its messages one repetition, not thousands.
@@ -18,7 +18,10 @@ import { cutOff, storm, stormMs } from './storms.ts'
 const hourMs = 3_600_000
 const catchUps = 6
 const catchUpEveryMs = 500
-/** So many that a solution which draws the next member at random passes. */
+/**
+ * How often others may enter while a member waits. It is high enough for a solution that picks the next member at
+ * random.
+ */
 const overtakesMax = 100
 
 const skewedClocks: Extreme = {

@@ -53,7 +53,7 @@ const shrinkTrialsMax = 60
 /** A world of machines never waits. */
 const surroundings: Surroundings = { macrotask: (run) => run() }
 
-/** A loop, or a run that cannot end, fails all that is left: each further try would cost seconds. */
+/** An endless loop or run fails all remaining checks, since each further try would cost seconds. */
 export async function* judgeSolution(
   exercise: MachineExercise,
   student: Student,
@@ -115,7 +115,7 @@ class LevelJudge {
     yield* this.#simulateAll()
     for (const extreme of this.#level.extremes ?? []) {
       if (extreme.suits?.(this.#student.solution) === false) continue
-      // Hosts limit the time between two verdicts.
+      // The empty verdict shows progress to the caller, which limits the time between two verdicts.
       yield { checks: [] }
       this.#extreme = extreme
       yield* this.#simulateAll()
@@ -219,7 +219,7 @@ class LevelJudge {
       this.#student.endSearch()
       return shrunk.plan
     } catch {
-      // A trial that passes a limit costs no points.
+      // If a trial exceeds a limit, the plan stays as it is. That costs the student no points.
       return plan
     }
   }
@@ -230,7 +230,7 @@ class LevelJudge {
     return run
   }
 
-  /** What breaks the rules for machines breaks every claim. */
+  /** A violation of the rules for machines counts as breaking every remaining claim. */
   #broken(claim: string, flaw: Flaw, events: readonly TraceEvent[]): Verdict {
     const lost = this.#open.includes(claim) ? [claim] : this.#open
     const cause = checkName(this.#level, this.#open.includes(claim) ? claim : 'rules')

@@ -124,7 +124,8 @@ function follow(
 
 function stopText(exercise: BreakExercise, done: number, refused: Wanted | undefined, next: readonly string[]): Words {
   const list = next.map((line) => `\n  ${line}`).join('')
-  const [claim, step] = [claimOf(exercise), plainText(refused?.text ?? '', 100)]
+  const claim = claimOf(exercise)
+  const step = plainText(refused?.text ?? '', 100)
   if (done === stepsMax) return { en: `Only ${stepsMax} steps are followed.`, es: `Solo se siguen ${stepsMax} pasos.` }
   const en = refused ? `Step ${done + 1} cannot happen: ${step}.` : `"${claim}" still holds after step ${done}.`
   const es = refused

@@ -5,7 +5,7 @@ import { levelsText } from './check-words.ts'
 import type { BreakExercise, Exercise, Language, MachineExercise } from './exercise.ts'
 import { claimOf, modelFor, possibleLines } from './schedule.ts'
 
-/** Makes a line of at most 100 characters, or a longer word. */
+/** Matches a line of at most 100 characters, or a single longer word. */
 const line = /\S.{0,99}(?=\s|$)|\S+/g
 
 export function fileNameOf(exercise: Exercise): string {

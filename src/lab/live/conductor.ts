@@ -34,7 +34,7 @@ interface Entered {
 }
 
 const rounds = 3
-/** An algorithm's duration is meant for virtual time; a person waits for this one. */
+/** Caps an algorithm's duration, which is meant for virtual time: a person waits for a live run. */
 const workMsMax = 2_000
 const quietMsDefault = 15_000
 const startMsMax = 120_000
@@ -179,14 +179,18 @@ class ConductedRun implements AsyncDisposable {
   async #launch(lives: readonly Address[], conductor: Capability): Promise<void> {
     const { names: members, seed } = this.#options
     for (const life of lives) {
-      const onEnded = (error: unknown): void => void (this.#launched.has(life) && this.#fail(error))
+      const onEnded = (error: unknown): void => {
+        if (this.#launched.has(life)) this.#fail(error)
+      }
       this.#launched.set(life, this.#options.launch({ life, members, seed, conductor }, onEnded).catch(onEnded))
     }
     await this.#untilAll('start', () => lives.filter((life) => !this.#running.has(life)))
     const all = Object.fromEntries(Array.from(this.#running, ([life, { capability }]) => [life, capability]))
     let haveMet = false
     Promise.all(Object.values(all).map((capability) => this.#system.open(Participant, capability).meet(all))).then(
-      () => (haveMet = true),
+      () => {
+        haveMet = true
+      },
       (error: unknown) => this.#fail(error),
     )
     await this.#until(() => haveMet)
@@ -203,7 +207,8 @@ class ConductedRun implements AsyncDisposable {
   }
 
   async #kill(member: string, conductor: Capability): Promise<void> {
-    const [first, second] = [lifeOf(member, 1), lifeOf(member, 2)]
+    const first = lifeOf(member, 1)
+    const second = lifeOf(member, 2)
     if (!(await this.#until(() => this.#victim === undefined || this.#nowMs >= this.#workMs / 2))) return
     this.#cutOffVictim()
     await this.#end(first)
