@@ -86,6 +86,7 @@ export class DirectoryHost implements AsyncDisposable {
 
   /** Serves the directory now if no member does, and from now on takes over whenever it has no server. */
   async offer(): Promise<void> {
+    if (this.#member.endError !== undefined) throw refusalAfter(this.#member.endError, 'directory')
     await this.ensure()
     this.#stopListening.push(this.#member.left.add(() => void this.#ensureQuietly()))
     this.#offerLater()
