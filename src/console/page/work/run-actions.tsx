@@ -144,7 +144,12 @@ function Fields({ draft }: { readonly draft: { -readonly [Name in keyof RunActio
       {isMessage ? (
         <label>
           {t.value}
-          <textarea rows={4} spellcheck={false} onInput={({ currentTarget }) => (draft.json = currentTarget.value)} />
+          <textarea
+            rows={4}
+            defaultValue={draft.json ?? ''}
+            spellcheck={false}
+            onInput={({ currentTarget }) => (draft.json = currentTarget.value)}
+          />
         </label>
       ) : (
         <label>
