@@ -10,7 +10,6 @@ import { sourceFiles } from '../../scripts/source-files.ts'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
 import { releaseProblems } from '../../src/admin/problems/members.ts'
-import { fromUtf8 } from '../../src/base/text.ts'
 import { levels, oldestLevel, ownLevel } from '../../src/base/version.ts'
 import { join, type JoinOptions, type System } from '../../src/cardumen.ts'
 import type { Entry } from '../../src/platform/engine.ts'
@@ -87,7 +86,7 @@ class Deployment {
     return lines.map((line) => Number(line.split(' ')[1]))
   }
 
-  /** Runs 100 jobs in eight queues, so that each worker is likely to own one. */
+  /** Runs 100 jobs in eight queues. */
   async burst(system: System): Promise<void> {
     const jobs = Array.from({ length: 100 }, (_, index) => this.add(system, `/queues/q${index % 8}`, `${index}`))
     await Promise.all(jobs.map(async (job) => await (await job).result({ timeoutMs: 60_000 })))
@@ -149,14 +148,15 @@ describe(
       assert.equal(await old.files.text('/f', { offset: 99_999 }), 'abc')
     })
 
-    it('of 0.2.1, both run jobs, and nothing is reported', async () => {
+    it('of 0.2.1, a new worker takes its queues over, each job runs once, and nothing is reported', async () => {
       await using deployment = new Deployment()
       await deployment.startWorker(folderOf('0.2.1'), { name: 'previous' })
-      await deployment.startWorker(root, { name: 'new' })
       const system = await deployment.join()
+      await deployment.burst(system)
+      await deployment.startWorker(root, { name: 'new' })
       await runnerRowOf(system, 'new')
       await deployment.burst(system)
-      assert.deepEqual([deployment.pids.length, new Set(deployment.pids).size], [100, 2])
+      assert.deepEqual([deployment.pids.length, new Set(deployment.pids).size], [200, 2])
       assert.deepEqual(await releaseProblems(system), [])
     })
 
@@ -194,35 +194,34 @@ describe(
         assert.equal(deployment.pids.length, 300)
       })
 
-      it(`of ${version} that claims a queue, a job in a session is not handed out again`, async () => {
+      it(`of ${version} that takes a queue, the job of a frozen worker is not handed out again`, async () => {
         await using deployment = new Deployment()
+        // In 0.1.1, only the oldest worker takes queues.
         await deployment.startWorker(folderOf(version), { name: 'old' })
         const worker = await deployment.startWorker(root, { name: 'new', tags })
         const system = await deployment.join({ tags })
         const { engine } = system.internals.member
         const queue = '/queues/q'
-        const ownerKey = `queue-owner/${await system.internals.queues.idOf(queue)}`
-        await until(async () => (await system.queue(queue).describe()).owner === 'new')
-        const job = await deployment.add(system, queue, 'once', worker.pid)
-        await until(() => deployment.pids.length > 0)
-        // The stopped worker loses its claim, and 0.2.0 concludes that the queue falls to itself.
-        const row = await runnerRowOf(system, 'new')
-        const from = await engine.put(row.key, encodeRow({ ...decodeRow(row), wasBlocked: true }), {
-          lease: row.lease ?? '',
+        const ownerOfQueue = async () => (await system.queue(queue).describe()).owner
+        await until(async () => {
+          await (await deployment.add(system, queue, 'before')).result({ timeoutMs: 60_000 })
+          return (await ownerOfQueue()) === 'new'
         })
+        const countBefore = deployment.pids.length
+        const job = await deployment.add(system, queue, 'once', worker.pid)
+        await until(() => deployment.pids.length > countBefore)
+        // With the worker marked as blocked and its gate gone, the old member concludes that the queue falls to itself.
+        const row = await runnerRowOf(system, 'new')
+        await engine.put(row.key, encodeRow({ ...decodeRow(row), wasBlocked: true }), { lease: row.lease ?? '' })
+        const ownerKey = `queue-owner/${await system.internals.queues.idOf(queue)}`
         await engine.delete(ownerKey)
-        let claims = 0
-        for await (const { changes } of engine.watch(ownerKey, { from, signal: AbortSignal.timeout(30_000) })) {
-          claims += changes.filter(
-            (change) => change.kind === 'put' && fromUtf8(change.value)?.startsWith('old#'),
-          ).length
-          if (claims === 3) break
-        }
-        assert.deepEqual({ claims, pids: deployment.pids }, { claims: 3, pids: [worker.pid] })
+        const next = await deployment.add(system, queue, 'next')
+        await until(async () => (await ownerOfQueue()) === 'old')
+        // Only 0.2.0 passes over a blocked worker, and executes the job itself.
+        if (version === '0.2.0') await next.result({ timeoutMs: 60_000 })
         worker.kill('SIGCONT')
-        await job.result({ timeoutMs: 60_000 })
-        await (await deployment.add(system, queue, 'next')).result({ timeoutMs: 60_000 })
-        assert.equal(deployment.pids.length, 2)
+        await Promise.all([job, next].map((each) => each.result({ timeoutMs: 60_000 })))
+        assert.equal(deployment.pids.length, countBefore + 2)
       })
     }
   },
