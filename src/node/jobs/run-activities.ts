@@ -33,7 +33,9 @@ export const activityHost: ActivityHost = {
   observe() {
     if (isObserving) return
     isObserving = true
-    createHook({ init: onResource, after: (id) => void requests.delete(id), trackPromises: false }).enable()
+    // Older Nodes ignore `trackPromises`, so `onResource` skips promises too.
+    const options = { init: onResource, after: (id: number) => void requests.delete(id), trackPromises: false }
+    createHook(options).enable()
     subscribe('undici:request:create', onFetch)
   },
   warn: (message) => process.emitWarning(message, 'CardumenWarning'),
