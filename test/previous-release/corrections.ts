@@ -29,8 +29,8 @@ export const corrections: readonly Correction[] = [
     changelog: 'name their system on stderr',
   },
   {
-    file: 'test/cli/work-runs.test.ts',
-    test: 'purges ended runs with all of their rows, and failed ones only on request',
+    file: 'test/cli/backup.test.ts',
+    test: 'say what is wrong, and begin no state',
     failure: /System: SQLite in/,
     changelog: 'name their system on stderr',
   },
