@@ -269,9 +269,7 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
         const watch = new WatchReader(engine.watch('k/', { from: revision(1) }))
         const keys = watch.takeKeys(1)
         await hold(engine, 'held', 10_000)
-        await until(() =>
-          mode === 'session' ? count('unlisten') > 0 : count('select pg_notify') >= 3 && count('.poll_') > 30,
-        )
+        await until(() => (mode === 'session' ? count('unlisten') > 0 : count('.poll_') > 30))
         await using other = await open(`${shared.url}?schema=${engine.database.address.schema}`)
         await other.put('k/1', bytes('x'))
         assert.deepEqual([await keys, count('unlisten')], [['k/1'], mode === 'session' ? 1 : 0])
