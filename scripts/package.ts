@@ -218,6 +218,8 @@ if (import.meta.main) {
   try {
     if (process.argv[2] === '--in-place') {
       await stagePackage()
+      // Otherwise npm would also pack the pages and lockfiles that the package leaves out.
+      for (const folder of ['docs', 'examples']) rmSync(join(root, folder), { recursive: true })
       cpSync(staging, root, { recursive: true })
     } else console.log(await makePackage())
   } catch (error) {
