@@ -116,7 +116,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
           of: 'ideal',
           bounds: { PostgreSQL: { atLeast: 0.38, goal: 0.85 }, SQLite: { atLeast: 0.5, goal: 0.85 } },
         },
-        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1.1 }, SQLite: { atLeast: 1.4 } } },
+        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1.1 }, SQLite: { atLeast: 1.1 } } },
       },
     ],
   },

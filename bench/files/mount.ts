@@ -130,7 +130,7 @@ async function measureLarge(folder: string, system: System | undefined, largeMib
   fs.closeSync(file)
   await untilStored(system, '/large', largeMib * MIB)
   const largeStoredMs = performance.now() - startMs
-  const largeReadMs = warmMs(() => read('/large'), 1)
+  const largeReadMs = warmMs(() => read('/large'), 3)
   // rclone has not listed this folder yet, so it finds the copy.
   fs.mkdirSync(`${folder}/other`)
   await system?.files.copy('/large', '/other/large')
