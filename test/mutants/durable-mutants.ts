@@ -154,7 +154,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-cleanup-overtakes-child',
     breaks: 'A cleanup begins while a cancelled child still runs.',
     file: 'src/services/durable/replay/live-steps.ts',
-    find: 'this.#cancelledChildren = children',
+    find: 'this.#stoppingChildren = children',
     replace: '',
   },
   {

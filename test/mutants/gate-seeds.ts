@@ -34,7 +34,12 @@ const seedsByScenario: Readonly<Record<string, number>> = {
 }
 
 /** Single later seeds, each for a bug that few seeds find. */
-export const rareSeeds: Readonly<Record<string, readonly number[]>> = { durable: [75], locks: [325] }
+export const rareSeeds: Readonly<Record<string, readonly number[]>> = {
+  durable: [75],
+  locks: [325],
+  schedules: [58],
+  transactions: [43],
+}
 
 export function gateSeedsOf(scenario: string): number {
   return seedsByScenario[scenario] ?? seedsUsual
