@@ -98,14 +98,14 @@ it('says why an action changes nothing, and leaves out a forked job even if its 
   await system.runs.delete('api-again')
   const queue = system.queue('/api')
   const unchanged: UnchangedRun[] = []
-  assert.equal(await queue.retryFailed({ onUnchanged: (run) => unchanged.push(run) }), 1)
+  assert.equal(await queue.retryFailed({ unless: ['forked'], onUnchanged: (run) => unchanged.push(run) }), 1)
   assert.deepEqual(unchanged.map(({ key, reason, canForce }) => `${key} ${reason} ${canForce}`).sort(), [
     'api-forked forked false',
     'api-saga cleaned-up true',
   ])
   for (const wrong of [{ unless: 'forked' }, { unless: ['canceled'] }, { onUnchanged: true }])
     await assert.rejects(queue.retryFailed(wrong as never), { code: 'option-invalid' })
-  assert.equal(await queue.retryFailed({ unless: [] }), 1)
+  assert.equal(await queue.retryFailed(), 1, 'without options it retries the forked job, as 0.2.1 does')
   assert.equal(await system.runs.get('api-cancelled').retry(), true)
 })
 

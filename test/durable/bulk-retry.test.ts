@@ -7,7 +7,10 @@ import { throwing, withJobs } from '../support/job-bed.ts'
 
 async function leftOutOf(queue: Queue): Promise<string[]> {
   const leftOut: string[] = []
-  await queue.retryFailed({ onUnchanged: ({ key, reason }) => leftOut.push(`${key} ${reason}`) })
+  await queue.retryFailed({
+    unless: ['cancelled', 'forked'],
+    onUnchanged: ({ key, reason }) => leftOut.push(`${key} ${reason}`),
+  })
   return leftOut
 }
 

@@ -155,7 +155,7 @@ export interface RunChangeOptions extends RunCallOptions {
 
 /** The options of `Queue.retryFailed`. */
 export interface RetryFailedOptions extends RunChangeOptions {
-  /** As for `RunHandle.retry`, but the default is both. An empty list retries all jobs. */
+  /** Leaves out the jobs that were cancelled or forked, as `RunHandle.retry` does. Default: none is left out. */
   readonly unless?: readonly Exclusion[] | undefined
 }
 
@@ -513,7 +513,7 @@ export interface Queue {
   describe(options?: QueueDescribeOptions): Promise<QueueDescription>
   /** The jobs that had failed or stopped when the listing began, oldest first. */
   failed(options?: RunCallOptions): AsyncIterable<FailedJob>
-  /** Retries the jobs that `failed` lists, except those that were cancelled or forked, and resolves to their number. */
+  /** Retries the jobs that `failed` lists, and resolves to their number. */
   retryFailed(options?: RetryFailedOptions): Promise<number>
   /** Cancels the jobs that wait for an attempt and have no steps yet, and resolves to their number. */
   empty(options?: QueueEmptyOptions): Promise<number>

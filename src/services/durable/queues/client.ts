@@ -49,9 +49,7 @@ import type {
   QueueOptions,
   QueuePauseOptions,
   RetryFailedOptions,
-  UnchangedRun,
 } from '../types.ts'
-import { exclusions } from '../types.ts'
 import { type Ask, currentRevision, endingsAfter, finishedJobs } from './finished-jobs.ts'
 import { endOfPause, storePause } from './pauses.ts'
 import { Removal } from './removal.ts'
@@ -349,26 +347,13 @@ class QueueClient implements Queue {
 
   async retryFailed(options: RetryFailedOptions = {}): Promise<number> {
     checkChangeOptions(options)
-    const { unless = exclusions, onUnchanged, ...wait } = options
+    const { unless, onUnchanged, ...wait } = options
     await this.#find(steer, wait)
     let count = 0
-    let leftOut = 0
-    const onJobUnchanged = (job: UnchangedRun): void => {
-      if (unless.some((each) => each === job.reason)) leftOut++
-      onUnchanged?.(job)
-    }
     for await (const jobs of inPages(this.failed(wait), changesAtOnce)) {
-      const retries = jobs.map((job) =>
-        job.retry({ ...wait, unless, onUnchanged: onJobUnchanged }).catch(unlessRemoved),
-      )
+      const retries = jobs.map((job) => job.retry({ ...wait, unless, onUnchanged }).catch(unlessRemoved))
       count += (await Promise.all(retries)).filter(Boolean).length
     }
-    if (leftOut > 0 && options.unless === undefined && onUnchanged === undefined)
-      warnOnce(
-        'CARDUMEN_RETRY_LEFT_OUT',
-        'retryFailed has left out jobs that were cancelled, or already started again as forks:',
-        () => `${leftOut} in this call. Pass "onUnchanged" to learn which, or "unless: []" to retry them too.`,
-      )
     return count
   }
 
