@@ -72,9 +72,9 @@ it('a run that continues forgets the receipts of old messages, but not its forks
     const { engine } = system.internals.member
     const source = await add('source', { key: 'source' }, () => step.sleep('wait', 60_000))
     await system.sleep(500)
-    await source.send('note', 1, { key: 'sent' })
+    await source.send('note', 1, { key: 'fork:sent' })
     await source.fork('wait')
     await source.send('note', 2, { key: 'recent' })
     const { revision } = (await engine.get(`${sentPrefixOf('source')}recent`)) ?? assert.fail()
-    assert.deepEqual(await receiptsBefore(engine, 'source', revision), [`${sentPrefixOf('source')}sent`])
+    assert.deepEqual(await receiptsBefore(engine, 'source', revision), [`${sentPrefixOf('source')}fork:sent`])
   }))

@@ -11,12 +11,16 @@ import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { RunChange } from './changes.ts'
-import { forkNotePrefixOf } from './messages.ts'
+import { sentPrefixOf } from './messages.ts'
 import { runIdOf, runKeyOf, type StoredRun } from './rows.ts'
 
 interface Note {
   readonly fork?: string
   readonly sourceId?: string
+}
+
+function forkNotePrefixOf(key: string): string {
+  return `${sentPrefixOf(key)}fork:`
 }
 
 export function noteOfFork(source: string, startId: string, note: Note): RunChange {

@@ -43,16 +43,11 @@ export function sentPrefixOf(key: string): string {
   return scoped('durable/sent/', key)
 }
 
-/** The notes of `fork-notes.ts` are stored among the receipts, but last as long as their run. */
-export function forkNotePrefixOf(key: string): string {
-  return `${sentPrefixOf(key)}fork:`
-}
-
 /** The keys of the receipts older than `revision`. A receipt is the row by which a repeated message is recognised. */
 export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
-  const prefix = sentPrefixOf(key)
-  const entries = await entriesBelow(engine, prefix)
-  const receipts = entries.filter((entry) => entry.key !== prefix && !entry.key.startsWith(forkNotePrefixOf(key)))
+  const entries = await entriesBelow(engine, sentPrefixOf(key))
+  // The counter and the notes of `fork-notes.ts` share this prefix. Only receipts are empty.
+  const receipts = entries.filter((entry) => entry.value.length === 0)
   return receipts.filter((entry) => entry.revision < revision).map((entry) => entry.key)
 }
 
