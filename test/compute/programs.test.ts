@@ -129,6 +129,16 @@ describe('a program on another member', () => {
     assert.equal(kept + program.stderr.droppedBytes, 5 * 1_048_576)
   })
 
+  for (const stream of ['stdout', 'stderr'] as const)
+    it(`is not held up by a reader that has left its ${stream}`, async () => {
+      const program = await system.client.runProgram(loud, { args: [stream, '8'] })
+      const reader = program[stream][Symbol.asyncIterator]()
+      await reader.next()
+      await reader.return()
+      assert.equal((await program.exit).code, 0)
+      assert(program[stream].droppedBytes > 0)
+    })
+
   it('is held up by a slow reader, which gets every byte', async () => {
     const program = await system.client.runProgram(loud, { args: ['stdout', '8'] })
     assert.equal(await countBytes(program.stdout), 8 * 1_048_576)

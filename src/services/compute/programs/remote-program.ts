@@ -2,7 +2,7 @@
  * A program that runs on some member, as the member that started it sees it.
  *
  * Both outputs arrive in one stream. If an output is being read slowly, the program has to wait, as with a pipe. If
- * no caller has begun to read an output, its latest part is kept and the rest is dropped and counted, so that the
+ * nothing is reading an output, its latest part is kept and the rest is dropped and counted, so that the
  * program never waits for a reader that does not exist. The standard output of an executable is a true pipe instead: it
  * loses nothing, and a reader that leaves early closes it.
  */
@@ -108,7 +108,7 @@ const repeatableSignals: ReadonlySet<SignalName> = new Set(['SIGKILL', 'SIGTERM'
 
 /** The standard output or standard error of a remote program. */
 export class ProgramOutput implements AsyncIterable<Uint8Array> {
-  /** Bytes that were dropped before anything began to read. */
+  /** Bytes that were dropped while nothing was reading. */
   droppedBytes = 0
   readonly #chunks: Uint8Array[] = []
   #keptBytes = 0
@@ -182,11 +182,12 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
   }
 
   #onReaderLeft(): void {
+    this.#isRead = false
+    this.#changed()
     if (this.#closePipe === undefined || this.#end !== undefined) return
     this.#isClosed = true
     this.#chunks.length = 0
     this.#keptBytes = 0
-    this.#changed()
     this.#closePipe()
   }
 
