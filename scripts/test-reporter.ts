@@ -23,12 +23,14 @@ export interface TestSummary {
 
 /** The end of what a group has printed is shown if one of its tests fails. */
 const outputCharactersMax = 8_000
+/** A large group may take a minute. */
+const testsPerProgressLine = 500
 
 // oxlint-disable-next-line import/no-default-export -- Node takes a reporter from the default export.
 export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<string> {
   const failed: string[] = []
   const skipped: string[] = []
-  const counts = { passed: 0, slow: 0, inapplicable: 0, groups: 0, endedGroups: 0 }
+  const counts = { passed: 0, slow: 0, inapplicable: 0, groups: 0, endedGroups: 0, endedTests: 0 }
   const outputs = new Map<string | undefined, string>()
   /** The generated file of each, by its name. */
   const failedGroups = new Map<string, string>()
@@ -59,6 +61,8 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
       durationsMs[path] = (durationsMs[path] ?? 0) + durationMs
       if (error !== undefined) failedSources.add(path)
     }
+    const hasRun = group === undefined && data.details.type !== 'suite' && data.skip === undefined
+    if (hasRun && ++counts.endedTests % testsPerProgressLine === 0) yield `${counts.endedTests} tests have run.\n`
     if (group === undefined) continue
     if (error !== undefined) failedGroups.set(group, data.file ?? data.name)
     yield `[${++counts.endedGroups}/${counts.groups}] ${error === undefined ? '✔' : '✖'} ${group} (${seconds(durationMs)})\n`

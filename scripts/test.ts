@@ -37,16 +37,35 @@ const sharingFolders = new Set([
   ...['directory', 'resources'].map((name) => `test/naming/${name}`),
   ...['scheduling', 'user-space'].map((name) => `src/threads/${name}`),
 ])
-/** Without the slow tests, loading takes most of the time of these trees, so each of them shares a process too. */
-const sharingTrees = [
-  ...['console', 'contents', 'durable', 'files', 'gateway', 'hosts', 'http', 'lab'].map((name) => `test/${name}/`),
-  ...['conformance', 'course', 'fuzz', 'mutants', 'problems', 'threads/registers', 'workflows'].map(
+/**
+ * Without the slow tests, much of the time goes into loading and compiling. So trees that run the same code share a process, under the same
+ * conditions as above. Each group lists the beginnings of its paths, and the first match counts.
+ */
+const sharingTrees: Readonly<Record<string, readonly string[]>> = {
+  simulations: [
+    ...['admin', 'kernel', 'scenarios', 'simulator', 'store'].map((name) => `src/${name}/`),
+    ...['fuzz', 'mutants', 'simulator', 'testing', 'workflows'].map((name) => `test/${name}/`),
+  ],
+  algorithms: ['src/base/', 'src/lab/', 'src/platform/', 'src/protocols/', 'test/course/'],
+  'durable work': ['campaign', 'documents', 'durable', 'lab', 'problems'].map((name) => `test/${name}/`),
+  'files and HTTP': ['console', 'contents', 'files', 'gateway', 'http'].map((name) => `test/${name}/`),
+  'engines and calls': ['conformance', 'coordination', 'engines', 'hosts', 'kernel', 'naming'].map(
     (name) => `test/${name}/`,
   ),
-  ...['admin', 'cli', 'console', 'engines', 'node'].map((name) => `src/${name}/`),
-  ...['data', 'deadlock', 'pools', 'registers', 'sending', 'waiting'].map((name) => `src/threads/${name}/`),
-  ...['examples/', 'src/os/', 'test/documents/', 'test/threads/matrix-'],
-]
+  adapters: [
+    ...['cli', 'console', 'engines', 'gateway', 'http', 'node'].map((name) => `src/${name}/`),
+    ...['src/cardumen.', 'test/builds/', 'test/memory/', 'test/network/'],
+  ],
+  'thread primitives': ['data', 'pools', 'registers', 'scheduling', 'sending', 'user-space', 'waiting'].map(
+    (name) => `src/threads/${name}/`,
+  ),
+  deadlocks: ['src/threads/deadlock/'],
+  'threads under load': ['test/threads/matrix-', 'test/threads/registers/'],
+  processes: ['test/threads/processes/'],
+  'operating system': ['src/os/'],
+  examples: ['examples/'],
+  tools: ['bench/', 'test/ci.', 'test/install/', 'test/platforms/', 'test/previous-release/', 'test/tidy.'],
+}
 /** The tests in these folders start many members, so they run against the staged package. All others load the sources. */
 const stagedFolders = [
   ...['campaign', 'cli', 'compute', 'conformance', 'console', 'contents', 'coordination', 'documents', 'durable'],
@@ -59,9 +78,11 @@ const needsSources =
   /^test\/(?:durable\/(?:replay\/|controls\.)|compute\/starts|hosts\/postgres\/joining|members\/state|lab\/protocol)|^examples\/prices\//
 /** These start first, so that no core is idle at the end. Other groups of several files come next. */
 const longest = [
+  'files and HTTP',
   'test/cli',
   'test/package',
   'src/simulator',
+  'test/members/telemetry/spans.test.ts',
   'test/documents/snippets.test.ts',
   'test/threads/processes/matrix.test.ts',
   ...(process.argv.includes('--thorough')
@@ -135,16 +156,17 @@ function groupOf(path: string): string {
   // These must share a process, because they all need the one folder that the package is made in.
   if (folder === 'test/package') return folder
   if (files.length <= ungroupedFilesMax) return path
+  if (needsSources.test(path)) return isThorough ? path : 'simulations'
+  const tree = Object.entries(sharingTrees).find(([, starts]) => starts.some((start) => path.startsWith(start)))
+  if (tree !== undefined && !isThorough) return tree[0]
   const layer = layerOf(path)
   if (layer?.isPure === true) return `src/${layer.name}`
-  if (sharingFolders.has(folder)) return folder
-  const tree = isThorough ? undefined : sharingTrees.find((start) => path.startsWith(start))
-  return tree?.replace(/\W$/, '') ?? path
+  return sharingFolders.has(folder) ? folder : path
 }
 
 function writeGroups(staged: string | undefined): readonly string[] {
   mkdirSync(groupsFolder, { recursive: true })
-  const groups = [...Map.groupBy(files, (path) => groupOf(path) + (needsSources.test(path) ? ',sources' : ''))]
+  const groups = [...Map.groupBy(files, groupOf)]
   const weight = ([name, paths]: [string, string[]]): number =>
     paths.length + (longest.includes(name) ? files.length : 0)
   const urlOf = (path: string): string => JSON.stringify(pathToFileURL(join(root, path)))
