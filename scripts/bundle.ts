@@ -10,6 +10,7 @@
 import { writeFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 import { build, type InputOptions, type Plugin } from 'rolldown'
+import { scan } from 'rolldown/experimental'
 import { minifySync, parseSync, Visitor } from 'rolldown/utils'
 import { isTest, layerOf, page } from './layers.ts'
 import { buildPages } from './pages.ts'
@@ -164,7 +165,7 @@ async function readImports(input: string[]): Promise<Imports> {
     name: 'imports',
     moduleParsed: ({ id, importedIds }) => void imports.set(pathOf(id), importedIds.map(pathOf)),
   }
-  await build({ ...reading, input, plugins: [reader], write: false })
+  await scan({ ...reading, input, plugins: [reader] })
   return imports
 }
 

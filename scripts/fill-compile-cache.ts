@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { sourceFiles, testFiles } from './source-files.ts'
+import { thoroughFiles } from './thorough-files.ts'
 import { root } from './tools.ts'
 
 const started = /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$/
@@ -30,5 +31,5 @@ if (import.meta.main) {
     const thread = new Thread(new URL(import.meta.url), 'compileAll')
     thread.start()
     await thread.joinAsync()
-  } else await compileAll(testFiles(root))
+  } else await compileAll(testFiles(root).filter((path) => !thoroughFiles.has(path)))
 }
