@@ -1,13 +1,13 @@
 /** Lenient decoding gives the same text with Node's decoder as with the standard one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fc } from '../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../test/support/seeded-properties.ts'
 import { concatBytes } from './bytes.ts'
 import { fromUtf8Lenient, toUtf8 } from './text.ts'
 
 const part = fc.oneof(
   fc.constant(toUtf8('\ufeff')),
-  fc.string({ unit: 'binary' }).map(toUtf8),
+  fc.string({ unit: anyCharacter }).map(toUtf8),
   fc.uint8Array().map((bytes) => bytes.filter((byte) => byte !== 0xed)),
 )
 

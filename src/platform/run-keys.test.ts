@@ -1,7 +1,7 @@
 /** The keys that stand for any text, with generated texts. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { fc } from '../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../test/support/seeded-properties.ts'
 import { stepKey } from '../services/durable/replay/step-requests.ts'
 import { keyOfText, triggerKeyOfText } from './run-keys.ts'
 
@@ -23,7 +23,7 @@ const pieces = [
 ]
 const texts = fc.oneof(
   fc.array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 5 }).map((parts) => parts.join('')),
-  fc.string({ unit: 'binary', minLength: 1 }),
+  fc.string({ unit: anyCharacter, minLength: 1 }),
 )
 const isStorable = (key: string): boolean => key.length <= 255 && key.isWellFormed() && !/\p{Cc}|^\/|\/$/u.test(key)
 const isPlain = (key: string): boolean => isStorable(key) && !/\/@\d+$/.test(key)

@@ -110,13 +110,12 @@ export function describeLeases(makeEngines: MakeEngines): void {
       assert.equal(await textOf(other, 'freed'), 'kept')
     })
 
-    it('a lease is renewed by itself, also while the main thread is busy for longer than its time to live', async () => {
+    it('a lease is renewed by itself, also while the main thread is blocked for longer than its time to live', async () => {
       await using engines = await makeEngines()
       const [holder, other] = [await engines.open(), await engines.open()]
       const lease = await holder.grantLease({ ttlMs: 2_000 })
       await holder.put('key', bytes('x'), { lease: lease.id })
-      const until = performance.now() + 2_500
-      while (performance.now() < until) Math.sqrt(until)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_500)
       assert.equal(lease.isLive(), true)
       assert.equal(await textOf(other, 'key'), 'x')
     })

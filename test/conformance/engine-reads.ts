@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../support/effort.ts'
-import { fc } from '../support/seeded-properties.ts'
+import { anyCharacter, fc } from '../support/seeded-properties.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
 import { assertRevision, bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
 import type { MakeEngines } from './engine.ts'
@@ -88,7 +88,7 @@ export function describeReads(makeEngines: MakeEngines): void {
     it('keys are ordered by their UTF-8 bytes', async () => {
       await using engines = await makeEngines()
       const engine = await engines.open()
-      const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 8 })
+      const key = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 8 })
       await fc.assert(
         fc.asyncProperty(fc.uniqueArray(key, { minLength: 2, maxLength: 8 }), async (keys) => {
           const before = await keysUnder(engine, '')

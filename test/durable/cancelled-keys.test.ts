@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { defineWork, step, type Work } from 'cardumen'
 import { checkCrashes, testRun } from 'cardumen/testing'
+import { isThorough } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
 import { z } from 'zod'
 import type { System } from '../../src/services/system.ts'
@@ -64,7 +65,7 @@ describe('a run that is being cancelled', () => {
           }
         }),
       ),
-      { numRuns: 8 },
+      { numRuns: isThorough ? 8 : 3 },
     )
   })
 

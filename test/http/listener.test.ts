@@ -46,9 +46,8 @@ async function nextStatusOf(socket: Socket): Promise<number> {
 async function statusFor(url: string, head: string, body = Buffer.alloc(0)): Promise<number> {
   const socket = socketTo(url).on('error', () => undefined)
   try {
-    assert.ifError(
-      await new Promise((resolve) => socket.write(Buffer.concat([Buffer.from(head, 'latin1'), body]), resolve)),
-    )
+    socket.write(head, 'latin1')
+    assert.ifError(await new Promise((resolve) => socket.write(body, resolve)))
     return await nextStatusOf(socket)
   } finally {
     socket.destroy()

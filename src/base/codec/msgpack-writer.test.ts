@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Packr } from '#msgpackr'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { writeSmallValue } from './msgpack-writer.ts'
 import { kindOf } from './sendable.ts'
 
@@ -25,7 +25,12 @@ describe('the writer of small values', () => {
   })
 
   it('agrees with msgpackr or gives up, for any value and however little room is left', () => {
-    const anything = fc.anything({ stringUnit: 'binary', withTypedArray: true, withDate: true, withSparseArray: true })
+    const anything = fc.anything({
+      stringUnit: anyCharacter,
+      withTypedArray: true,
+      withDate: true,
+      withSparseArray: true,
+    })
     fc.assert(
       fc.property(fc.oneof(fc.constant(0), fc.integer({ min: 950, max: 1_030 })), anything, (size, last) => {
         const value = [new Uint8Array(size), last]

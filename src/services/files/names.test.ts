@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { isName } from '../naming/directory/interface.ts'
 import { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
 
@@ -43,7 +43,7 @@ describe('the name of a file', () => {
 
   it('comes back exactly from a valid row name', slow, () => {
     const tricky = fc.constantFrom(...'%{}25A. =<eсяαµ한ᄒ❤'.split(''), '%{25}', '\u0301', '\u0338', '\u1161', '\ufe0f')
-    const unit = fc.oneof(tricky, tricky, fc.string({ unit: 'binary', minLength: 1, maxLength: 1 }))
+    const unit = fc.oneof(tricky, tricky, fc.string({ unit: anyCharacter, minLength: 1, maxLength: 1 }))
     const names = fc.string({ unit, minLength: 1, maxLength: 20 }).filter((name) => !/^\.\.?$|[/\0]/.test(name))
     fc.assert(
       fc.property(names, (name) => isName(rowNameOf(name)) && fileNameOf(rowNameOf(name)) === name),

@@ -1,17 +1,17 @@
 /** Keys in the order of their UTF-8 bytes, and pages of them. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { OrderedKeys } from './ordered-keys.ts'
 
-const key = fc.string({ unit: 'binary', minLength: 1, maxLength: 6 })
+const key = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 6 })
 
 it('keys come in the order of their UTF-8 bytes, whatever was added and removed', () => {
   fc.assert(
     fc.property(
       fc.uniqueArray(key),
       fc.array(key),
-      fc.string({ unit: 'binary', maxLength: 2 }),
+      fc.string({ unit: anyCharacter, maxLength: 2 }),
       (added, removed, prefix) => {
         const keys = new OrderedKeys()
         for (const one of added) keys.add(one)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { pack } from '../sending/shareable.ts'
 import { struct, unpackSharedStruct } from './struct.ts'
 import { layoutOf, type Schema } from './struct-layout.ts'
@@ -63,7 +63,7 @@ describe('a struct', () => {
       .array(1)
       .at(0)
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 10 }), (text) => {
+      fc.property(fc.string({ unit: anyCharacter, maxLength: 10 }), (text) => {
         row.text = text
         assert.equal(row.text, text)
       }),

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { getEnvironmentData, Worker } from 'node:worker_threads'
 import { slow } from '../../../test/support/effort.ts'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { wait } from '../waiting/waits.ts'
 import {
@@ -165,7 +165,7 @@ test('a reference to a removed primitive is refused, even after its row is reuse
 test('a text comes back whole where it fits, and cut where it does not', slow, () => {
   const at = partyNamesAt
   fc.assert(
-    fc.property(fc.string({ unit: 'binary', maxLength: 90 }), (text) => {
+    fc.property(fc.string({ unit: anyCharacter, maxLength: 90 }), (text) => {
       writeText(arena(), at, nameBytesMax, text)
       const read = readText(arena(), at, nameBytesMax)
       const bytes = new TextEncoder().encode(text)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setEnvironmentData } from 'node:worker_threads'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { until } from '../../../test/support/until.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { SharedArray } from '../data/shared-array.ts'
@@ -32,7 +32,7 @@ describe('a pool', () => {
     const values = fc.oneof(
       fc.double(),
       fc.integer(),
-      fc.string({ unit: 'binary', maxLength: 400 }),
+      fc.string({ unit: anyCharacter, maxLength: 400 }),
       fc.anything({ withDate: true, withMap: true, withSet: true, withTypedArray: true, withBigInt: true }),
     )
     const property = fc.asyncProperty(fc.array(values, { minLength: 2, maxLength: 6 }), async (args) => {

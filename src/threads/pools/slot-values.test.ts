@@ -1,7 +1,7 @@
 /** Values in a slot: what goes in comes out, and what has no room is refused and harms no neighbour. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { fc } from '../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../test/support/seeded-properties.ts'
 import { readFunction, readValues, writeFunction, writeNothing, writeSerialized, writeWords } from './slot-values.ts'
 import { newBoardState, slotBytes, TaskBoard } from './task-board.ts'
 
@@ -11,7 +11,7 @@ const primitives = fc.oneof(
   fc.double(),
   fc.boolean(),
   fc.constantFrom(undefined, null, -0, NaN, Infinity, -1, 2 ** 31, -(2 ** 31), 2 ** 53, ''),
-  fc.string({ unit: 'binary', maxLength: 300 }),
+  fc.string({ unit: anyCharacter, maxLength: 300 }),
 )
 
 function newBoard(): TaskBoard {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../../test/support/effort.ts'
-import { fc } from '../../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { nameLengthMax, nameOf } from './names.ts'
 
@@ -82,7 +82,7 @@ describe('the name of a row', () => {
 
   it('is well-formed, short, without slash or control, and means itself, whatever text it came from', slow, () => {
     fc.assert(
-      fc.property(fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: 'grapheme' })), (text) => {
+      fc.property(fc.oneof(fc.string({ unit: anyCharacter }), fc.string({ unit: 'grapheme' })), (text) => {
         const name = nameOrUndefined(text)
         if (name === undefined) return
         assert.equal(nameOf(name), name)

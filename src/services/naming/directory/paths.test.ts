@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../../test/support/effort.ts'
-import { fc } from '../../../../test/support/seeded-properties.ts'
+import { anyCharacter, fc } from '../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
 import { pathComponentsMax } from './interface.ts'
@@ -57,7 +57,7 @@ describe('a path', () => {
 
   it('is names or a refusal with a code, whatever the text', slow, () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 40 }), (text) => {
+      fc.property(fc.string({ unit: anyCharacter, maxLength: 40 }), (text) => {
         try {
           for (const name of namesIn(text)) assert.ok(!name.includes('/') && name !== '..')
         } catch (error) {
