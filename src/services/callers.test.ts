@@ -1,6 +1,7 @@
 /** Members that only call, in virtual time. `test/members/frozen-caller.test.ts` has a real process. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../test/support/effort.ts'
 import { signalSource } from '../base/signal.ts'
 import { rights } from '../kernel/capabilities/rights.ts'
 import { wholeNumber } from '../kernel/schemas.ts'
@@ -17,13 +18,14 @@ const Desk = defineService('desk', { number: { output: wholeNumber() } })
 const mail = defineWork('mail', { send: (to: string) => to })
 const queue = '/queues/mails'
 const withinMs = 60_000
+const seeds = isThorough ? 3 : 1
 
 function holds(fact: string, direct: (world: World) => Promise<void>): void {
   it(fact, async () => {
     for (const machines of [{}, { hosts: 3 }]) {
       const scenario = memberScenario({ name: 'callers', members: 3, rejoin: true, ...machines }, direct)
       const surroundings = { macrotask: (run: () => void): void => void setImmediate(run) }
-      const { failure } = await runSeeds(scenario, { first: 1, count: 3, faults: 'none' }, surroundings)
+      const { failure } = await runSeeds(scenario, { first: 1, count: seeds, faults: 'none' }, surroundings)
       assert.deepEqual(failure?.report.violations ?? [], [])
     }
   })

@@ -1,12 +1,12 @@
-/** Absorbers that die or are stopped at the worst moments, on a real engine and a table in memory. */
+/** Absorbers that die or are stopped at the worst moments, on the simulator's engine and a table in memory. */
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
-import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { until } from '../../test/support/until.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
-import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
 import { hostClock } from '../os/clock.ts'
 import type { Lanes, StagedRow, Staging } from '../platform/staging.ts'
+import { TestClient, TestTime } from '../simulator/engine/fixtures/test-time.ts'
+import { VirtualEngineStore } from '../simulator/engine/virtual-engine-store.ts'
 import { Absorber, type Applier } from './absorber.ts'
 import type { Participant } from './participant.ts'
 import { encodeRow } from './rows.ts'
@@ -14,8 +14,9 @@ import { donePrefix, epochKey, refusedWrites } from './staged-rows.ts'
 
 const dayMs = 86_400_000
 
-async function setUp(test: TestContext) {
-  const engine = await openSqliteEngine({ folder: temporaryFolder().path })
+function setUp(test: TestContext) {
+  const time = new TestTime(1, { drivesItself: true })
+  const engine = new VirtualEngineStore({ time, seed: 1 }).connect(new TestClient('m1', time))
   test.after(() => engine.close())
   const world = { rows: [] as StagedRow[], applied: [] as string[], warnings: [] as string[], nowMs: dayMs }
   const table: Pick<Staging, 'read' | 'remove'> = {
@@ -56,7 +57,7 @@ async function setUp(test: TestContext) {
 
 describe('an absorber', () => {
   it('applies nothing twice after one that died before it removed its rows', async (test) => {
-    const { world, absorber, stage, applied } = await setUp(test)
+    const { world, absorber, stage, applied } = setUp(test)
     for (const id of ['a', 'b']) stage(id)
     await assert.rejects(absorber(undefined, { remove: () => Promise.reject(new Error('killed')) }).absorb())
     stage('c')
@@ -66,7 +67,7 @@ describe('an absorber', () => {
 
   for (const isSwept of [false, true])
     it(`that was stopped applies nothing that another has${isSwept ? ', also when the mark is gone' : ''}`, async (test) => {
-      const { engine, absorber, stage, sweepAfter, applied } = await setUp(test)
+      const { engine, absorber, stage, sweepAfter, applied } = setUp(test)
       await sweepAfter(0)
       const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       stage('a')
@@ -80,7 +81,7 @@ describe('an absorber', () => {
     })
 
   it('holds up only the lane of a row that it cannot apply now, and says why', async (test) => {
-    const { world, absorber, stage, applied } = await setUp(test)
+    const { world, absorber, stage, applied } = setUp(test)
     stage('of a later version', 'one', 'other')
     stage('behind it', 'one')
     stage('failing', 'two')
@@ -92,7 +93,7 @@ describe('an absorber', () => {
   })
 
   it('goes on after a refusal, which is listed for 30 days', async (test) => {
-    const { engine, absorber, stage, sweepAfter, applied } = await setUp(test)
+    const { engine, absorber, stage, sweepAfter, applied } = setUp(test)
     const listed = (): Promise<string[]> => Array.fromAsync(refusedWrites(engine), ({ code }) => code)
     await sweepAfter(0)
     for (const id of ['refused', 'next']) stage(id)

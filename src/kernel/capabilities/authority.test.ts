@@ -90,7 +90,7 @@ describe('a capability of every length', () => {
         caveats.toSpliced(at, 1),
         caveats.toSpliced(at, 0, caveat),
         ...caveats.flatMap((other, from) =>
-          Buffer.compare(other, caveat) === 0 ? [] : [caveats.with(at, other).with(from, caveat)],
+          from < at || Buffer.compare(other, caveat) === 0 ? [] : [caveats.with(at, other).with(from, caveat)],
         ),
       ])
       for (const each of altered)

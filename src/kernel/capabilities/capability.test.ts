@@ -1,6 +1,7 @@
 /** Capabilities in the hands of those who hold them: narrowing, texts, and what is shown of them. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../test/support/effort.ts'
 import { inspect } from 'node:util'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { decode, encode } from '../../base/codec/codec.ts'
@@ -163,7 +164,7 @@ describe('the secret of a capability', () => {
           hides(shown, of)
         assert.ok(Capability.toText(of).length > 100)
       }),
-      { numRuns: 100 },
+      { numRuns: isThorough ? 100 : 25 },
     )
   })
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { it } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { keyedHash, keyedHashOf } from './keyed-hash.ts'
 
@@ -18,7 +18,7 @@ it('a keyed hash is HMAC-SHA-256, whatever was hashed before it', notQuick, () =
         for (let use = 0; use < 2; use++) assert.equal(Buffer.from(kept(parts)).toString('hex'), expected)
       },
     ),
-    { numRuns: 500 },
+    { numRuns: isThorough ? 500 : 100 },
   )
 })
 

@@ -17,5 +17,5 @@ describe('a lock under a lease with a store that fences it', () => {
     assertFound(leaseLockScenario('reads-then-writes'), ['exclusion'], 40),
   )
   it('is found broken if holders make up tokens of their own', () =>
-    assertFound(leaseLockScenario('own-token'), ['exclusion'], 3))
+    assertFound({ ...leaseLockScenario('own-token'), durationMs: 5_000 }, ['exclusion'], 3))
 })

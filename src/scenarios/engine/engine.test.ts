@@ -4,6 +4,9 @@ import { slow } from '../../../test/support/effort.ts'
 import { engineScenario } from './engine.ts'
 import { assertFound, assertHolds } from '../fixtures/swarm.ts'
 
+/** Long enough for the planted faults that most operations show. */
+const durationMs = 2_500
+
 describe('an engine that crashes, is slow and is out of reach', () => {
   it('is linearizable, keeps what it acknowledged, and tells watchers every change once', slow, async () => {
     const counts = new Map<string, number>()
@@ -20,7 +23,7 @@ describe('an engine that crashes, is slow and is out of reach', () => {
   })
 
   it('is found broken if it answers what was read before', () =>
-    assertFound(engineScenario('stale-get'), ['linearizable'], 5))
+    assertFound({ ...engineScenario('stale-get'), durationMs }, ['linearizable'], 5))
   it('is found broken if a watch leaves changes out', slow, () =>
     assertFound(engineScenario('gap-in-watch'), ['ordered-delivery', 'timed-out'], 30),
   )
@@ -28,6 +31,7 @@ describe('an engine that crashes, is slow and is out of reach', () => {
     assertFound(engineScenario('torn-list'), ['atomic'], 30),
   )
   it('is found broken if an acknowledged write is lost', () =>
-    assertFound(engineScenario('lost-write'), ['durability'], 5))
-  it('is found broken if a key outlives its lease', () => assertFound(engineScenario('lasting-lease'), ['lease'], 5))
+    assertFound({ ...engineScenario('lost-write'), durationMs }, ['durability'], 5))
+  it('is found broken if a key outlives its lease', () =>
+    assertFound({ ...engineScenario('lasting-lease'), durationMs }, ['lease'], 5))
 })

@@ -14,5 +14,5 @@ describe('what members know of each other and of names', () => {
     assertFound(namesScenario('forgets-to-leave'), ['agreement'], 3),
   )
   it('is found wrong if a server says that it is another', () =>
-    assertFound(namesScenario('wrong-address'), ['names'], 3))
+    assertFound({ ...namesScenario('wrong-address'), durationMs: 3_000 }, ['names'], 3))
 })

@@ -34,6 +34,17 @@ function play(director: (stage: Stage) => Promise<void>): Promise<void> {
   })
 }
 
+/** For tests that need neither another member nor a second copy. */
+function playAlone(director: (stage: Pick<Stage, 'files' | 'system'>) => Promise<void>): Promise<void> {
+  return playOnHosts(
+    (world) => {
+      const system = world.system('m1')
+      return director({ files: system.files, system })
+    },
+    { members: 1, hosts: 1, sites: 1 },
+  )
+}
+
 function patterned(sizeBytes: number): Uint8Array {
   const bytes = new Uint8Array(sizeBytes)
   for (let at = 0; at < sizeBytes; at++) bytes[at] = at % 251
@@ -113,7 +124,7 @@ describe('a file', () => {
   )
 
   it('never replaces a folder or another kind of object, and is not one', () =>
-    play(async ({ files, system }) => {
+    playAlone(async ({ files, system }) => {
       await files.mkdir('/folder')
       await system.internals.resources.open('/lock', 'lock', 'read')
       await system.directory.enter('/service', (await system.serve(defineService('other', {}), {})).capability)
@@ -159,7 +170,7 @@ describe('a file', () => {
     }))
 
   it('is no longer condemned after it was linked or touched', () =>
-    play(async ({ files, system }) => {
+    playAlone(async ({ files, system }) => {
       const { engine } = system.internals.member
       const { capability } = await files.create('x')
       const key = recordKeyOf(objectIn(capability))
@@ -257,7 +268,7 @@ describe('writers of one row', () => {
 
 describe('a loop of folders', () => {
   it('is walked once, and removing it spares what lies above', () =>
-    play(async ({ files, system }) => {
+    playAlone(async ({ files, system }) => {
       await files.put('/keep', '')
       await files.put('/a/b/file', '', { parents: true })
       const { directory } = system
@@ -271,7 +282,7 @@ describe('a loop of folders', () => {
 
 describe('an object whose server is away', () => {
   it('is marked in a listing, and fails a stat, a copy and a walk', () =>
-    play(async ({ files, system }) => {
+    playAlone(async ({ files, system }) => {
       await files.put('/d/z', '', { parents: true })
       const served = await system.serve(defineService('away', {}), {})
       await system.directory.enter('/d/away', served.capability)
@@ -335,7 +346,7 @@ describe('a private file', () => {
   }
   for (const [name, [isTaken, act]] of Object.entries(ways))
     it(`stays private when it is ${name}`, () =>
-      play(async ({ files, system: { directory } }) => {
+      playAlone(async ({ files, system: { directory } }) => {
         await files.put('/private', 'secret')
         await directory.chmod('/private', ['all', 'read'])
         if (isTaken) await files.put('/to', 'public')
@@ -344,7 +355,7 @@ describe('a private file', () => {
       }))
 
   it('stays private in its earlier versions', () =>
-    play(async ({ files, system: { directory } }) => {
+    playAlone(async ({ files, system: { directory } }) => {
       for (const text of ['one', 'two']) await files.put('/a', text)
       await directory.chmod('/a', ['all'])
       await files.undelete('/a', { as: 'b' })
@@ -352,7 +363,7 @@ describe('a private file', () => {
     }))
 
   it('leaves its copy to the column of its creator', () =>
-    play(async ({ files, system: { directory } }) => {
+    playAlone(async ({ files, system: { directory } }) => {
       await files.put('/a', 'x')
       const group = files.at(directory.restrict({ rights: ['create', 'read', 'modify', 'group'] }))
       await group.copy('/a', '/b')
@@ -367,7 +378,7 @@ describe('a name with accents', () => {
     ['NFC', 'NFD'],
   ])
     it(`that is stored in ${stored} is found in ${typed}, and keeps its form`, notQuick, () =>
-      play(async ({ files }) => {
+      playAlone(async ({ files }) => {
         const [path, given] = ['/año/canción'.normalize(stored), '/año/canción'.normalize(typed)]
         await files.put(path, 'a', { parents: true })
         await (await files.edit(given)).commit()
@@ -388,7 +399,7 @@ describe('a name with accents', () => {
 describe('a link to a folder', () => {
   for (const origin of ['this release', 'an earlier release'])
     it(`only loses its name while the folder has another, if ${origin} stored them`, () =>
-      play(
+      playAlone(
         async ({
           files,
           system: {
@@ -425,7 +436,7 @@ describe('a link to a folder', () => {
       ))
 
   it('only loses its name if it leads to the root of the system, which lies above every folder', () =>
-    play(async ({ files, system: { directory } }) => {
+    playAlone(async ({ files, system: { directory } }) => {
       await files.put('/keep', '')
       await files.mkdir('/home/a', { parents: true })
       await directory.enter('/home/a/root', directory.capability)
@@ -473,7 +484,7 @@ describe('the source of a file', () => {
     }))
 
   it('is destroyed if it is a stream and the put fails before reading it', () =>
-    play(async ({ files }) => {
+    playAlone(async ({ files }) => {
       const stream = Readable.from([toUtf8('x')])
       await assert.rejects(files.put('/missing/a', stream), { code: 'name-unknown' })
       assert.ok(stream.destroyed)
@@ -500,7 +511,7 @@ describe('a file of another server', () => {
     }))
 
   it('is not mixed with an edit of its earlier state', () =>
-    play(async ({ files, system }) => {
+    playAlone(async ({ files, system }) => {
       const state = { text: 'old text', modifiedMs: 1 }
       const edit = await files.edit(await serve(system, state))
       edit.modify(0, 'OLD')
@@ -583,7 +594,7 @@ describe('the capability of a file', () => {
     }))
 
   it('comes through a directory with only the rights of that directory', () =>
-    play(async ({ files, system }) => {
+    playAlone(async ({ files, system }) => {
       await files.put('/d/a', 'x', { parents: true })
       const folder = await system.directory.open('/d')
       await assert.rejects(files.at('/d' as never).text('/a'), { code: 'option-invalid' })

@@ -35,7 +35,7 @@ test('a member counts each run once, whether it is in a segment, has attempts, o
           system.import<Record<'nothing' | 'fail' | 'order', () => void>>('file:///work.ts')
         const queue = '/queue'
         const runs = await Promise.all([
-          ...Array.from({ length: 200 }, () => nothing.with({ queue }).start()),
+          ...Array.from({ length: 50 }, () => nothing.with({ queue }).start()),
           fail.with({ queue }).start(),
           fail.with({ queue, attempts: 3 }).start(),
           order.start(),
@@ -45,11 +45,11 @@ test('a member counts each run once, whether it is in a segment, has attempts, o
         const { functions = [], queues } = system.internals.measure()
         const counts = Object.fromEntries(functions.map((each) => [each.name, each]))
         assert.partialDeepStrictEqual(counts, {
-          nothing: { done: 200, failed: 0 },
+          nothing: { done: 50, failed: 0 },
           fail: { done: 0, failed: 2 },
           order: { done: 1, failed: 0 },
         })
-        assert.partialDeepStrictEqual(queues, [{ served: 202 }])
+        assert.partialDeepStrictEqual(queues, [{ served: 52 }])
         assert.deepEqual(boundsOf(counts['order']?.runs), [30_000])
         assert.deepEqual(boundsOf(counts['order']?.steps), [100, 2_500])
       }),

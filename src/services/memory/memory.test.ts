@@ -306,7 +306,7 @@ it(
   notQuick,
   () =>
     playOnHosts(async (world) => {
-      const numbers = Int32Array.from({ length: mebibyte / 2 + 3 }, (_, index) => index)
+      const numbers = new Int32Array(mebibyte / 2 + 3).map((_, index) => index)
       const { capability } = await world
         .system('m1')
         .files.put('/numbers', new Uint8Array(numbers.buffer), { copies: 1 })

@@ -1,7 +1,7 @@
 /** Jobs with an allocation policy, in a simulated system: m1 and m2 call, and m3 and m4 have one thread each. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick, slow } from '../../../../test/support/effort.ts'
+import { isThorough, notQuick, slow } from '../../../../test/support/effort.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { simulate, type World } from '../../../simulate.ts'
 import { allocations } from './allocator.ts'
@@ -15,7 +15,7 @@ function inSystem(direct: (work: Work, world: World, begun: number[]) => Promise
   return simulate(
     {
       members: 4,
-      seeds: 4,
+      seeds: isThorough ? 4 : 1,
       shrink: false,
       program: async (system, { name }) => void (name > 'm2' && (await system.offerRun({ threads: 1 }))),
       modules: {

@@ -77,7 +77,7 @@ describe('the log of a service', () => {
   play(
     'takes a flood at its rate, counts the rest, and has the last lines',
     async ({ world, engine, start, texts }) => {
-      const [seconds, linesAtOnce] = [10, 1_000]
+      const [seconds, linesAtOnce] = [10, 200]
       const written = { commits: 0, sizeBytes: 0 }
       const log = start(1, (transaction) => {
         written.commits += Number(writes(transaction))

@@ -9,6 +9,7 @@ import type { GroupJoinOptions } from './interface.ts'
 import { decodeMessage } from './wire.ts'
 
 const path = '/groups/board'
+const twoHosts = { members: 2, hosts: 2 }
 const never = (): Promise<never> => new Promise(() => undefined)
 
 /** Joins with a log of messages and views as its state. */
@@ -67,7 +68,7 @@ describe('a group', () => {
       await Promise.all([first.send('a'), second.send('b')])
       await world.sleep(1_000)
       assert.deepEqual([first.log, first.log.slice(-2).map(String).sort()], [second.log, ['a', 'b']])
-    }))
+    }, twoHosts))
 
   it('lets a handler await a send and leave, on the sequencer and elsewhere', () =>
     playOnHosts(async (world) => {
@@ -112,7 +113,7 @@ describe('a group', () => {
       await world.on('m1', (system) => Promise.all([...large.map((each) => first.group.send(each)), system.close()]))
       await world.sleep(1_000)
       assert.deepEqual(second.log.slice(2), [...large, 'm2'])
-    }))
+    }, twoHosts))
 
   it('carries a large state while messages flow, and begins again if the oldest member dies meanwhile', slow, () =>
     playOnHosts(async (world) => {
@@ -155,7 +156,7 @@ describe('a slow member', () => {
       world.pause('m2')
       for (let count = 0; count < 20; count++) await first.send(new Uint8Array(1_000_000))
       assert.equal(first.log.lastIndexOf('m1'), 2 + 17)
-    }))
+    }, twoHosts))
 
   it('is not put out for messages that broken links have lost', notQuick, () =>
     playOnHosts(async (world) => {
@@ -175,7 +176,7 @@ describe('a slow member', () => {
       await first.send(...Array.from({ length: 2 }, () => new Uint8Array(120_000)))
       await world.sleep(10_000)
       assert.deepEqual([first.log.length, second.log.length], [4, 4])
-    }))
+    }, twoHosts))
 
   it('is put out if its handlers fall too far behind', slow, () =>
     playOnHosts(async (world) => {
@@ -184,7 +185,7 @@ describe('a slow member', () => {
       for (let count = 0; count < 70; count++) await first.send(new Uint8Array(1_000_000))
       assert.match((await slow.group.ended)?.message ?? '', /put out .* waited for its handlers/)
       await world.until(() => first.log.at(-1) === 'm1', { withinMs: 1_000 })
-    }),
+    }, twoHosts),
   )
 
   it('makes a send with a time limit fail in doubt while it is the sequencer', () =>
@@ -196,7 +197,7 @@ describe('a slow member', () => {
       await assert.rejects(send({ signal: AbortSignal.abort() }), { code: 'cancelled', executed: 'no' })
       await assert.rejects(send({ timeoutMs: 100 }), { code: 'timed-out', executed: 'unknown' })
       await world.until(() => log.slice(-2).join() === 'm2,a', { withinMs: 8_000 })
-    }))
+    }, twoHosts))
 })
 
 describe('bad input to a group', () => {
@@ -246,7 +247,7 @@ describe('bad input to a group', () => {
       )
       await first.send('a')
       assert.equal((await first.group.ended)?.code, 'handler-failed')
-    }),
+    }, twoHosts),
   )
 
   it('leaves no row behind when a join runs out of time', () =>
@@ -255,7 +256,7 @@ describe('bad input to a group', () => {
       await assert.rejects(attend(world, 'm2', { timeoutMs: 2_000 }), { code: 'timed-out' })
       await world.sleep(1_000)
       assert.deepEqual(await world.on('m2', (system) => system.group(path).members()), [first.group.self])
-    }))
+    }, twoHosts))
 
   it('on the wire is not a message', () => {
     const values = [1, [], [0, 'a', 'b', 1, 'text'], [1, 'a', 'b', 0, [[1]], 0, 0], [2, 1, 'b', 0], [9, 'a', 'b', 0]]
@@ -277,4 +278,4 @@ it('a capability of a group allows only what its rights say, and destroying the 
       await system.standard(capability).destroy()
     })
     assert.deepEqual([(await first.group.ended)?.code, first.log], ['put-out', ['m1', 'a']])
-  }))
+  }, twoHosts))

@@ -7,6 +7,7 @@ import type { World } from '../../../simulator/members/world.ts'
 import type { LeadOptions } from './interface.ts'
 
 const path = '/leaders/reports'
+const twoHosts = { members: 2, hosts: 2 }
 
 /** Adds a candidate whose work takes 300 ms to stop, and notes when that begins and ends. */
 async function stand(world: World, log: string[], name: string, options: LeadOptions = {}) {
@@ -72,7 +73,7 @@ describe('leadership', () => {
       await world.sleep(59_000)
       assert.deepEqual(log, ['+m1', '-m1'])
       await world.until(() => log[2] === '+m1', { withinMs: 20_000 })
-    }))
+    }, twoHosts))
 
   it('does not hold up a close beyond its time, and is refused from then on', () =>
     playOnHosts(async (world) => {

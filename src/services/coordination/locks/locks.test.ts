@@ -9,6 +9,7 @@ import { listQueues, WaitQueues } from './client.ts'
 import type { AcquireUnitsOptions, Hold } from './interface.ts'
 
 const path = '/locks/a'
+const twoHosts = { members: 2, hosts: 2 }
 const settleMs = 200
 
 const lock = (world: World, member: string, options?: AcquireUnitsOptions): Promise<Hold> =>
@@ -104,7 +105,7 @@ describe('a lock', () => {
       assert.ok(world.nowMs - startedMs < 500)
       hold.release()
       assert.ok((await lock(world, 'm2', { timeoutMs: 0 })).token > hold.token)
-    }))
+    }, twoHosts))
 
   it('passes over waiters that timed out, were cancelled, left or died', () =>
     playOnHosts(async (world) => {
@@ -173,7 +174,7 @@ describe('a lock', () => {
       earlier[Symbol.dispose]()
       assert.deepEqual([earlier.signal.aborted, later.signal.aborted], [true, false])
       await assert.rejects(lock(world, 'm2', { timeoutMs: 0 }), { code: 'timed-out' })
-    }))
+    }, twoHosts))
 })
 
 describe('a semaphore', () => {
@@ -197,7 +198,7 @@ describe('a semaphore', () => {
       await assert.rejects(units(world, 'm2', { timeoutMs: 0 }, 5), { code: 'timed-out' })
       world.crash('m1')
       await units(world, 'm2', { count: 4 }, 5)
-    }))
+    }, twoHosts))
 
   it('refuses wrong options, and a release of what was not acquired', () =>
     playOnHosts((world) =>

@@ -1,6 +1,7 @@
 /** The decisions of a subscription, for any order of takes, reports and losses. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { isThorough } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { type Address, revision } from '../../../base/identifiers.ts'
 import {
@@ -67,7 +68,7 @@ it('a cursor forgets only acknowledged messages, and gives a lane to one consume
         }
       },
     ),
-    { numRuns: 50 },
+    { numRuns: isThorough ? 50 : 20 },
   ))
 
 it('parked lanes lose no message, repeat none, and keep their order, also when some expire', () =>
@@ -110,7 +111,7 @@ it('parked lanes lose no message, repeat none, and keep their order, also when s
         }
       },
     ),
-    { numRuns: 50 },
+    { numRuns: isThorough ? 50 : 20 },
   ))
 
 it('a clock that is set back does not hold up a failed message', () => {

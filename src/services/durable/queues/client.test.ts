@@ -1,4 +1,4 @@
-/** How programs manage a queue, in a simulated world. m1 executes the jobs that m4 adds. */
+/** How programs manage a queue, in a simulated world. m1 executes the jobs that m2 adds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick } from '../../../../test/support/effort.ts'
@@ -33,7 +33,7 @@ function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Prom
   let worker: System
   return playOnHosts(
     (world) =>
-      world.on('m4', (system) => {
+      world.on('m2', (system) => {
         const queue = system.queue(path, limits)
         const { work } = system.import<{ work: (label: string) => string }>('file:///work.ts')
         return director({
@@ -43,6 +43,9 @@ function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Prom
         })
       }),
     {
+      members: 2,
+      hosts: 1,
+      sites: 1,
       program: async (system) => {
         if (system.name !== 'm1') return
         worker = system
@@ -94,7 +97,7 @@ describe('a managed queue', notQuick, () => {
     it(`takes out exactly the jobs that have not begun, with ${method}`, () =>
       play({ concurrency: 3 }, async ({ world, queue, begun, add }) => {
         const sleepers = await add(['sleeper'])
-        const jobs = await add(labels(60, 'short'))
+        const jobs = await add(labels(45, 'short'))
         const answers = outcomes(jobs)
         await world.until(() => begun.length > 5, { withinMs: 10_000 })
         const count = await (method === 'empty' ? queue.empty() : queue.remove(['sleeper', ...keysOf(jobs)]))

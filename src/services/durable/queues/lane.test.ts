@@ -1,7 +1,7 @@
 /** A lane beside a model of the index, with a watch that lags behind its pages. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { notQuick } from '../../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import type { Listing } from '../../../platform/engine.ts'
 import { jobKeyOf } from '../runs/state/queue-rows.ts'
@@ -94,6 +94,7 @@ it('gives each run once, and those of a group in order, however late the watch i
       }
       assert.deepEqual([rows, lane.isEmpty], [[], true])
     }),
+    { numRuns: isThorough ? 100 : 30 },
   )
 })
 

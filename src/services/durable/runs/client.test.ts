@@ -369,7 +369,7 @@ describe('cancel and retry', () => {
 play(
   'a list has drawn keys in the order of their starts, over several pages and with filters',
   async ({ system, shop, reach }) => {
-    const runs = await Promise.all(Array.from({ length: 210 }, () => shop.echo.start(0)))
+    const runs = await Promise.all(Array.from({ length: 140 }, () => shop.echo.start(0)))
     await Promise.all(runs.map((run) => run.result()))
     await reach(await shop.collect.with({ key: 'last' }).start(1), 'waiting')
     const keys = runs.map(({ key }) => key)

@@ -1,6 +1,7 @@
 /** How patterns and zones are read: what is refused as ambiguous, and what a pattern says in words. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { ambiguityIn, calendarOf } from './calendar.ts'
 import { type Field, fields, plainPattern } from './pattern.ts'
@@ -136,6 +137,7 @@ describe('a clear pattern', () => {
           patternInWords(parts.map(({ values }) => values?.join() ?? '*').join(' ')),
         )
       }),
+      { numRuns: isThorough ? 100 : 40 },
     )
   })
 })

@@ -9,12 +9,15 @@ import type { FileTransaction } from './interface.ts'
 
 /** The files /a and /b contain "1" at first. */
 function play(director: (files: Files, others: Files) => Promise<void>): Promise<void> {
-  return playOnHosts(async (world) => {
-    const [files, others] = [world.system('m1').files, world.system('m2').files]
-    await files.put('/a', '1')
-    await files.put('/b', '1')
-    await director(files, others)
-  })
+  return playOnHosts(
+    async (world) => {
+      const [files, others] = [world.system('m1').files, world.system('m2').files]
+      await files.put('/a', '1')
+      await files.put('/b', '1')
+      await director(files, others)
+    },
+    { members: 2, hosts: 2 },
+  )
 }
 
 describe('a transaction over files', () => {

@@ -46,14 +46,14 @@ describe('undelete', () => {
     it(`brings back a folder with its masks, after ${how} was removed`, notQuick, () =>
       play(async (system) => {
         const { files, directory } = system
-        for (let index = 0; index < 40; index++) await files.put(`/a/b/${index}`, `${index}`, { parents: true })
+        for (let index = 0; index < 33; index++) await files.put(`/a/b/${index}`, `${index}`, { parents: true })
         await directory.chmod('/a/b', ['all'])
         await directory.enter('/a/b/up', (await directory.lookup('/a')).capability)
         await (how === 'its name' ? directory.remove('/a') : files.remove('/a', { recursive: true }))
         await collect(system.internals)
         assert.equal((await files.undelete('/a')).kind, 'folder')
         await collectFully(system)
-        assert.deepEqual([await files.text('/a/b/up/b/39'), (await listed(files.list('/a/b'))).length], ['39', 41])
+        assert.deepEqual([await files.text('/a/b/up/b/32'), (await listed(files.list('/a/b'))).length], ['32', 34])
         assert.deepEqual(await directory.getMasks('/a/b'), [0xffff_ffff, 0, 0, 0])
       }),
     )

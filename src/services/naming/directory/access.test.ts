@@ -14,6 +14,9 @@ const { read, modify, other } = rights
 /** Masks of the row in these tables: owners get everything, the group read, others nothing, the fourth modify. */
 const masks = [allRights, read, 0, modify]
 
+/** These leave the folder as it is, so the next case can use it too. */
+const reads = new Set(['lookup', 'list', 'getmasks', 'sequence'])
+
 type Outcome = 'done' | ErrorCode
 
 /** For each set of rights of the directory's capability, in the order of `operations`. */
@@ -95,16 +98,19 @@ describe('rights in a directory', () => {
   it('decide each operation by the columns and rights held', notQuick, () =>
     playDirectory(async ({ on }) => {
       await on('m2', async (root) => {
+        let folder = await root.create('folder')
+        let version = await folder.enter('row', root.capability, { masks })
         for (const [held, ...outcomes] of table) {
           for (const [at, operation] of operations.entries()) {
-            const folder = await root.create('folder')
-            const version = await folder.enter('row', root.capability, { masks })
             const outcome = await attempt(folder.restrict({ rights: held }), root, operation, version).then(
               () => 'done',
               (error: unknown) => (isCardumenError(error) ? error.code : String(error)),
             )
             assert.equal(outcome, outcomes[at], `${operation} with ${held.join(' ')}`)
+            if (outcome !== 'done' || reads.has(operation)) continue
             await root.remove('folder')
+            folder = await root.create('folder')
+            version = await folder.enter('row', root.capability, { masks })
           }
         }
       })

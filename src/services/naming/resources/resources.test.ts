@@ -8,7 +8,8 @@ import { Resources, type ResourceTarget } from './client.ts'
 import { ResourceService, resourcesIdentity } from './interface.ts'
 
 const path = '/shop/locks/invoices'
-const play = (run: (system: System) => Promise<void>) => playOnHosts((world) => world.on('m1', run))
+const play = (run: (system: System) => Promise<void>) =>
+  playOnHosts((world) => world.on('m1', run), { members: 1, hosts: 1, sites: 1 })
 /** As a new process with this root would. */
 const lock = (system: System, target: ResourceTarget = path, root = system.directory) =>
   new Resources(system.internals.member, () => root).open(target, 'lock', 'modify')

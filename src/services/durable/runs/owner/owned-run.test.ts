@@ -1,6 +1,7 @@
 /** Cancelling, continuing and staying warm, in a simulated world: `m1` and `m3` may execute runs, and `m2` steers them. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../../../test/support/effort.ts'
 import { finiteNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import { memberScenario } from '../../../../simulator/members/member-scenario.ts'
@@ -153,7 +154,7 @@ for (const workers of [['m1'], ['m1', 'm3']])
   play(
     `a long run that waits is replayed once, with ${workers.length} members to take it`,
     async ({ world, work, log }) => {
-      const numbers = [1, 2, 3, 4, 5, 6, 7, 8]
+      const numbers = isThorough ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 3, 4]
       const run = await work.poll.start(numbers.length)
       for (const number of numbers) {
         await world.sleep(30_000)

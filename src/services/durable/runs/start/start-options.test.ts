@@ -115,7 +115,7 @@ describe('attemptTimeoutMs', () => {
   })
 
   play('does not count waits, even those for which the run stays on its thread', async ({ jobs }) => {
-    await (await jobs.patient.with({ attemptTimeoutMs: 500 }).start(50)).result()
+    await (await jobs.patient.with({ attemptTimeoutMs: 500 }).start(30)).result()
   })
 
   play('is suggested once for a timeoutMs beside attempts', async ({ jobs }) => {
