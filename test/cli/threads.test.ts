@@ -5,13 +5,12 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { describe, it } from 'node:test'
-import { root } from '../../scripts/tools.ts'
 import { slow } from '../support/effort.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
-const program = join(root, 'src', 'threads', 'deadlock', 'fixtures', 'looping-main.ts')
+const program = join(import.meta.dirname, 'fixtures/deadlocked-program.ts')
 const deadlineMs = 60_000
-const pollMs = 50
+const pollMs = 200
 
 interface Deadlocked extends AsyncDisposable {
   readonly pid: number

@@ -113,21 +113,20 @@ describe('the command line', () => {
   })
 
   it('doctor finds nothing wrong with a new folder, and leaves none behind', async () => {
-    await using sandbox = new Sandbox()
+    await using sandbox = new Sandbox((folder) => `${folder}/home/new`)
     const { code, stdout } = await sandbox.run(['doctor'])
     // A slow disk is a warning.
     assert.equal(code, 0, stdout)
     assert.match(stdout, /^(?:ok {4}|warn {2})engine: format \d+, a synced commit takes [\d.]+ ms$/m)
+    assert.equal(existsSync(sandbox.home), false)
     const status = await sandbox.run(['status'])
     assert.equal(status.code, 3)
   })
 
-  it('doctor keeps the state that a program creates during its checks, and only that', async () => {
+  it('doctor keeps the state that a program creates during its checks', async () => {
     await using sandbox = new Sandbox()
     const home = `${sandbox.home}/new`
     const options = { home, command: 'doctor', program: new Command() }
-    await Array.fromAsync(doctor(options))
-    assert.equal(existsSync(home), false)
     for await (const { check } of doctor(options)) {
       if (check !== 'disk') continue
       await using system = await join({ home })

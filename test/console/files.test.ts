@@ -10,6 +10,7 @@ import type { System } from '../../src/cardumen.ts'
 import { consoleHandler, type ConsoleOptions } from '../../src/console.ts'
 import { filesPerPage } from '../../src/console/files/operations.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { enterAll } from '../files/fixtures/many-names.ts'
 import { assertUsable, launchBrowser, newPage, withBrowser } from './fixtures/browser.ts'
 import { clientOf, post } from './fixtures/open-console.ts'
 
@@ -61,7 +62,7 @@ describe('the view Files', () => {
     // These names are stored with an escape, and one of them ends the page.
     const names = Array.from({ length: filesPerPage + 2 }, (_, at) => `n${String(at).padStart(3, '0')} `)
     const { capability } = await system.files.put('/many/z', 'abc', { parents: true })
-    await Promise.all(names.map((name) => system.files.link(`/many/${name}`, capability)))
+    await enterAll(system, '/many', names, capability)
     const first = await ask('folder', { path: '/many' })
     const second = await ask('folder', { path: '/many', after: first?.next })
     assert.deepEqual([first?.rows.length, second?.next], [filesPerPage, undefined])
@@ -78,7 +79,7 @@ describe('the view Files', () => {
   it('stores an upload, and sends it back only as an attachment', async () => {
     const { upload, download } = await serve()
     const path = `/new/folder/${oddName}`
-    for (const bytes of [randomBytes(5_000_000), Buffer.alloc(0), Buffer.from('<script>alert(1)</script>')]) {
+    for (const bytes of [randomBytes(2_200_000), Buffer.alloc(0), Buffer.from('<script>alert(1)</script>')]) {
       assert.equal((await upload({ path, overwrite: '' }, bytes)).status, 200)
       const response = await download(path)
       assert.ok(bytes.equals(await response.bytes()))

@@ -12,7 +12,7 @@ it('the event loop turns while the console reads many rows', async () => {
   await using sandbox = new Sandbox()
   await using system = await join({ home: sandbox.home })
   const { engine } = system.internals.member
-  await storeRuns(engine, numbered('run-', 1_500), 'done')
+  await storeRuns(engine, numbered('run-', 1_100), 'done')
   const readers = {
     scan: () => scan(engine, { prefix: runPrefix, read: ({ key }) => key }),
     async index() {

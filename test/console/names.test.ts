@@ -8,8 +8,8 @@ import { after, before, describe, it } from 'node:test'
 import type { Browser } from 'playwright-core'
 import { Capability, defineService, join, type System } from '../../src/cardumen.ts'
 import { consoleHandler } from '../../src/console/handler.ts'
-import { changesPerInstallMax } from '../../src/services/naming/directory/interface.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { enterAll } from '../files/fixtures/many-names.ts'
 import { slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { assertUsable, hostileText, launchBrowser, withBrowser } from './fixtures/browser.ts'
@@ -34,11 +34,8 @@ async function serveLamps(system: System): Promise<(object: number) => Capabilit
 
 async function fill(system: System, folder: string, count: number, capability: Capability): Promise<void> {
   await system.directory.create(folder)
-  const paths = Array.from({ length: count }, (_, at) => `${folder}/n${String(at).padStart(5, '0')}`)
-  for (let at = 0; at < count; at += changesPerInstallMax)
-    await system.directory.install(
-      paths.slice(at, at + changesPerInstallMax).map((path) => ({ kind: 'enter', path, capability })),
-    )
+  const names = Array.from({ length: count }, (_, at) => `n${String(at).padStart(5, '0')}`)
+  await enterAll(system, folder, names, capability)
 }
 
 describe('the operations of Names', () => {

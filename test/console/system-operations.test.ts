@@ -1,7 +1,7 @@
 /** The operations of the view System, over members in this process: whom they end, and where they say that things went. */
 import assert from 'node:assert/strict'
 import process from 'node:process'
-import { it, type TestContext } from 'node:test'
+import { after, before, describe, it, type TestContext } from 'node:test'
 import { join, type System } from '../../src/cardumen.ts'
 import { Departures } from '../../src/console/system/departures.ts'
 import { readHoldings } from '../../src/console/system/holdings.ts'
@@ -24,26 +24,31 @@ function disguise(test: TestContext, system: System, facts: () => Partial<Member
   )
 }
 
-it('signals no process number of another container that shares the state folder', async (test) => {
-  await using sandbox = new Sandbox()
-  await using _m2 = await join({ home: sandbox.home, name: 'm2' })
-  await using system = await join({ home: sandbox.home })
-  disguise(test, system, () => ({ host: 'container', pid: process.ppid }))
-  const stop = operationsAt(system).signalMember.run({ name: 'm2', pid: process.ppid, signal: 'SIGCONT' }, signal)
-  await assert.rejects(async () => await stop, /m2 is on container/)
-})
+describe('a console beside another member', () => {
+  const sandbox = new Sandbox()
+  let system: System
+  before(async () => {
+    sandbox.use(await join({ home: sandbox.home, name: 'm2' }))
+    system = await join({ home: sandbox.home, name: 'm1' })
+    sandbox.use(system)
+  })
+  after(() => sandbox[Symbol.asyncDispose]())
 
-it('drains neither its own process, nor a successor that came while it read the engine', async (test) => {
-  await using sandbox = new Sandbox()
-  await using _m2 = await join({ home: sandbox.home, name: 'm2' })
-  await using system = await join({ home: sandbox.home, name: 'm1' })
-  const { drainMember } = operationsAt(system)
-  let pid = process.ppid
-  disguise(test, system, () => ({ pid }))
-  const draining = drainMember.run({ name: 'm2', pid }, signal)
-  pid++
-  await assert.rejects(async () => await draining, { code: 'name-unknown' })
-  await assert.rejects(async () => await drainMember.run({ name: 'm1', pid: process.pid }, signal), /own process/)
+  it('signals no process number of another container that shares the state folder', async (test) => {
+    disguise(test, system, () => ({ host: 'container', pid: process.ppid }))
+    const stop = operationsAt(system).signalMember.run({ name: 'm2', pid: process.ppid, signal: 'SIGCONT' }, signal)
+    await assert.rejects(async () => await stop, /m2 is on container/)
+  })
+
+  it('drains neither its own process, nor a successor that came while it read the engine', async (test) => {
+    const { drainMember } = operationsAt(system)
+    let pid = process.ppid
+    disguise(test, system, () => ({ pid }))
+    const draining = drainMember.run({ name: 'm2', pid }, signal)
+    pid++
+    await assert.rejects(async () => await draining, { code: 'name-unknown' })
+    await assert.rejects(async () => await drainMember.run({ name: 'm1', pid: process.pid }, signal), /own process/)
+  })
 })
 
 it("does not say that a semaphore's unit has moved to a member that had one before", slow, async () => {

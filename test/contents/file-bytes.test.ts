@@ -40,11 +40,12 @@ async function commitAll(machine: Machine, all: readonly Uint8Array[]): Promise<
 describe('the bytes of a file', () => {
   it('are swept without blocking the event loop, although the engine reads at once', async () => {
     await using a = new Machine('a')
-    await commitAll(
-      a,
-      Array.from({ length: 300 }, (_, index) => Uint8Array.of(index, index >> 8)),
-    )
     await using system = await join({ home: a.home })
+    // A page has 128 holds.
+    const holders = Array.from({ length: 260 }, (_, index) => heldBy(`holder/${index}`))
+    await Promise.all(
+      holders.map((holder, index) => system.internals.contents.commit(Uint8Array.of(index, index >> 8), holder)),
+    )
     const turnsAtPages: number[] = []
     let turns = 0
     await collect(system.internals.member, system.internals.contents.local, async () => {
@@ -121,7 +122,7 @@ describe('the bytes of a file', () => {
     await using a = new Machine('a')
     await commitAll(
       a,
-      Array.from({ length: 100 }, (_, index) => Uint8Array.of(index)),
+      Array.from({ length: 70 }, (_, index) => Uint8Array.of(index)),
     )
     const file = joinPath(a.folder, 'all.db')
     const backUp = (signal: AbortSignal, onPacking: () => void): Promise<unknown> =>

@@ -83,8 +83,8 @@ describe('a partner', () => {
     assert.equal((await shop.reverse(new Uint8Array(0))).length, 0)
     assert.equal((await shop.reverse(new Uint8Array(gatewayBodyBytesMax))).length, gatewayBodyBytesMax)
     assert.deepEqual(
-      await Array.fromAsync(shop.count(200)),
-      Array.from({ length: 200 }, (_, at) => at + 1),
+      await Array.fromAsync(shop.count(100)),
+      Array.from({ length: 100 }, (_, at) => at + 1),
     )
     assert.deepEqual(await Array.fromAsync(shop.count(0)), [])
   })

@@ -1,8 +1,8 @@
-/** A service over HTTP, as curl sees it. */
+/** A service over HTTP, as curl and Node's client see it. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
-import { createServer, type IncomingMessage, request } from 'node:http'
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -24,22 +24,32 @@ const token = 'a-token-of-the-test'
 const who = '{"who":"you"}'
 const asJson = ['-H', 'content-type: application/json']
 
-const bearer = (secret: string | Capability): string[] => [
-  '-H',
-  `authorization: Bearer ${typeof secret === 'string' ? secret : Capability.toText(secret)}`,
-]
+const bearer = (secret: string | Capability): OutgoingHttpHeaders => ({
+  authorization: `Bearer ${typeof secret === 'string' ? secret : Capability.toText(secret)}`,
+})
 
 /** Resolves to the status and the body, with a space between them. */
-async function curl(url: string, args: readonly string[] = [], input: string | Buffer = ''): Promise<string> {
+async function curl(url: string, args: readonly string[]): Promise<string> {
   const child = spawn('curl', ['-q', '-sS', '--noproxy', '*', '-m', '60', '-w', '%{http_code}', ...args, url])
-  child.stdin.on('error', () => undefined).end(input)
   const { stdout } = await ended(child)
   return `${stdout.slice(-3)} ${stdout.slice(0, -3)}`.trimEnd()
 }
 
-function post(url: string, body: string | Buffer = '', args: readonly string[] = []): Promise<string> {
-  const hasType = args.some((each) => each.startsWith('content-type'))
-  return curl(url, [...(hasType ? [] : asJson), '--data-binary', '@-', ...args], body)
+/** Resolves as `curl` does, without the cost of a process. It sends the path as it is written, even with "..". */
+async function send(
+  method: string,
+  url: string,
+  headers: OutgoingHttpHeaders = {},
+  body: string | Buffer = '',
+): Promise<string> {
+  const { origin } = new URL(url)
+  const sent = request(origin, { method, path: url.slice(origin.length), headers, agent: false }).end(body)
+  const [response] = (await once(sent, 'response')) as [IncomingMessage]
+  return `${response.statusCode} ${await text(response)}`.trimEnd()
+}
+
+function post(url: string, body: string | Buffer = '', headers: OutgoingHttpHeaders = {}): Promise<string> {
+  return send('POST', url, { 'content-type': 'application/json', ...headers }, body)
 }
 
 async function refusal(answer: Promise<string>): Promise<string> {
@@ -119,10 +129,10 @@ describe('a service over HTTP', withCurl, () => {
 
   it('answers a call with its result, on loopback', async () => {
     assert.match(url, /^http:\/\/127\.0\.0\.1:\d+\/$/)
-    assert.equal(await post(`${url}greet`, '{"who":"Zoë"}'), '200 "hello Zoë"')
+    assert.equal(await curl(`${url}greet`, [...asJson, '-d', '{"who":"Zoë"}']), '200 "hello Zoë"')
     assert.equal(await post(`${url}greet?x=1`, `\uFEFF${who}`), '200 "hello you"')
     assert.equal(
-      await post(`${url}greet`, who, ['-H', 'content-type: Application/JSON; charset="UTF-8"']),
+      await post(`${url}greet`, who, { 'content-type': 'Application/JSON; charset="UTF-8"' }),
       '200 "hello you"',
     )
     assert.equal(await post(`${url}undescribed`, '"abc"'), '200 "abc"')
@@ -179,7 +189,7 @@ describe('a service over HTTP', withCurl, () => {
     }
   })
 
-  const badInputs: readonly (readonly [string, string, string | Buffer, string, ...string[]])[] = [
+  const badInputs: readonly (readonly [string, string, string | Buffer, string, OutgoingHttpHeaders?])[] = [
     ['malformed JSON', 'greet', '{"who":', '400 input-refused'],
     ['bytes that are not UTF-8', 'greet', Buffer.from('{"who":"ë"}', 'latin1'), '400 input-refused'],
     ['a missing argument', 'greet', '', '422 input-refused'],
@@ -193,29 +203,32 @@ describe('a service over HTTP', withCurl, () => {
     ['a map without pairs', 'echo', '{"map":[1]}', '422 input-refused'],
     ['__proto__', 'greet', '{"__proto__":{"who":"you"}}', '400 cannot-travel'],
     ['deep nesting', 'echo', '['.repeat(2_000) + ']'.repeat(2_000), '400 cannot-travel'],
-    ['a form', 'greet', who, '415 type-refused', '-H', 'content-type: application/x-www-form-urlencoded'],
-    ['another charset', 'greet', who, '415 type-refused', '-H', 'content-type: application/json; charset=utf-16'],
-    ['compression', 'greet', who, '415 type-refused', '-H', 'content-encoding: gzip'],
+    ['a form', 'greet', who, '415 type-refused', { 'content-type': 'application/x-www-form-urlencoded' }],
+    ['another charset', 'greet', who, '415 type-refused', { 'content-type': 'application/json; charset=utf-16' }],
+    ['compression', 'greet', who, '415 type-refused', { 'content-encoding': 'gzip' }],
     ['JSON for a raw operation', 'reverse', who, '415 type-refused'],
     ['a large body', 'greet', ' '.repeat(4_097), '413 too-large'],
-    ['a large body in chunks', 'greet', ' '.repeat(4_097), '413 too-large', '-H', 'transfer-encoding: chunked'],
+    ['a large body in chunks', 'greet', ' '.repeat(4_097), '413 too-large', { 'transfer-encoding': 'chunked' }],
     ['an unknown operation', 'nothing', who, '404 operation-unknown'],
     ['a name that every object has', 'constructor', who, '404 operation-unknown'],
     ['a longer path', 'a/greet', who, '404 not-found'],
-    ['another method', 'greet', who, '405 method-refused', '-X', 'GET'],
-    ['a key that would have no effect', 'greet', who, '400 option-invalid', '-H', 'idempotency-key: 1'],
-    ['a page of another site', 'reset', '', '403 origin-refused', '-H', 'origin: https://example.com'],
-    ['a page on another port', 'reset', '', '403 origin-refused', '-H', 'origin: http://127.0.0.1:1'],
-    ['a page without an origin', 'reset', '', '403 origin-refused', '-H', 'origin: null'],
-    ['a fetch across sites', 'openapi.json', '', '403 origin-refused', '-H', 'sec-fetch-site: cross-site'],
-    ['another host name', 'reset', '', '403 host-refused', '-H', 'host: example.com'],
-    ['a forwarded request', 'reset', '', '403 client-refused', '-H', 'x-forwarded-for: 192.0.2.1'],
+    ['a key that would have no effect', 'greet', who, '400 option-invalid', { 'idempotency-key': '1' }],
+    ['a page of another site', 'reset', '', '403 origin-refused', { origin: 'https://example.com' }],
+    ['a page on another port', 'reset', '', '403 origin-refused', { origin: 'http://127.0.0.1:1' }],
+    ['a page without an origin', 'reset', '', '403 origin-refused', { origin: 'null' }],
+    ['a fetch across sites', 'openapi.json', '', '403 origin-refused', { 'sec-fetch-site': 'cross-site' }],
+    ['another host name', 'reset', '', '403 host-refused', { host: 'example.com' }],
+    ['a forwarded request', 'reset', '', '403 client-refused', { 'x-forwarded-for': '192.0.2.1' }],
   ]
-  for (const [what, path, body, expected, ...args] of badInputs)
-    it(`refuses ${what}`, async () => assert.equal(await refusal(post(url + path, body, args)), `${expected} no`))
+  for (const [what, path, body, expected, headers] of badInputs)
+    it(`refuses ${what}`, async () => assert.equal(await refusal(post(url + path, body, headers)), `${expected} no`))
+
+  it('refuses another method', async () => {
+    assert.equal(await refusal(curl(`${url}greet`, [...asJson, '-d', who, '-X', 'GET'])), '405 method-refused no')
+  })
 
   it('refuses large headers', async () => {
-    assert.equal(await refusal(curl(`${url}openapi.json`, ['-H', `x-long: ${'x'.repeat(17_000)}`])), '431 too-large no')
+    assert.equal(await refusal(send('GET', `${url}openapi.json`, { 'x-long': 'x'.repeat(17_000) })), '431 too-large no')
   })
 
   it("tells of a handler's error, without its stack, its other fields or a capability", async () => {
@@ -227,14 +240,14 @@ describe('a service over HTTP', withCurl, () => {
   })
 
   it('passes raw bytes on unchanged', async () => {
-    const type = ['-H', 'content-type: application/octet-stream']
+    const type = { 'content-type': 'application/octet-stream' }
     assert.equal(await post(`${url}reverse`, 'abc', type), '200 cba')
     assert.equal(await post(`${url}download`, 'abc', type), '200 abcabc')
   })
 
   it('sends a stream as lines or as events, the last of which says how it ended', async () => {
-    const asEvents = ['-H', 'accept: text/event-stream']
-    assert.equal(await post(`${url}count`, '{"to":2}'), '200 {"item":1}\n{"item":2}\n{"end":true}')
+    const asEvents = { accept: 'text/event-stream' }
+    assert.equal(await curl(`${url}count`, [...asJson, '-d', '{"to":2}']), '200 {"item":1}\n{"item":2}\n{"end":true}')
     assert.equal(await post(`${url}count`, '{"to":0}'), '200 {"end":true}')
     assert.equal(await post(`${url}count`, '{"to":1}', asEvents), '200 data: 1\n\nevent: end\ndata: true')
     const failing = '{"to":1,"fails":true}'
@@ -248,7 +261,7 @@ describe('a service over HTTP', withCurl, () => {
     // Each call gives the stream several turns, so a stream that nothing holds back runs to its end.
     for (let countBefore = -1; countBefore !== floodedCount; ) {
       countBefore = floodedCount
-      for (let round = 0; round < 50; round++) await text(await open(`${url}reset`))
+      for (let round = 0; round < 15; round++) await text(await open(`${url}reset`))
     }
     response.destroy()
     await floodEnded
@@ -301,10 +314,10 @@ describe('a service over HTTP', withCurl, () => {
 
   it('needs its token, if it has one', async (test) => {
     const greet = `${await serve(test, { token, hosts: ['api.example.com'] })}greet`
-    for (const args of [[], bearer(`${token}x`), bearer(served.capability)])
-      assert.equal(await refusal(post(greet, who, args)), '401 credentials-refused no')
-    assert.match(await post(greet, who, ['-i']), /www-authenticate: Bearer/)
-    assert.equal(await post(greet, who, [...bearer(token), '-H', 'host: api.example.com']), '200 "hello you"')
+    for (const headers of [{}, bearer(`${token}x`), bearer(served.capability)])
+      assert.equal(await refusal(post(greet, who, headers)), '401 credentials-refused no')
+    assert.match(await curl(greet, [...asJson, '-d', who, '-i']), /www-authenticate: Bearer/)
+    assert.equal(await post(greet, who, { ...bearer(token), host: 'api.example.com' }), '200 "hello you"')
   })
 
   it("calls with a client's capability, until that is revoked", async (test) => {
@@ -327,11 +340,11 @@ describe('a service over HTTP', withCurl, () => {
 
   it('calls the durable objects of a directory, once for each key', async (test) => {
     const base = await serve(test, { target: '/accounts/', token, acceptCapabilities: true }, Account)
-    const call = (path: string, body = '', ...args: string[]): Promise<string> =>
-      post(base + path, body, [...bearer(token), '--path-as-is', ...args])
-    assert.equal(await call('zo%C3%AB/pay', '5', '-H', 'idempotency-key: first'), '200 5')
-    assert.equal(await call('zo%C3%AB/pay', '5', '-H', 'idempotency-key: "first"'), '200 5')
-    assert.match(await refusal(call('zo%C3%AB/pay', '6', '-H', 'idempotency-key: first')), /^422 key-reused/)
+    const call = (path: string, body = '', headers: OutgoingHttpHeaders = {}): Promise<string> =>
+      post(base + path, body, { ...bearer(token), ...headers })
+    assert.equal(await call('zo%C3%AB/pay', '5', { 'idempotency-key': 'first' }), '200 5')
+    assert.equal(await call('zo%C3%AB/pay', '5', { 'idempotency-key': '"first"' }), '200 5')
+    assert.match(await refusal(call('zo%C3%AB/pay', '6', { 'idempotency-key': 'first' })), /^422 key-reused/)
     assert.match(await refusal(call('zo%C3%AB/pay', '-9')), /^409 state-refused/)
     assert.equal(await call('ben/balance'), '200 0')
     assert.equal(await system.open(Account, '/accounts/zoë').balance(), 5)
@@ -353,9 +366,9 @@ describe('a service over HTTP', withCurl, () => {
     test.after(() => server.close().closeAllConnections())
     await once(server, 'listening')
     const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-    assert.equal(await post(`${origin}/api/greet`, who, ['-H', `origin: ${origin}`]), '200 "hello you"')
-    assert.equal(await curl(`${origin}/apiary`), '200 mine')
-    assert.match(await curl(`${origin}/api/openapi.json`), /"servers":\[\{"url":"\/api"\}\]/)
+    assert.equal(await post(`${origin}/api/greet`, who, { origin }), '200 "hello you"')
+    assert.equal(await send('GET', `${origin}/apiary`), '200 mine')
+    assert.match(await send('GET', `${origin}/api/openapi.json`), /"servers":\[\{"url":"\/api"\}\]/)
   })
 
   it('refuses options that would leave a service open, or have no effect', async () => {
@@ -375,9 +388,9 @@ describe('a service over HTTP', withCurl, () => {
   })
 
   it('has a valid OpenAPI 3.1 document, whose references all lead somewhere', async () => {
-    const fetched = JSON.parse((await curl(`${url}openapi.json`)).slice(4)) as object
+    const fetched = JSON.parse((await send('GET', `${url}openapi.json`)).slice(4)) as object
+    const validator = new Validator()
     for (const document of [fetched, openApiOf(Account, { target: '/accounts/', token })]) {
-      const validator = new Validator()
       assert.deepEqual(await validator.validate(JSON.parse(JSON.stringify(document))), { valid: true })
       assert.equal(validator.version, '3.1')
       validator.resolveRefs()

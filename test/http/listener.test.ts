@@ -81,7 +81,8 @@ describe('a listener', () => {
       await using dav = await serveDav(system, { token, ...tls })
       using page = await serveConsole(system, { onLink: () => undefined, ...tls })
       const showing = (capability: Capability): string => `authorization: Bearer ${Capability.toText(capability)}`
-      const body = Buffer.alloc(12_000_000, ' ')
+      // The body must not fit into the buffers of the sockets. Linux lets the sender's grow to 4 MiB.
+      const body = Buffer.alloc(5_000_000, ' ')
       const [expect, length] = ['expect: 100-continue', `content-length: ${body.length}`]
       for (const [status, url, line, ...headers] of [
         [401, http.url, 'POST /add'],

@@ -100,7 +100,8 @@ function shapes(depth: number): fc.Arbitrary<Shape> {
 
 /** Returns a function that asserts that a value fits the schema at a position of the document. */
 function validatorOf(document: OpenApiDocument): (position: readonly string[], value: unknown) => void {
-  const ajv = formats.default(new Ajv2020({ strict: false, validateSchema: false })).addSchema(document, 'document')
+  const options = { strict: false, validateSchema: false, meta: false, code: { optimize: false } }
+  const ajv = formats.default(new Ajv2020(options)).addSchema(document, 'document')
   return (position, value) => {
     const steps = ['paths', ...position, 'schema'].map((step) => step.replaceAll('/', '~1'))
     const validate = ajv.getSchema(`document#/${steps.join('/')}`)

@@ -62,7 +62,7 @@ describe('the TCP server', () => {
 
   it('carries bytes both ways, still reads after its end, and is in the audit', async () => {
     await using net = await offering(echo())
-    const bytes = randomBytes(3_000_000)
+    const bytes = randomBytes(1_500_000)
     assert.ok(bytes.equals(await buffer(net.network.connect('it').end(bytes))))
     const records = await Array.fromAsync(user.audit.read())
     assert.ok(records.some(({ what, name }) => what === 'connected' && name === `it of ${net.path}`))

@@ -25,6 +25,7 @@ import { FileService } from '../../../src/services/files/interface.ts'
 import { Sandbox } from '../../cli/fixtures/sandbox.ts'
 import { slow } from '../../support/effort.ts'
 import { until } from '../../support/until.ts'
+import { enterAll } from '../fixtures/many-names.ts'
 import { startGateway } from './fixtures/gateway-process.ts'
 import { foreignNames } from './fixtures/names.ts'
 
@@ -108,7 +109,8 @@ describe('a WebDAV gateway', () => {
 
   it('lists a folder that takes several pieces', async () => {
     const names = Array.from({ length: 130 }, (_, at) => `f${at}`)
-    await Promise.all(names.map((name) => put(`/many/${name}`)))
+    await put('/many/f0')
+    await enterAll(system, '/shared/many', names.slice(1), await capabilityOf('/many/f0'))
     assert.deepEqual(await client.list('/many/'), names.sort())
     assert.equal(await client.status('PROPFIND', '/many/', { depth: 'infinity' }), 403)
   })
