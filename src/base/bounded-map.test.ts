@@ -1,6 +1,7 @@
 /** The eviction of the oldest entries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isThorough } from '../../test/support/effort.ts'
 import { fc } from '../../test/support/seeded-properties.ts'
 import { BoundedMap, evictOldest } from './bounded-map.ts'
 
@@ -24,5 +25,6 @@ test('a bounded map and evictOldest keep the same entries, whatever is set, dele
         assert.deepEqual([...bounded], [...plain])
       }
     }),
+    { numRuns: isThorough ? 100 : 30 },
   )
 })

@@ -1,6 +1,7 @@
 /** Which colours are read from a program's output, and that nothing else in it reaches a terminal. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../test/support/effort.ts'
 import { fc } from '../../test/support/seeded-properties.ts'
 import { spansOf, withColours, withoutColours } from './colours.ts'
 
@@ -44,7 +45,7 @@ describe('colours', () => {
         )
         assert.equal(withColours(text).replace(styleAndReset, '$1'), plain)
       }),
-      { numRuns: 1_000 },
+      { numRuns: isThorough ? 1_000 : 250 },
     )
   })
 })

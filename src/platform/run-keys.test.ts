@@ -1,6 +1,7 @@
 /** The keys that stand for any text, with generated texts. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { isThorough } from '../../test/support/effort.ts'
 import { anyCharacter, fc } from '../../test/support/seeded-properties.ts'
 import { stepKey } from '../services/durable/replay/step-requests.ts'
 import { keyOfText, triggerKeyOfText } from './run-keys.ts'
@@ -36,7 +37,7 @@ it('a plain text is its own key, and any other gets one that no plain text or st
       assert.equal(keyOfText(key), key)
       assert.ok(isPlain(stepKey(key, { type: 'call', name: '@0', occurrence: 0 }, generation)))
     }),
-    { numRuns: 1_000 },
+    { numRuns: isThorough ? 1_000 : 300 },
   ))
 
 it('different texts get different keys', () => {

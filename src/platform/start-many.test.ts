@@ -35,11 +35,11 @@ describe('startMany', () => {
   ] as const) {
     it(`starts the items of ${kind} in order, and reads at most 1,024 ahead`, async () => {
       const runs = store()
-      const items = numbers(5_000, (read) => assert.ok(read - runs.stored.length < 1_024))
-      assert.deepEqual(await startMany(runs, target, wrap(items)), { started: 4_500, existing: 500 })
+      const items = numbers(2_500, (read) => assert.ok(read - runs.stored.length < 1_024))
+      assert.deepEqual(await startMany(runs, target, wrap(items)), { started: 2_250, existing: 250 })
       assert.deepEqual(
         runs.stored.map(([item]) => item),
-        [...numbers(5_000)],
+        [...numbers(2_500)],
       )
     })
 

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { after, describe, it } from 'node:test'
 import type { GradedFile } from '../../src/cli/lab/grade-reports.ts'
+import { runCommand } from '../cli/fixtures/command-runner.ts'
 import { slow } from '../support/effort.ts'
 
 const main = join(import.meta.dirname, '../../src/cli/main.ts')
@@ -19,11 +20,15 @@ interface Ended {
   readonly notes: string
 }
 
+function environmentIn(locale: string): NodeJS.ProcessEnv {
+  const { FORCE_COLOR: _, ...own } = process.env
+  return { ...own, LC_ALL: locale, NO_COLOR: '1' }
+}
+
 function cardumen(args: readonly string[], locale = 'C', program = main): Ended {
-  const env = { ...process.env, LC_ALL: locale, NO_COLOR: '1', FORCE_COLOR: undefined }
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...args], {
     cwd: folder,
-    env,
+    env: environmentIn(locale),
     encoding: 'utf8',
   })
   return { code: status, text: stdout || stderr, notes: stderr }
@@ -51,13 +56,15 @@ function replayOf(file: GradedFile | undefined): string[] {
 }
 
 describe('a student', () => {
-  it('starts an exercise once, and is told in Spanish what can happen next', () => {
-    assert.equal(cardumen(['learn', 'start', 'break-lock'], 'es_MX.UTF-8').code, 0)
+  it('starts an exercise once, and is told in Spanish what can happen next', async () => {
+    const run = (args: readonly string[], locale = 'C') =>
+      runCommand({ args, env: environmentIn(locale), workingFolder: folder, input: '' })
+    assert.equal((await run(['learn', 'start', 'break-lock'], 'es_MX.UTF-8')).code, 0)
     handIn('break-lock.txt', `\uFEFF${readFileSync(join(folder, 'break-lock.txt'), 'utf8')}llama m1\r\nentrega m2\r\n`)
-    assert.equal(cardumen(['learn', 'start', 'break-lock']).code, 2)
-    const { code, text } = cardumen(['grade', 'break-lock.txt'], 'es_MX.UTF-8')
+    assert.equal((await run(['learn', 'start', 'break-lock'])).code, 2)
+    const { code, stdout } = await run(['grade', 'break-lock.txt'], 'es_MX.UTF-8')
     assert.equal(code, 1)
-    assert.match(text, /El paso 2 no puede ocurrir: entrega m2\.[^]*entrega m1 m3 READ/)
+    assert.match(stdout, /El paso 2 no puede ocurrir: entrega m2\.[^]*entrega m1 m3 READ/)
   })
 
   it('earns nothing with members that share a variable of the module', slow, () => {

@@ -4,13 +4,14 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { type Edit, edited } from '../../src/lab/course/edited.ts'
-import type { Exercise } from '../../src/lab/course/exercise.ts'
+import type { Exercise, Question } from '../../src/lab/course/exercise.ts'
 import { exercises } from '../../src/lab/course/exercises.ts'
 import type { Verdict } from '../../src/lab/course/grade.ts'
 import { judgeSolution } from '../../src/lab/course/judge-solution.ts'
 import { scoringOf, skeletonOf } from '../../src/lab/course/skeleton.ts'
 import { judgeInProcess } from '../../src/lab/node/grader-process.ts'
 import type { AnySolution } from '../../src/lab/problems/problem.ts'
+import type { TraceEvent } from '../../src/platform/trace.ts'
 import { kindOf } from '../../src/simulator/explorer/choices.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { slow } from '../support/effort.ts'
@@ -132,7 +133,27 @@ it('a machine earns nothing without a condition, and otherwise the points before
     assert.equal(atBest(exercise, [{ checks: [check], flaw: { text: '' } }]).points, left, check)
 })
 
-for (const exercise of exercises) {
+/** The right answer does not depend on the graded file, so its machines run only for the first one. */
+function answeredOnce(question: Question): Question {
+  const events: TraceEvent[] = []
+  let right: ReturnType<Question['answer']> | undefined
+  return {
+    ...question,
+    answer(onTrace) {
+      right ??= question.answer((event) => void events.push(event))
+      for (const event of events) onTrace(event)
+      return right
+    },
+  }
+}
+
+function withCachedAnswers(exercise: Exercise): Exercise {
+  if (exercise.kind !== 'predict') return exercise
+  const questions = Object.entries(exercise.questions).map(([letter, each]) => [letter, answeredOnce(each)] as const)
+  return { ...exercise, questions: Object.fromEntries(questions) }
+}
+
+for (const exercise of exercises.map(withCachedAnswers)) {
   const isMachine = 'levels' in exercise
   describe(exercise.name, isMachine ? slow : {}, () => {
     const right = solutionText(exercise.name, isMachine ? 'right.ts' : 'right.txt')

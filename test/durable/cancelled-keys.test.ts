@@ -17,9 +17,9 @@ function play(work: Work, test: (system: System) => Promise<void>): Promise<void
   return playOnHosts(
     async (world) => {
       await world.on('m1', (system) => system.serve(work))
-      await world.on('m3', test)
+      await world.on('m2', test)
     },
-    { members: 3 },
+    { members: 2, hosts: 2 },
   )
 }
 
@@ -130,7 +130,7 @@ describe('children', () => {
           assert.equal(loads, delays.flat().length)
         })
       }),
-      { numRuns: 5 },
+      { numRuns: isThorough ? 5 : 3 },
     )
   })
 

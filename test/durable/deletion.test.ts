@@ -10,6 +10,7 @@ import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { backUpState } from '../../src/engines/sqlite/backup.ts'
 import { backUpWithContents } from '../../src/node/hosts/moving/backup-contents.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { withJobs } from '../support/job-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -59,7 +60,8 @@ describe('runs.delete', () => {
     )
     const text = readFileSync(file, 'latin1')
     assert.ok(text.includes('other-marker'))
-    assert.equal(text.match(/.{0,80}erased-marker/gs), null)
+    const at = text.indexOf('erased-marker')
+    assert.equal(at, -1, `The marker follows: ${text.slice(Math.max(0, at - 80), Math.max(0, at))}`)
   })
 
   it('leaves nothing in a pg_dump, once the log has expired and contents are collected', needsPostgres, async () => {
@@ -93,29 +95,28 @@ describe('runs.delete', () => {
     assert.deepEqual(await system.runs.delete('source'), { deleted: 2, kept: [{ key: 'copy', reason: 'fork' }] })
   })
 
-  it('says what it has kept, and refuses a filter that would select everything', async () => {
-    using home = temporaryFolder()
-    await using system = await join({ home: home.path })
-    await system.serve(mail)
-    await system.serve(shop)
-    await (await system.open(mail).send.with({ key: 'common' }).start('all')).result()
-    await (await system.open(shop).leave.with({ key: 'parent' }).start()).result()
-    for (const filter of [
-      undefined,
-      [],
-      {},
-      { tag: undefined },
-      { tags: 'a' },
-      { prefix: '' },
-      { prefix: [] },
-      { timeoutMs: 9_000 },
-    ])
-      await assert.rejects(system.runs.delete(filter as RunFilter), { code: 'option-invalid' })
-    const kept = [
-      { key: 'common', reason: 'shared' },
-      { key: 'parent/wait', reason: 'not-ended' },
-    ]
-    assert.deepEqual(await system.runs.delete('parent'), { deleted: 1, kept })
-    assert.deepEqual(await system.runs.delete('parent'), { deleted: 0, kept: [] })
-  })
+  it('says what it has kept, and refuses a filter that would select everything', () =>
+    withJobs(async ({ system }) => {
+      await system.serve(mail)
+      await system.serve(shop)
+      await (await system.open(mail).send.with({ key: 'common' }).start('all')).result()
+      await (await system.open(shop).leave.with({ key: 'parent' }).start()).result()
+      for (const filter of [
+        undefined,
+        [],
+        {},
+        { tag: undefined },
+        { tags: 'a' },
+        { prefix: '' },
+        { prefix: [] },
+        { timeoutMs: 9_000 },
+      ])
+        await assert.rejects(system.runs.delete(filter as RunFilter), { code: 'option-invalid' })
+      const kept = [
+        { key: 'common', reason: 'shared' },
+        { key: 'parent/wait', reason: 'not-ended' },
+      ]
+      assert.deepEqual(await system.runs.delete('parent'), { deleted: 1, kept })
+      assert.deepEqual(await system.runs.delete('parent'), { deleted: 0, kept: [] })
+    }))
 })

@@ -32,7 +32,7 @@ describe('a Date', () => {
   })
 })
 
-it('256 priorities keep their order, and take no more requests than one', async (test) => {
+it('256 priorities keep their order, and take no more requests than one', async () => {
   const requests: number[] = []
   for (const count of [1, 256])
     await withJobs(
@@ -42,14 +42,21 @@ it('256 priorities keep their order, and take no more requests than one', async 
         const jobs = await Promise.all(priorities.map((priority) => add(String(priority), { priority })))
         assert.equal((await jobs[1]?.describe())?.priority, priorities[1])
         const { engine } = system.internals.member
-        const spies = (['get', 'list', 'transact'] as const).map((name) => test.mock.method(engine, name).mock)
+        let asked = 0
+        for (const method of ['get', 'list', 'transact'] as const) {
+          const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
+          engine[method] = (...given: unknown[]) => {
+            asked++
+            return ask(...given)
+          }
+        }
         await queue.resume()
         await system.sleep(5_000)
         assert.deepEqual(
           begun.map(Number),
           priorities.toSorted((left, right) => left - right),
         )
-        requests.push(spies.reduce((sum, spy) => sum + spy.callCount(), 0))
+        requests.push(asked)
       },
       { concurrency: 4 },
     )

@@ -17,7 +17,7 @@ import { purgeRuns, removeRun } from '../../src/services/durable/runs/state/rete
 import { existingRun, readRun, runKeyOf } from '../../src/services/durable/runs/state/rows.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { decodeRow, encodeRow } from '../../src/store/rows.ts'
-import { slow } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
 
 type Director = (world: World, system: System, engine: Engine) => Promise<void>
@@ -133,7 +133,7 @@ describe('the runs of one key', () => {
         assert.match(await leaf(), /^[^/]+\/leaf$/)
       }),
     )
-    await fc.assert(property, { numRuns: 12 })
+    await fc.assert(property, { numRuns: isThorough ? 12 : 6 })
     assert.ok(seen.reused > 20, JSON.stringify(seen))
   })
 
@@ -327,7 +327,7 @@ describe('the short key of a child', () => {
         { message: { name: 'item' } },
       ),
     })
-    for (const [index, { root, names, options }] of fc.sample(trial, 12).entries()) {
+    for (const [index, { root, names, options }] of fc.sample(trial, isThorough ? 12 : 6).entries()) {
       const run = await system
         .open(family)
         .nest.with({ ...options, key: root + index })

@@ -48,9 +48,8 @@ describe('a work', () => {
       const { engine } = system.internals.member
       for (const method of ['get', 'list', 'transact'] as const) {
         const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
-        mock.method(engine, method, (...given: unknown[]) =>
-          ask(...given).then((answer) => system.sleep(tripMs).then(() => answer)),
-        )
+        engine[method] = (...given: unknown[]) =>
+          ask(...given).then((answer) => system.sleep(tripMs).then(() => answer))
       }
       const queue = system.queue('/queues/mails')
       const runs = await Promise.all(Array.from({ length: 200 }, () => system.open(mails).send.with({ queue }).start()))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { describe, it } from 'node:test'
+import { after, before, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
 import { reportsOf } from '../../src/admin/member-reports.ts'
@@ -29,7 +29,7 @@ const shop = defineWork('shop', {
   careful: () => step.call('ship', ship, 1).catch(() => undefined),
 })
 
-async function open(test: { after(clean: () => unknown): void }, isServed = true) {
+async function open(test: { after(clean: () => Promise<void>): void }, isServed = true) {
   const sandbox = new Sandbox()
   test.after(() => sandbox[Symbol.asyncDispose]())
   const system: System = await join({ home: sandbox.home })
@@ -46,9 +46,16 @@ async function open(test: { after(clean: () => unknown): void }, isServed = true
   return { sandbox, system, work: system.open(shop), survey, problems }
 }
 
-describe('the list of problems', () => {
-  it('is empty while runs are done, wait as they should, or have handled the failure of a child', async (test) => {
-    const { system, work, problems } = await open(test)
+describe('the list of problems of a system that each test leaves healthy', () => {
+  const owned = new AsyncDisposableStack()
+  let shared: Awaited<ReturnType<typeof open>>
+  before(async () => {
+    shared = await open({ after: (clean) => owned.defer(clean) })
+  })
+  after(() => owned.disposeAsync())
+
+  it('is empty while runs are done, wait as they should, or have handled the failure of a child', async () => {
+    const { system, work, problems } = shared
     await work.careful()
     await work.nothing.with({ queue: system.queue('/queues/mails'), delayMs: 9 * hourMs }).start()
     const waiting = await work.wait.start()
@@ -56,8 +63,8 @@ describe('the list of problems', () => {
     assert.deepEqual(await problems(hourMs), [])
   })
 
-  it('has failed runs by function, until the command that it names has purged them', async (test) => {
-    const { sandbox, work, problems } = await open(test)
+  it('has failed runs by function, until the command that it names has purged them', async () => {
+    const { sandbox, work, problems } = shared
     const beforeMs = Date.now()
     for (const order of range(8)) await assert.rejects(work.ship.with({ key: `order-${order}` })(order))
     const [found, ...others] = await problems()
@@ -72,21 +79,8 @@ describe('the list of problems', () => {
     assert.deepEqual(await problems(), [])
   })
 
-  it('prints commands that act on the system which status was asked about', slow, async (test) => {
-    const { sandbox, work, problems } = await open(test)
-    await assert.rejects(work.ship.with({ key: 'order' })(1))
-    const { stdout } = await sandbox.run(['status', '--json', '--home', sandbox.home])
-    const [show, , purge] = JSON.parse(stdout)
-      .problems.at(-1)
-      .commands.map((each: string) => each.split(' ').slice(1))
-    const elsewhere = { env: { CARDUMEN_HOME: `${sandbox.home}-other` } }
-    assert.match((await sandbox.run(show, elsewhere)).stdout, /the carrier refuses 1/)
-    assert.equal((await sandbox.run(purge, elsewhere)).code, 0)
-    assert.deepEqual(await problems(), [])
-  })
-
-  it('has an alarm that is overdue or has failed, until it has run', async (test) => {
-    const { system, problems } = await open(test)
+  it('has an alarm that is overdue or has failed, until it has run', async () => {
+    const { system, problems } = shared
     const Timer = defineService('timer', { set: { input: z.number() }, ring: {} }, { state: z.object({}) })
     let isBroken = true
     await system.serve(Timer, {
@@ -104,6 +98,21 @@ describe('the list of problems', () => {
     )
     isBroken = false
     await eventually(async () => assert.deepEqual(await problems(2 * hourMs), []))
+  })
+})
+
+describe('the list of problems', () => {
+  it('prints commands that act on the system which status was asked about', slow, async (test) => {
+    const { sandbox, work, problems } = await open(test)
+    await assert.rejects(work.ship.with({ key: 'order' })(1))
+    const { stdout } = await sandbox.run(['status', '--json', '--home', sandbox.home])
+    const [show, , purge] = JSON.parse(stdout)
+      .problems.at(-1)
+      .commands.map((each: string) => each.split(' ').slice(1))
+    const elsewhere = { env: { CARDUMEN_HOME: `${sandbox.home}-other` } }
+    assert.match((await sandbox.run(show, elsewhere)).stdout, /the carrier refuses 1/)
+    assert.equal((await sandbox.run(purge, elsewhere)).code, 0)
+    assert.deepEqual(await problems(), [])
   })
 
   it('has the runs, queues and schedules that no member serves, once they have waited', async (test) => {
@@ -177,9 +186,9 @@ describe('the list of problems', () => {
       const daemon = spawn(process.execPath, ['--input-type=module', '-e', program, system.stateFolder])
       test.after(() => daemon.kill('SIGKILL'))
       await once(daemon.stdout, 'data')
-      const before = await names()
+      const earlier = await names()
       const [during] = await Promise.all([names(), delay(100).then(() => daemon.kill('SIGKILL'))])
-      assert.deepEqual([before.includes('m9'), during.includes('m9')], [true, false])
+      assert.deepEqual([earlier.includes('m9'), during.includes('m9')], [true, false])
     })
   })
 

@@ -12,7 +12,7 @@ import { trials } from './trials.ts'
 import { judge, reportOf, shrink } from './verdict.ts'
 
 const seed = fc.readConfigureGlobal().seed
-const drawn = fc.sample(trials, { numRuns: Number(process.env['SEEDS'] ?? (isThorough ? 120 : 4)), unbiased: true })
+const drawn = fc.sample(trials, { numRuns: Number(process.env['SEEDS'] ?? (isThorough ? 120 : 2)), unbiased: true })
 
 for (const path of paths)
   it(`generated workflows keep the rules ${path}`, async () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Packr } from '#msgpackr'
-import { notQuick, slow } from '../../../test/support/effort.ts'
+import { isThorough, notQuick, slow } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../cardumen-error.ts'
 import { decode, encode, registerClass } from './codec.ts'
@@ -110,7 +110,7 @@ test('bytes that are not UTF-8 read as the decoder of the platform reads them, b
       const text = decode(Uint8Array.of(0xd9, bytes.length, ...bytes)) as string
       if (!surrogate.test(text)) assert.equal(text, decoder.decode(bytes))
     }),
-    { numRuns: 5_000 },
+    { numRuns: isThorough ? 5_000 : 1_000 },
   )
 })
 
@@ -130,10 +130,10 @@ test('objects, Maps, Sets and arrays arrive whole, however many entries they hav
 })
 
 test('bytes of any kind are decoded or refused with a code, and what comes out can be sent again', notQuick, () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), decodesOrRefuses), { numRuns: 3_000 })
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), decodesOrRefuses), { numRuns: isThorough ? 3_000 : 1_000 })
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => decodesOrRefuses(Uint8Array.of(0xc1, 0x95, ...bytes))),
-    { numRuns: 3_000 },
+    { numRuns: isThorough ? 3_000 : 1_000 },
   )
 })
 

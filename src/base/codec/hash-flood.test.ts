@@ -31,8 +31,11 @@ function hash64(key: bigint): number {
   return Number(hash & 0x3fff_ffffn)
 }
 
+const scratch = new DataView(new ArrayBuffer(8))
+
 function bitsOf(value: number): bigint {
-  return new DataView(Float64Array.of(value).buffer).getBigUint64(0, true)
+  scratch.setFloat64(0, value)
+  return scratch.getBigUint64(0)
 }
 
 function chosen<Key>(keyAt: (index: number) => Key, hashOf: (key: Key) => number): readonly Key[] {

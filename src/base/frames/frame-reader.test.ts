@@ -1,7 +1,7 @@
 /** The reader of frames finds the same frames however the stream is cut, and refuses before it allocates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { concatBytes } from '../bytes.ts'
 import { cellBytesMax, frameLengthMax, readU32 } from './frame.ts'
@@ -77,6 +77,7 @@ test('a stream gives the same frames however it is cut into chunks', notQuick, (
         assert.deepEqual(seen, expected)
       },
     ),
+    { numRuns: isThorough ? 100 : 40 },
   )
 })
 

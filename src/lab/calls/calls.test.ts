@@ -16,7 +16,7 @@ describe('remote calls', () => {
   testSubject(calls)
 
   it('keep their claims in the forms that the seeds draw', notQuick, async () => {
-    const { failure } = await runSeeds(callFormsScenario, { first: 1, count: isThorough ? 200 : 8 }, surroundings)
+    const { failure } = await runSeeds(callFormsScenario, { first: 1, count: isThorough ? 200 : 3 }, surroundings)
     assert.equal(failure?.report.violations[0], undefined)
   })
 

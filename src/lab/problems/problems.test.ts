@@ -45,7 +45,7 @@ describe("the lab's own algorithms", () => {
   for (const [problem, ...algorithms] of fitting)
     for (const algorithm of algorithms)
       it(`${algorithm.name} solves ${problem.name}`, async () =>
-        assert.equal(await violationOf({ ...algorithm, ...problem }, isThorough ? 30 : 2), undefined))
+        assert.equal(await violationOf({ ...algorithm, ...problem }, isThorough ? 30 : 1), undefined))
 })
 
 it('an empty machine solves no problem', async () => {

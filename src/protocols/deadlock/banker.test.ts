@@ -1,6 +1,7 @@
 /** The banker grants safe requests, delays unsafe ones, and refuses impossible ones. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import {
   type Amounts,
@@ -153,7 +154,7 @@ describe('in every run', () => {
   it('all clients can finish in some order after every grant', () => {
     fc.assert(
       fc.property(claims, acts, (list, done) => play(claimed(list), done)),
-      { numRuns: 500 },
+      { numRuns: isThorough ? 500 : 150 },
     )
   })
 
@@ -166,7 +167,7 @@ describe('in every run', () => {
         leave(bank, 1)
         assert.deepEqual(bank.waiting, [])
       }),
-      { numRuns: 500 },
+      { numRuns: isThorough ? 500 : 150 },
     )
   })
 

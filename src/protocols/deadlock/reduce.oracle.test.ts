@@ -1,7 +1,7 @@
 /** Compares the reduction and the reported cycles with a search through all schedules of small graphs. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { firstCaseOnly, notQuick } from '../../../test/support/effort.ts'
+import { firstCaseOnly, isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { findDeadlocks, type Link } from './find-deadlocks.ts'
 import { stuckInEverySchedule } from './fixtures/schedules.ts'
@@ -11,7 +11,7 @@ import type { Resource, Wait, WaitGraph } from './wait-graph.ts'
 
 const caseOptions = firstCaseOnly()
 
-const numRuns = 1_500
+const numRuns = isThorough ? 1_500 : 400
 const partiesMax = 4
 const resourcesMax = 3
 

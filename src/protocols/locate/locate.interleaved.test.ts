@@ -1,14 +1,14 @@
 /** Whatever is lost, repeated, late or dies: what looking for ports claims holds in every order that fast-check finds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { portOf, type Seekers, seekersOf } from './fixtures/seekers.ts'
 import { brokenInvariants } from './invariants.ts'
 
 const names = ['a', 'b', 'c', 'd']
 const choices = fc.array(fc.tuple(fc.nat(99), fc.nat(999)), { maxLength: 150, size: 'max' })
-const numRuns = 300
+const numRuns = isThorough ? 300 : 100
 const limits = { cacheMax: 2, searchesMax: 2, waitingMax: 2, toldMax: 2, firstRoundPeers: 1 }
 
 interface Run {

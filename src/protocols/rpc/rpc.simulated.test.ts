@@ -14,7 +14,7 @@ const callMachine = callMachineScenario()
 const only = process.env['SEED']
 const seeds =
   only === undefined
-    ? Array.from({ length: Number(process.env['SEEDS'] ?? (isThorough ? 1_000 : 150)) }, (_, index) => index + 1)
+    ? Array.from({ length: Number(process.env['SEEDS'] ?? (isThorough ? 1_000 : 40)) }, (_, index) => index + 1)
     : [Number(only)]
 
 function planOf(seed: number): Plan {

@@ -1,6 +1,7 @@
 /** The scheduler's machine by itself: calls and timers in, outcomes out, and each rule's own promises. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { instant } from '../../base/identifiers.ts'
 import { seededRandom } from '../../base/random.ts'
@@ -234,7 +235,7 @@ describe('the scheduler', () => {
           }
         },
       ),
-      { numRuns: 300 },
+      { numRuns: isThorough ? 300 : 100 },
     )
   })
 })

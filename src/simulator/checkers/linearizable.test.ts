@@ -1,7 +1,7 @@
 /** Linearizability: histories by hand, histories that are right by construction, and mutations judged by trying every order. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { firstCaseOnly, slow } from '../../../test/support/effort.ts'
+import { firstCaseOnly, isThorough, slow } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { isLinearizable } from './fixtures/brute-force.ts'
 import { eventsOf, historyOf, modelOf } from './fixtures/histories.ts'
@@ -269,7 +269,7 @@ describe('the search', () => {
           )
         }
       }),
-      { numRuns: 300, seed: 5 },
+      { numRuns: isThorough ? 300 : 100, seed: 5 },
     )
   })
 

@@ -1,7 +1,7 @@
 /** The hash of plain data tells apart exactly what its canonical text does. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { CanonicalHash } from './canonical-hash.ts'
 import { canonicalText, Unordered } from './canonical-text.ts'
@@ -28,7 +28,7 @@ describe('the canonical hash', () => {
   for (const isSorted of [true, false])
     it(`is equal exactly where the text is, with collections ${isSorted ? 'sorted' : 'as inserted'}`, notQuick, () => {
       const swapped = new Map(Object.entries({ m1: 'm2', m2: 'm1' }))
-      const values = fc.sample(data, { seed: 1, numRuns: 5_000 })
+      const values = fc.sample(data, { seed: 1, numRuns: isThorough ? 5_000 : 1_500 })
       const forms = [undefined, swapped].flatMap((renamed) => {
         const hash = new CanonicalHash({ renamed, isSorted })
         return values.map((value) => [canonicalText(value, { renamed, isSorted }), JSON.stringify(hash.of(value))])

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { type Address, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Effects, Machine } from '../../base/machine.ts'
 import { swarmFaults } from '../faults/swarm.ts'
@@ -99,26 +99,24 @@ function modelOf(forgets?: 'vote' | 'decision'): AnyModel {
 }
 
 describe('two-phase commit', () => {
-  it('holds if each participant persists before it sends', notQuick, () => {
-    assert.equal(explore(modelOf(), { nowMs: () => 0 }).verdict, 'holds')
-  })
-
   for (const forgets of ['vote', 'decision'] as const)
     it(`is caught if a ${forgets} is not written down`, () => {
       assert.equal(explore(modelOf(forgets), { nowMs: () => 0 }).verdict, 'violated')
     })
 
-  it('gets the same verdicts from fewer states if writes end at once', notQuick, () => {
+  it('holds if it persists before it sends, and in fewer states if writes end at once', notQuick, () => {
     const options = { nowMs: () => 0 }
+    const full = explore(modelOf(), options)
+    assert.equal(full.verdict, 'holds')
     const reduced = explore({ ...modelOf(), writesEnd: 'at-once' }, options)
     assert.equal(reduced.verdict, 'holds')
-    assert.ok(reduced.states < explore(modelOf(), options).states)
+    assert.ok(reduced.states < full.states)
     assert.equal(explore({ ...modelOf('decision'), writesEnd: 'at-once' }, options).verdict, 'violated')
   })
 
   it('agrees under every fault that a seed draws', notQuick, () => {
     const told = new Set<string>()
-    for (let seed = 1; seed <= 300; seed++) {
+    for (let seed = 1; seed <= (isThorough ? 300 : 100); seed++) {
       const decisions = new Set<Decision>()
       const kinds = [
         'loss',

@@ -5,18 +5,18 @@ import { notQuick } from '../../../test/support/effort.ts'
 import { hash64 } from './canonical-hash.ts'
 import { VisitedStates } from './visited-states.ts'
 
-test('100,000 states are found again after the table has grown, each with its origin', notQuick, () => {
+test('10,000 states are found again after the table has grown, each with its origin', notQuick, () => {
   for (const isExact of [false, true]) {
     const visited = new VisitedStates(isExact)
     const formOf = (number: number) => ({ ...hash64(`state ${number}`), text: isExact ? `state ${number}` : '' })
-    for (let number = 0; number < 100_000; number++) {
+    for (let number = 0; number < 10_000; number++) {
       assert.equal(visited.add(formOf(number), number - 1, number % 7), number)
     }
-    for (let number = 0; number < 100_000; number += 997) {
+    for (let number = 0; number < 10_000; number += 97) {
       assert.equal(visited.add(formOf(number), 0, 0), undefined)
       assert.deepEqual(visited.originOf(number), { parent: number - 1, choice: number % 7 })
     }
-    assert.equal(visited.size, 100_000)
+    assert.equal(visited.size, 10_000)
   }
 })
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { notQuick } from '../../../test/support/effort.ts'
+import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { address, type Address, incarnation, memberId } from '../../base/identifiers.ts'
 import type { Machine } from '../../base/machine.ts'
@@ -122,6 +122,6 @@ test('each run of a world of machines is one that the explorer has seen', notQui
         }
       },
     ),
-    { numRuns: 40 },
+    { numRuns: isThorough ? 40 : 15 },
   )
 })

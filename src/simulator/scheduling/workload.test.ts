@@ -1,7 +1,7 @@
 /** Workloads give the results of the textbooks, and invalid files are refused. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { slow } from '../../../test/support/effort.ts'
+import { isThorough, slow } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { figuresOf } from '../../protocols/scheduling/figures.ts'
@@ -196,7 +196,7 @@ describe('a workload', () => {
           assert.ok(Math.abs(task.blockedMs - waitingMs) < 1e-6)
         })
       }),
-      { numRuns: 200 },
+      { numRuns: isThorough ? 200 : 60 },
     )
   })
 })

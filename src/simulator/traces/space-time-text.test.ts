@@ -1,6 +1,7 @@
 /** What the diagram in text shows, and that it keeps to its width whatever a trace holds. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import type { Address } from '../../base/identifiers.ts'
 import type { TraceEffect, TraceEvent, TraceInput } from '../../platform/trace.ts'
@@ -93,7 +94,7 @@ describe('the diagram of space and time in text', () => {
           for (const line of text.split('\n')) assert.ok(line.length <= width, line)
         },
       ),
-      { numRuns: 60 },
+      { numRuns: isThorough ? 60 : 20 },
     )
   })
 

@@ -102,7 +102,7 @@ describe('a window of a long trace', () => {
 
   it('does not wait for the end of an endless line', async () => {
     function* endless(): Generator<string> {
-      for (;;) yield 'x'.repeat(1_000)
+      for (;;) yield 'x'.repeat(10_000)
     }
     await assert.rejects(cutWindow(endless()), new RegExp(`Line 1 of the trace has over ${lineLengthMax} characters`))
   })

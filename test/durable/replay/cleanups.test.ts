@@ -28,6 +28,8 @@ interface Case {
   readonly problem?: RegExp
 }
 
+const nothing = z.null()
+
 function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): void {
   for (const [title, { main, options, events = [], log: expected, problem }] of Object.entries(cases))
     it(title, () => {
@@ -49,13 +51,13 @@ function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): v
         act,
         book: (name, ms, more) => act(name, ms, { ...more, undo: (result: string) => log.push(`-${result}`) }),
         flaky: () => step('flaky', ({ system }) => system.sleep(100).then(() => assert.ok(failures++ > 0))),
-        wait: () => step.receive('go', z.null()),
+        wait: () => step.receive('go', nothing),
       }
       const work = defineWork('cases', { main: () => main(tools) }, { cleanups })
       const untilEnded = (run: RunHandle) => run.result({ timeoutMs: 90_000 }).catch(() => undefined)
       return playOnHosts(
         (world) =>
-          world.on('m3', async (system) => {
+          world.on('m2', async (system) => {
             await world.on('m1', (own) => own.serve(work))
             const run = await system
               .open(work)
@@ -66,13 +68,13 @@ function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): v
               if (event === 'crash') world.crash('m1')
               else await run[event]()
             }
-            if (events.includes('crash')) await world.on('m2', (own) => own.serve(work))
+            if (events.includes('crash')) await world.on('m3', (own) => own.serve(work))
             await untilEnded(run)
             const description = await run.describe()
             assert.equal([...log, description.state].join(' '), expected)
             assert.match(description.problem ?? '', problem ?? /^$/)
           }),
-        { members: 3 },
+        { members: events.includes('crash') ? 3 : 2, hosts: 2 },
       )
     })
 }

@@ -5,6 +5,7 @@ import { decode } from '../../../src/base/codec/codec.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { stepKey } from '../../../src/services/durable/replay/step-requests.ts'
 import { step } from '../../../src/node/jobs/step.ts'
+import { isThorough } from '../../support/effort.ts'
 import { fc } from '../../support/seeded-properties.ts'
 import { resultOf } from './owned-run.ts'
 import { type Main, VirtualRun } from './virtual-run.ts'
@@ -88,7 +89,7 @@ it('no recorded step runs again, no results swap, and a whole journal gives the 
       assert.deepEqual(violations, [])
     },
   )
-  await fc.assert(property, { numRuns: 40 })
+  await fc.assert(property, { numRuns: isThorough ? 40 : 15 })
 })
 
 it('a step that is inserted anywhere lets the run stop or continue, and no results swap', async () => {
@@ -110,7 +111,7 @@ it('a step that is inserted anywhere lets the run stop or continue, and no resul
       assert.ok(end?.kind === 'stopped' ? !hasActed : end?.kind === 'done' && !hasSwapped)
     },
   )
-  await fc.assert(property, { numRuns: 40 })
+  await fc.assert(property, { numRuns: isThorough ? 40 : 15 })
 })
 
 it('different steps have different keys, of at most 255 ASCII characters', () => {

@@ -18,7 +18,7 @@ async function assertKeepsRules(saga: Saga): Promise<void> {
 }
 
 it('generated sagas keep the rules', async () => {
-  const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 400 : 10))
+  const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 400 : 4))
   for (const saga of fc.sample(sagas, { numRuns, unbiased: true })) await assertKeepsRules(saga)
 })
 

@@ -1,6 +1,7 @@
 /** PNML in the spellings of several tools is read, and anything else is refused by name. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { readPnml } from './pnml.ts'
@@ -123,6 +124,6 @@ describe('PNML', () => {
         return isCardumenError(error, 'option-invalid')
       }
     })
-    fc.assert(survives, { numRuns: 500 })
+    fc.assert(survives, { numRuns: isThorough ? 500 : 150 })
   })
 })
