@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
 import { temporaryFolder } from '../test/support/temporary-folder.ts'
-import { defineService, join, type Parameter, type ParameterValue, type System } from './cardumen.ts'
+import { defineService, isCardumenError, join, type Parameter, type ParameterValue, type System } from './cardumen.ts'
 
 const Probe = defineService('probe', { look: {} })
 
@@ -60,6 +60,18 @@ describe('the entry point cardumen', () => {
       await assert.rejects(jobs.fill(), { code: 'worker-exited', message: /48 MB/ })
     })
   }
+
+  it('gives a system a clock, random numbers, and a sleep that ends when its signal aborts', async () => {
+    const startedAt = system.clock.now()
+    await system.sleep(20)
+    assert.ok(system.clock.now() - startedAt >= 19)
+    const drawn = system.random.below(6)
+    assert.ok(Number.isInteger(drawn) && drawn >= 0 && drawn < 6)
+    const source = new AbortController()
+    const sleeping = system.sleep(60_000, { signal: source.signal })
+    source.abort()
+    await assert.rejects(sleeping, (error) => isCardumenError(error, 'cancelled'))
+  })
 
   it('has only public properties on a system, a directory and the context of a call', async () => {
     let keys: readonly string[] = []

@@ -1,6 +1,7 @@
 /** Transactions on their way to the engine's thread. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { isThorough } from '../../test/support/effort.ts'
 import { fc } from '../../test/support/seeded-properties.ts'
 import { revision } from '../base/identifiers.ts'
 import { checkTransaction } from '../platform/checked-transaction.ts'
@@ -38,5 +39,6 @@ it('packed transactions arrive unchanged and in order, whatever their sizes', ()
       packer.flush()
       assert.deepEqual(structuredClone(sent).flatMap(unpackTransactions), checked)
     }),
+    { numRuns: isThorough ? 100 : 40 },
   )
 })

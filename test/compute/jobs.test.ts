@@ -7,7 +7,7 @@ import type { RemoteModule } from '../../src/services/compute/jobs/remote-module
 import type { RunServer } from '../../src/services/compute/server.ts'
 import { Run } from '../../src/services/compute/interface.ts'
 import { slow } from '../support/effort.ts'
-import { withTimeToBegin } from '../support/eventually.ts'
+import { eventually, withTimeToBegin } from '../support/eventually.ts'
 import type * as Jobs from './fixtures/jobs.ts'
 import { newSystem, type RunningSystem } from './fixtures/members.ts'
 
@@ -168,7 +168,7 @@ describe('a call of a function elsewhere', () => {
       assert.equal(code, 'timed-out')
       return executed === 'unknown'
     })
-    while ((await replacedCount()) === before) await jobs.spinFor(1)
+    await eventually(async () => assert.notEqual(await replacedCount(), before))
     assert.equal(await jobs.add(2, 2), 4)
   })
 
@@ -180,7 +180,7 @@ describe('a call of a function elsewhere', () => {
     assert.equal(sums[199], 200)
     controller.abort()
     assert.equal((await looping).code, 'cancelled')
-    while ((await replacedCount()) === before) await jobs.spinFor(1)
+    await eventually(async () => assert.notEqual(await replacedCount(), before))
   })
 
   it('that never resolves is given up by its signal, and its thread works on', async () => {

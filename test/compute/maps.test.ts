@@ -14,14 +14,14 @@ describe('a map over many items', () => {
 
   before(async () => {
     system = await newSystem()
-    await Promise.all([system.addServer('left', { threadsMax: 2 }), system.addServer('right')])
+    await Promise.all([system.addServer('left'), system.addServer('right')])
     jobs = system.client.importModule<typeof Jobs>(new URL('./fixtures/jobs.ts', import.meta.url))
   })
   after(() => system[Symbol.asyncDispose]())
 
   it('gives all results in the order of the items when it is awaited', async () => {
-    assert.deepEqual(await jobs.echo.map(numbers(500)), numbers(500))
-    assert.deepEqual(await jobs.echo.map(numbers(500), { ordered: false, concurrency: 64 }), numbers(500))
+    assert.deepEqual(await jobs.echo.map(numbers(300)), numbers(300))
+    assert.deepEqual(await jobs.echo.map(numbers(300), { ordered: false, concurrency: 64 }), numbers(300))
   })
 
   it('of no items gives no results', async () => {

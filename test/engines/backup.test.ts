@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { chmodSync, existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
-import { describe, it } from 'node:test'
+import { before, describe, it } from 'node:test'
 import { backUpState, restoreState, verifyBackup } from '../../src/engines/sqlite/backup.ts'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { revision } from '../../src/base/identifiers.ts'
@@ -16,6 +16,9 @@ import { canMount, smallDisk } from './small-disk.ts'
 const text = (value: string): Uint8Array => Buffer.from(value)
 
 describe('a backup', () => {
+  const emptyState = temporaryFolder().path
+  before(async () => (await openSqliteEngine({ folder: emptyState })).close())
+
   it('is a snapshot of a state that others keep writing, in one file for its user only', slow, async () => {
     using folder = temporaryFolder()
     const file = join(folder.path, 'backup.db')
@@ -42,10 +45,8 @@ describe('a backup', () => {
 
   it('has a checksum that covers every page, and itself', async () => {
     using folder = temporaryFolder()
-    const state = join(folder.path, 'state')
     const file = join(folder.path, 'backup.db')
-    await (await openSqliteEngine({ folder: state })).close()
-    await backUpState(state, file)
+    await backUpState(emptyState, file)
     assert.equal(await verifyBackup(file), true)
     const whole = readFileSync(file)
     for (let at = 0; at < whole.length; at += at < whole.length - 600 ? 509 : 7) {
@@ -54,21 +55,19 @@ describe('a backup', () => {
     }
     writeFileSync(file, whole.subarray(0, -1))
     await failsWith(verifyBackup(file), 'state-damaged')
-    assert.equal(await verifyBackup(join(state, 'state.db')), false)
+    assert.equal(await verifyBackup(join(emptyState, 'state.db')), false)
   })
 
   it('is refused if its file is there already, or cannot be made, and leaves nothing behind', async () => {
     using folder = temporaryFolder()
-    const state = join(folder.path, 'state')
-    await (await openSqliteEngine({ folder: state })).close()
     const file = join(folder.path, 'mine')
     writeFileSync(file, 'my notes')
-    await failsWith(backUpState(state, file), 'option-invalid')
+    await failsWith(backUpState(emptyState, file), 'option-invalid')
     assert.equal(readFileSync(file, 'utf8'), 'my notes')
-    await assert.rejects(backUpState(state, join(folder.path, 'absent', 'backup.db')), /absent does not exist\./)
-    const given = backUpState(state, join(folder.path, 'given-up.db'), { signal: AbortSignal.abort() })
+    await assert.rejects(backUpState(emptyState, join(folder.path, 'absent', 'backup.db')), /absent does not exist\./)
+    const given = backUpState(emptyState, join(folder.path, 'given-up.db'), { signal: AbortSignal.abort() })
     await failsWith(given, 'cancelled')
-    assert.deepEqual(readdirSync(folder.path).toSorted(), ['mine', 'state'])
+    assert.deepEqual(readdirSync(folder.path), ['mine'])
   })
 })
 

@@ -84,13 +84,6 @@ describe('the next write is refused, and the earlier ones stay,', () => {
 })
 
 describe('the state file', () => {
-  it('is ignored by git, and has no log after its last user', async () => {
-    using folder = temporaryFolder()
-    await (await openSqliteEngine({ folder: folder.path })).close()
-    assert.equal(readFileSync(join(folder.path, '.gitignore'), 'utf8'), '*\n')
-    assert.equal(existsSync(join(folder.path, 'state.db-wal')), false)
-  })
-
   it('is refused by a hard link while it is open', { skip: process.platform === 'win32' }, async () => {
     using folder = temporaryFolder()
     using other = temporaryFolder()
@@ -138,13 +131,15 @@ describe('the state file', () => {
     })
   })
 
-  it('loses a deleted value when its change is old enough', async () => {
+  it('is ignored by git, has no log after its last user, and loses a deleted value when its change is old enough', async () => {
     using folder = temporaryFolder()
     const files = stateFiles(folder.path)
     await using engine = await openSqliteEngine({ folder: folder.path })
     await engine.put('key', bytes('marker'.repeat(5_000)))
     await engine.delete('key')
     await engine.close()
+    assert.equal(readFileSync(join(folder.path, '.gitignore'), 'utf8'), '*\n')
+    assert.equal(existsSync(join(folder.path, 'state.db-wal')), false)
     using connection = new Connection(files, 'write')
     const compaction = new Compaction(connection, new Room(files.folder, files.ballast))
     assert.equal(compaction.isDue(0), false)

@@ -51,7 +51,7 @@ class Sleeper implements AsyncDisposable {
     const isMember = (): boolean => observer.members().some(({ id }) => id === 'sleeper')
     await until(isMember)
     this.child.kill('SIGSTOP')
-    await until(() => !isMember())
+    await eventually(() => assert.ok(!isMember(), 'its lease has not expired'))
     await meanwhile?.()
     this.child.kill('SIGCONT')
   }

@@ -11,7 +11,7 @@ import { Once } from '../../src/threads/waiting/once.ts'
 import { RLock } from '../../src/threads/waiting/reentrant-lock.ts'
 import { RWLock } from '../../src/threads/waiting/reader-writer-lock.ts'
 import { Semaphore } from '../../src/threads/waiting/semaphore.ts'
-import { firstCaseOnly } from '../support/effort.ts'
+import { firstCaseOnly, isThorough } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { Actor } from './fixtures/actor.ts'
 
@@ -34,10 +34,11 @@ function cells(): SharedArray<'int32'> {
 }
 
 const caseOptions = firstCaseOnly()
+const unfairRounds = isThorough ? 20_000 : 10_000
 
 for (const fair of [false, true]) {
   const kind = fair ? 'fair' : 'unfair'
-  const rounds = fair ? 2_000 : 20_000
+  const rounds = fair ? 2_000 : unfairRounds
   for (const [name, lock, exercise] of [
     ['Lock', new Lock({ fair }), 'lock'],
     ['RLock', new RLock({ fair }), 'reentrantLock'],

@@ -1,6 +1,7 @@
 /** The reader of job requests remembers earlier ones, which must never show in what it returns. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isThorough } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { decode, encode } from '../../base/codec/codec.ts'
 import { depthMax } from '../../base/codec/sendable.ts'
@@ -37,7 +38,7 @@ describe('the reader of job requests', () => {
   it('reads any sequence of requests as the codec does', () => {
     fc.assert(
       fc.property(fc.array(repeats), (runs) => assertReadsLikeDecode(runs.flat())),
-      { numRuns: 300 },
+      { numRuns: isThorough ? 300 : 100 },
     )
   })
 
@@ -49,7 +50,7 @@ describe('the reader of job requests', () => {
         for (const bad of [good.with(at, byte), good.slice(0, at), Uint8Array.of(...good, byte)])
           assertReadsLikeDecode([good, good, bad, good])
       }),
-      { numRuns: 300 },
+      { numRuns: isThorough ? 300 : 100 },
     )
   })
 

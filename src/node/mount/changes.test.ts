@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { statSync, truncateSync } from 'node:fs'
 import { it } from 'node:test'
+import { isThorough } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { temporaryFolder } from '../../../test/support/temporary-folder.ts'
 import { Changes, endOf } from './changes.ts'
@@ -52,5 +53,5 @@ it('changes give the bytes of a plain file, also from a journal whose last recor
       changes.discard()
     }
   })
-  fc.assert(holds, { numRuns: 150 })
+  fc.assert(holds, { numRuns: isThorough ? 150 : 75 })
 })

@@ -1,6 +1,6 @@
 /** The classical locks as their users meet them, in one thread: what they refuse, how waits end, what is left behind. */
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { before, describe, it } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
@@ -115,14 +115,19 @@ describe('TicketLock', () => {
 })
 
 describe('locks whose registers are reset', () => {
-  for (const [name, make] of [
-    ['BakeryLock', () => new BakeryLock({ customers: 2 })],
-    ['PetersonLock', () => new PetersonLock()],
-    ['DekkerLock', () => new DekkerLock()],
-  ] as const) {
+  const entered = {
+    BakeryLock: new BakeryLock({ customers: 2 }),
+    PetersonLock: new PetersonLock(),
+    DekkerLock: new DekkerLock(),
+  }
+  const notEntered = Object.fromEntries(locks.map(([name, make]) => [name, make()]))
+  before(async () => {
+    await endAsCustomer(Object.values(entered), 'lock.customer(1).acquire()')
+    await endAsCustomer(Object.values(notEntered), 'lock.customer(1)')
+  })
+
+  for (const [name, lock] of Object.entries(entered)) {
     it(`let the others go on after a thread died inside: ${name}`, async () => {
-      const lock = make()
-      await endAsCustomer(lock, 'lock.customer(1).acquire()')
       const own = lock.customer(2)
       assert.equal(own.tryAcquire(), false)
       assert.throws(() => lock.customer(1), { code: 'not-owner' })
@@ -133,10 +138,8 @@ describe('locks whose registers are reset', () => {
     })
   }
 
-  for (const [name, make] of locks)
+  for (const [name, lock] of Object.entries(notEntered))
     it(`give the identifier of a thread that ended outside to the next: ${name}`, async () => {
-      const lock = make()
-      await endAsCustomer(lock, 'lock.customer(1)')
       assert.throws(() => lock.customer(1), { code: 'not-owner', hint: /reset/ })
       lock.reset(1)
       const next = lock.customer(1)
@@ -145,16 +148,19 @@ describe('locks whose registers are reset', () => {
     })
 })
 
-/** Runs a line of code in a thread that has the lock, and ends the thread. */
-async function endAsCustomer(lock: Shareable, line: string): Promise<void> {
+/** Runs a line of code for each lock in one thread, and ends the thread. */
+async function endAsCustomer(shared: readonly Shareable[], line: string): Promise<void> {
   const source = `const { workerData } = require('node:worker_threads')
     import(workerData.module).then(async ({ kinds }) => {
-      const lock = (await kinds[workerData.lock.kind]())(workerData.lock.state)
-      ${line}
+      for (const { kind, state } of workerData.packed) {
+        const lock = (await kinds[kind]())(state)
+        ${line}
+      }
       process.exit(0)
     })`
   const module = new URL('../sending/kinds.ts', import.meta.url).href
-  await once(new Worker(source, { eval: true, workerData: { module, lock: lock[pack]() } }), 'exit')
+  const packed = shared.map((lock) => lock[pack]())
+  await once(new Worker(source, { eval: true, workerData: { module, packed } }), 'exit')
 }
 
 describe('a lock for processes', () => {

@@ -1,6 +1,6 @@
 /** A thread runs a function of a module, in every state that it can be in. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import { MessageChannel, Worker } from 'node:worker_threads'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { arena, partiesMax } from '../memory/arena.ts'
@@ -10,12 +10,14 @@ import { SharedArray } from '../data/shared-array.ts'
 import { Lock } from '../waiting/lock.ts'
 import { packForProcess } from '../processes/process-arguments.ts'
 import { currentThread, threads } from './current-thread.ts'
+import * as plainFunctions from './fixtures/plain-work.ts'
 import { askService } from './service.ts'
 import { Thread, type ThreadOptions } from './thread.ts'
 import { ThreadLocal } from './thread-local.ts'
 import { slow } from '../../../test/support/effort.ts'
 
 const work = new URL('./fixtures/work.ts', import.meta.url)
+const plainWork = new URL('./fixtures/plain-work.ts', import.meta.url)
 const timeoutMs = 60_000
 
 function started<Result = unknown>(
@@ -23,7 +25,8 @@ function started<Result = unknown>(
   args: readonly unknown[] = [],
   options: ThreadOptions = {},
 ): Thread<Result> {
-  const thread = new Thread<Result>(work, functionName, { args, ...options })
+  const module = functionName in plainFunctions ? plainWork : work
+  const thread = new Thread<Result>(module, functionName, { args, ...options })
   thread.start()
   return thread
 }
@@ -38,30 +41,21 @@ function wordOf(row: number, word: number): number {
 
 const hasCode = (code: string) => (error: unknown) => isCardumenError(error) && error.code === code
 
-test('a thread gives what its function returns', async () => {
-  assert.equal(await run('add', 1, 2), 3)
-})
-
 test('a thread with a larger stack can nest its calls deeper', async () => {
   const depthWith = (stackMegabytes: number): Promise<number> =>
     started<number>('depthOfStack', [], { stackMegabytes, memoryMegabytesMax: 512 }).joinAsync({ timeoutMs })
-  const [small, large] = await Promise.all([depthWith(1), depthWith(32)])
+  const [small, large] = await Promise.all([depthWith(1), depthWith(16)])
   assert.ok(large > 8 * small, `${small} and ${large} calls`)
 })
 
-test('a thread is alive from its start until it has ended', async () => {
-  const thread = new Thread(work, 'add', { args: [1, 2] })
+test('a thread is alive from its start until it has ended, and cannot be started twice', async () => {
+  const thread = new Thread(plainWork, 'add', { args: [1, 2] })
   assert.equal(thread.isAlive, false)
   thread.start()
   assert.equal(thread.isAlive, true)
-  await thread.joinAsync({ timeoutMs })
-  assert.equal(thread.isAlive, false)
-})
-
-test('a thread cannot be started twice', async () => {
-  const thread = started('add', [1, 2])
   assert.throws(() => thread.start(), hasCode('thread-state'))
   await thread.joinAsync({ timeoutMs })
+  assert.equal(thread.isAlive, false)
   assert.throws(() => thread.start(), hasCode('thread-state'))
 })
 
@@ -115,27 +109,7 @@ test('two threads that join each other are released by an interrupt', slow, asyn
   for (const { port1 } of channels) port1.close()
 })
 
-test('a request to end a thread whose start is unknown is told so', async () => {
-  await run('add', 1, 2)
-  assert.equal(await askService('terminate', 2 ** 31), false)
-})
-
-test('a question with a limit of months waits for its answer', async () => {
-  await run('add', 1, 2)
-  assert.equal(await askService('terminate', 2 ** 31, { timeoutMs: 1e10 }), false)
-  await assert.rejects(askService('terminate', 2 ** 31, { timeoutMs: 0 }), hasCode('timed-out'))
-})
-
-test('a blocking join on the main thread is refused, and names the awaitable form', async () => {
-  const thread = started('add', [1, 2])
-  assert.throws(
-    () => thread.join(),
-    (error) => isCardumenError(error, 'would-block') && error.hint?.includes('joinAsync') === true,
-  )
-  await thread.joinAsync({ timeoutMs })
-})
-
-test('a thread is joined as often as one likes, with the same result', async () => {
+test('a thread gives what its function returns, as often as it is joined', async () => {
   const thread = started<number>('add', [1, 2])
   const joined = await Promise.all([thread.joinAsync({ timeoutMs }), thread.joinAsync({ timeoutMs })])
   assert.deepEqual([...joined, await thread.joinAsync()], [3, 3, 3])
@@ -170,20 +144,51 @@ test('a join gives up when its time is over, and the thread goes on', slow, asyn
   await thread.terminate()
 })
 
-test('a join with a time that makes no sense is refused', async () => {
-  const thread = started('add', [1, 2])
-  for (const wrong of [-1, NaN]) await assert.rejects(thread.joinAsync({ timeoutMs: wrong }), hasCode('option-invalid'))
-  await thread.joinAsync({ timeoutMs })
-})
+describe('while a thread runs', () => {
+  let thread: Thread
+  before(() => {
+    thread = started('sleepForEver', [new Int32Array(new SharedArrayBuffer(8))])
+  })
+  after(() => thread.terminate())
 
-test('a join is given up by its signal', async () => {
-  const words = new Int32Array(new SharedArrayBuffer(8))
-  const thread = started('sleepForEver', [words])
-  const controller = new AbortController()
-  const joined = thread.joinAsync({ signal: controller.signal })
-  controller.abort()
-  await assert.rejects(joined, hasCode('cancelled'))
-  await thread.terminate()
+  test('a request to end a thread whose start is unknown is told so', async () => {
+    assert.equal(await askService('terminate', 2 ** 31), false)
+  })
+
+  test('a question with a limit of months waits for its answer', async () => {
+    assert.equal(await askService('terminate', 2 ** 31, { timeoutMs: 1e10 }), false)
+    await assert.rejects(askService('terminate', 2 ** 31, { timeoutMs: 0 }), hasCode('timed-out'))
+  })
+
+  test('a blocking join on the main thread is refused, and names the awaitable form', () => {
+    assert.throws(
+      () => thread.join(),
+      (error) => isCardumenError(error, 'would-block') && error.hint?.includes('joinAsync') === true,
+    )
+  })
+
+  test('a join with a time that makes no sense is refused', async () => {
+    for (const wrong of [-1, NaN])
+      await assert.rejects(thread.joinAsync({ timeoutMs: wrong }), hasCode('option-invalid'))
+  })
+
+  test('neither a thread nor a thread-local can go to another process, where its number would be another one', () => {
+    for (const arg of [thread, new ThreadLocal(1)])
+      assert.throws(() => packForProcess([arg], 'run'), hasCode('cannot-travel'))
+  })
+
+  test('a join is given up by its signal', async () => {
+    const controller = new AbortController()
+    const joined = thread.joinAsync({ signal: controller.signal })
+    controller.abort()
+    await assert.rejects(joined, hasCode('cancelled'))
+  })
+
+  test('an interrupt ends the blocking wait of another thread, also where it came before the wait', async () => {
+    const joiner = started('joinError', [thread])
+    joiner.interrupt()
+    assert.equal(await joiner.joinAsync({ timeoutMs }), 'interrupted')
+  })
 })
 
 test('a blocking join stands in shared memory, with who waits, for whom, and where', slow, async () => {
@@ -200,15 +205,6 @@ test('a blocking join stands in shared memory, with who waits, for whom, and whe
   assert.match(stackOf(row), /joinError.*work\.ts/)
   await sleeper.terminate()
   assert.equal(await joiner.joinAsync({ timeoutMs }), 'thread-exited')
-})
-
-test('an interrupt ends the blocking wait of another thread, also where it came before the wait', async () => {
-  const words = new Int32Array(new SharedArrayBuffer(8))
-  const sleeper = started('sleepForEver', [words])
-  const joiner = started('joinError', [sleeper])
-  joiner.interrupt()
-  assert.equal(await joiner.joinAsync({ timeoutMs }), 'interrupted')
-  await sleeper.terminate()
 })
 
 test('a thread starts and joins others while its starter is busy', slow, async () => {
@@ -245,7 +241,7 @@ test('locks and shared arrays keep being themselves in other threads', async () 
 })
 
 test('a class with run is made in the thread, and run there', async () => {
-  const thread = Thread.of<string>(work, 'Downloader', { args: [3] })
+  const thread = Thread.of<string>(plainWork, 'Downloader', { args: [3] })
   thread.start()
   assert.equal(await thread.joinAsync({ timeoutMs }), '3 pages')
 })
@@ -292,13 +288,6 @@ test('a first value that holds something shared is refused, as it would be no va
   assert.throws(() => new ThreadLocal([new SharedArray('int32', 1)]), hasCode('cannot-travel'))
 })
 
-test('neither a thread nor a thread-local can go to another process, where its number would be another one', async () => {
-  const thread = started('add', [1, 2])
-  for (const arg of [thread, new ThreadLocal(1)])
-    assert.throws(() => packForProcess([arg], 'run'), hasCode('cannot-travel'))
-  await thread.joinAsync({ timeoutMs })
-})
-
 test('threads see the environment of the process as it is now', async () => {
   process.env['CARDUMEN_TEST_THREAD'] = 'now'
   assert.equal(await run('environment', 'CARDUMEN_TEST_THREAD'), 'now')
@@ -322,7 +311,7 @@ test('an unknown operation of the service thread fails its blocking caller', asy
 
 test('sixty threads, four at a time, leave no rows behind', slow, async () => {
   await run('add', 1, 2)
-  const before = [...parties()].filter((id) => id !== self()).length
+  const countBefore = [...parties()].filter((id) => id !== self()).length
   const fifteen = async (): Promise<void> => {
     for (let count = 0; count < 15; count++) {
       const thread = new Thread<number>(new URL('./fixtures/add.ts', import.meta.url), 'add', { args: [count, 1] })
@@ -331,7 +320,7 @@ test('sixty threads, four at a time, leave no rows behind', slow, async () => {
     }
   }
   await Promise.all([fifteen(), fifteen(), fifteen(), fifteen()])
-  assert.equal([...parties()].filter((id) => id !== self()).length, before)
+  assert.equal([...parties()].filter((id) => id !== self()).length, countBefore)
   assert.deepEqual(openWaits(), [])
   assert.ok(Math.max(...parties()) < partiesMax / 4)
 })

@@ -3,7 +3,7 @@
  * recovered. Random kills hit these points too seldom to be relied on.
  */
 import assert from 'node:assert/strict'
-import { mock, test } from 'node:test'
+import { test } from 'node:test'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { arena } from '../memory/arena.ts'
 import { addParty, party, partyKind, partyRow, partyState, partyWord, setPartyWord } from '../memory/parties.ts'
@@ -217,18 +217,20 @@ test('an action that throws leaves it to the next, and one that returns leaves n
 /** Runs `act`, and `between` after its atomic operation number `step`. Returns whether there were that many. */
 function interleaved(step: number, act: () => void, between: () => void): boolean {
   let steps = 0
-  const mocks = (['load', 'store', 'exchange', 'compareExchange'] as const).map((name) => {
+  // `mock.method` would record a stack for each of thousands of calls.
+  const originals = (['load', 'store', 'exchange', 'compareExchange'] as const).map((name) => {
     const real = Atomics[name] as (...given: unknown[]) => unknown
-    return mock.method(Atomics, name, (...given: unknown[]) => {
+    Reflect.set(Atomics, name, (...given: unknown[]) => {
       const result = real(...given)
       if (++steps === step) between()
       return result
     })
+    return { name, real }
   })
   try {
     act()
   } finally {
-    for (const one of mocks) one.mock.restore()
+    for (const { name, real } of originals) Reflect.set(Atomics, name, real)
   }
   return steps >= step
 }

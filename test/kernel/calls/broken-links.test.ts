@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Handlers } from '../../../src/cardumen.ts'
 import type { Member } from '../../../src/kernel/member.ts'
-import { slow } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 import { BreakableNetwork } from './fixtures/breakable-network.ts'
 import { probeHandlers } from './fixtures/probe-handlers.ts'
 import { Probe } from './fixtures/probe-service.ts'
@@ -37,7 +37,7 @@ describe('a link that breaks', () => {
 
   it('loses no call and repeats none, though it breaks again and again under them', async () => {
     const probe = caller.open(Probe, 'probe')
-    const calls = 4_000
+    const calls = isThorough ? 4_000 : 2_000
     let made = 0
     let done = 0
     let broken = 0

@@ -1,6 +1,6 @@
 /** A thousand calls at once to one slow server with a small mailbox: all are answered, and it does not grow. */
 import assert from 'node:assert/strict'
-import { after, before, it } from 'node:test'
+import { it } from 'node:test'
 import type { System } from '../../../src/cardumen.ts'
 import { slow } from '../../support/effort.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -11,16 +11,10 @@ const callers = 5
 const callsEach = 200
 const grownBytesMax = 48 * 1_048_576
 
-let test: TestSystem
-let systems: System[]
-before(async () => {
-  test = await TestSystem.begin()
-  systems = []
-  for (let index = 0; index < callers; index++) systems.push(await test.join({ name: `caller-${index}` }))
-})
-after(() => test[Symbol.asyncDispose]())
-
 it('a thousand callers of one slow server are told to try again, back off, and are all answered', slow, async () => {
+  await using test = await TestSystem.begin()
+  const systems: System[] = []
+  for (let index = 0; index < callers; index++) systems.push(await test.join({ name: `caller-${index}` }))
   await using server = await test.startServer('server', { serve: { concurrency: 2, mailbox: 8 } })
   const [first] = systems
   assert.ok(first !== undefined)
@@ -41,8 +35,8 @@ it('a thousand callers of one slow server are told to try again, back off, and a
 })
 
 it('a caller whose deadline comes while there is no room is told so, and that its call did not run', async () => {
-  const [system] = systems
-  assert.ok(system !== undefined)
+  await using test = await TestSystem.begin()
+  const system = await test.join({ name: 'caller' })
   await using server = await test.startServer('full', { serve: { name: 'full', concurrency: 1, mailbox: 0 } })
   const probe = system.open(Probe, 'full')
   void probe.run({ id: 'holding', behaviour: 'ignore' }).catch(() => undefined)

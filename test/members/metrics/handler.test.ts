@@ -5,8 +5,8 @@ import { createServer, type IncomingMessage, request, type RequestListener, type
 import type { AddressInfo } from 'node:net'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
-import { test, type TestContext } from 'node:test'
-import { CardumenError, defineService, join } from '../../../src/cardumen.ts'
+import { after, before, describe, test, type TestContext } from 'node:test'
+import { CardumenError, defineService, join, type System } from '../../../src/cardumen.ts'
 import { metricsHandler } from '../../../src/console.ts'
 import { metricsTextOf } from '../../../src/console/metrics/open-metrics.ts'
 import { cardumenVersion } from '../../../src/base/version.ts'
@@ -71,18 +71,6 @@ test('/metrics has the counts of every member, and none of commands', async (con
   assert.ok(body.endsWith('\n# EOF\n'))
 })
 
-test('a silent member is only down, and labels stay text', async () => {
-  await using sandbox = new Sandbox()
-  await using system = await join({ home: sandbox.home, name: 'm1' })
-  const entry = { ...(system.members()[0] ?? assert.fail()), host: 'a"}\\\nb' }
-  const samplesOf = (values: Parameters<typeof metricsTextOf>[0][number]['values']): readonly string[] =>
-    metricsTextOf([{ entry, values }], { ...nothing, engine: undefined, runs: undefined }, 'open')
-      .replaceAll('{member="m1",host="a\\"}\\\\\\nb"}', '')
-      .split('\n')
-      .filter((line) => /^cardumen_(?!problems)/.test(line))
-  assert.deepEqual(samplesOf(undefined), ['cardumen_member_up 0'])
-})
-
 test('a member is not ready while its engine fails or it closes, and not live afterwards', async (context) => {
   await using sandbox = new Sandbox()
   await using system = await join({ home: sandbox.home })
@@ -101,27 +89,45 @@ test('a member is not ready while its engine fails or it closes, and not live af
   assert.equal((await get(`${url}metrics`)).status, 503)
 })
 
-test('other host names, methods and paths are refused, or passed on', async (context) => {
-  await using sandbox = new Sandbox()
-  await using system = await join({ home: sandbox.home })
-  const handler = metricsHandler(system, { hosts: ['Shop.test'] })
-  const url = await listening(context, handler)
-  const hosts = {
-    'shop.test:80': 200,
-    localhost: 200,
-    '[::1]:1': 200,
-    'other.test': 403,
-    '127.0.0.1.test': 403,
-    '[': 403,
-  }
-  for (const [host, status] of Object.entries(hosts))
-    assert.equal((await get(`${url}livez?verbose`, { headers: { host } })).status, status, host)
-  assert.equal((await get(`${url}metrics`, { method: 'POST' })).status, 405)
-  assert.equal((await get(`${url}metrics/more`)).status, 404)
-  const shared = await listening(context, (asked, response) => handler(asked, response, () => response.end('shop')))
-  assert.deepEqual([(await get(shared)).body, (await get(`${shared}livez`)).body], ['shop', 'ok\n'])
-  for (const wrong of ['shop.test', ['shop.test:80'], [7]])
-    assert.throws(() => metricsHandler(system, { hosts: wrong as never }), { code: 'option-invalid' })
+describe('with one member', () => {
+  const sandbox = new Sandbox()
+  let system: System
+  before(async () => {
+    system = await join({ home: sandbox.home, name: 'm1' })
+    sandbox.use(system)
+  })
+  after(() => sandbox[Symbol.asyncDispose]())
+
+  test('a silent member is only down, and labels stay text', () => {
+    const entry = { ...(system.members()[0] ?? assert.fail()), host: 'a"}\\\nb' }
+    const samplesOf = (values: Parameters<typeof metricsTextOf>[0][number]['values']): readonly string[] =>
+      metricsTextOf([{ entry, values }], { ...nothing, engine: undefined, runs: undefined }, 'open')
+        .replaceAll('{member="m1",host="a\\"}\\\\\\nb"}', '')
+        .split('\n')
+        .filter((line) => /^cardumen_(?!problems)/.test(line))
+    assert.deepEqual(samplesOf(undefined), ['cardumen_member_up 0'])
+  })
+
+  test('other host names, methods and paths are refused, or passed on', async (context) => {
+    const handler = metricsHandler(system, { hosts: ['Shop.test'] })
+    const url = await listening(context, handler)
+    const hosts = {
+      'shop.test:80': 200,
+      localhost: 200,
+      '[::1]:1': 200,
+      'other.test': 403,
+      '127.0.0.1.test': 403,
+      '[': 403,
+    }
+    for (const [host, status] of Object.entries(hosts))
+      assert.equal((await get(`${url}livez?verbose`, { headers: { host } })).status, status, host)
+    assert.equal((await get(`${url}metrics`, { method: 'POST' })).status, 405)
+    assert.equal((await get(`${url}metrics/more`)).status, 404)
+    const shared = await listening(context, (asked, response) => handler(asked, response, () => response.end('shop')))
+    assert.deepEqual([(await get(shared)).body, (await get(`${shared}livez`)).body], ['shop', 'ok\n'])
+    for (const wrong of ['shop.test', ['shop.test:80'], [7]])
+      assert.throws(() => metricsHandler(system, { hosts: wrong as never }), { code: 'option-invalid' })
+  })
 })
 
 test('"cardumen metrics" prints or serves them, and the console needs no cookie for them', slow, async () => {

@@ -47,10 +47,7 @@ describe('spans', () => {
     untraced = await joined('untraced')
     process.env['SPANS_FILE'] = file
     await import(collectorUrl)
-    const up = await ended(
-      sandbox.start(['up', '-m', '2', '-t', '1'], { env: { NODE_OPTIONS: `--import ${collectorUrl}` } }),
-    )
-    assert.equal(up.code, 0, up.stderr)
+    await ensureDaemons(1)
     const server = await joined('server')
     const handlers = {
       mark,
@@ -83,6 +80,13 @@ describe('spans', () => {
     await until(() => untraced.internals.member.servers('shop').length > 0, 'the name is known')
   })
   after(() => sandbox[Symbol.asyncDispose]())
+
+  async function ensureDaemons(count: number): Promise<void> {
+    const up = await ended(
+      sandbox.start(['up', '-m', String(count), '-t', '1'], { env: { NODE_OPTIONS: `--import ${collectorUrl}` } }),
+    )
+    assert.equal(up.code, 0, up.stderr)
+  }
 
   /** Runs `work` under a new root span, and returns the id of its trace. */
   function request(work: () => Promise<unknown>): Promise<string> {
@@ -129,10 +133,13 @@ describe('spans', () => {
       'cardumen.member': 'server',
     })
     const [job] = named(spans, 'server work/mark')
-    assert.equal(job?.pid, await sandbox.pidOf(String(job?.attributes['cardumen.member'])))
+    const runner = caller.members().find(({ id }) => id === job?.attributes['cardumen.member'])
+    assert.ok(runner)
+    assert.equal(job?.pid, runner.pid)
   })
 
   it('of concurrent requests stay apart, though their calls and jobs share messages', slow, async () => {
+    await ensureDaemons(2)
     const work = caller.import<typeof Work>(workUrl)
     const names = ['a', 'b', 'c', 'd']
     const both = (name: string): Promise<unknown> =>
@@ -255,6 +262,7 @@ describe('spans', () => {
   })
 
   it('follow a durable run to another member after kill -9, and into its child', slow, async () => {
+    await ensureDaemons(2)
     const pidFile = joinPath(sandbox.folder, 'packer')
     const packer = (): number => (existsSync(pidFile) ? Number(readFileSync(pidFile, 'utf8')) : 0)
     const traceId = await request(async () => {

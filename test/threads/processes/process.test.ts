@@ -28,33 +28,34 @@ function started<Result = unknown>(
 }
 
 describe('a process', () => {
-  it('gives its joiner what its function returned, and ends with exit code 0', async () => {
+  it('gives every joiner what its function returned, and ends with exit code 0', async () => {
     const one = started<number>('add', [1, 2])
     assert.equal(one.isAlive, true)
     assert.equal(one.exitCode, undefined)
-    assert.equal(await one.join(), 3)
+    assert.deepEqual(await Promise.all([one.join(), one.join()]), [3, 3])
+    assert.equal(await one.join({ timeoutMs: 0 }), 3)
     assert.deepEqual([one.isAlive, one.exitCode, one.signal], [false, 0, undefined])
   })
 
-  it('can be joined more than once, and by several at a time', async () => {
-    const one = started('add', [2, 2])
-    assert.deepEqual(await Promise.all([one.join(), one.join()]), [4, 4])
-    assert.equal(await one.join({ timeoutMs: 0 }), 4)
-  })
-
-  it('has a pid, a parent and a name of its own', async () => {
+  it('has a pid, a parent and a name of its own, and cannot be started twice', async () => {
     const one = started('whoAmI', [], { name: 'A' })
+    refuses(() => one.start(), 'thread-state', /already been started/)
     assert.deepEqual(await one.join(), { name: 'A', pid: one.pid, parentPid: process.pid })
     assert.notEqual(one.pid, process.pid)
+    refuses(() => one.start(), 'thread-state', /already been started/)
   })
 
   it('has its name in its threads too', slow, async () => {
     assert.equal(await started('nameInThread', [], { name: 'A' }).join(), 'A')
   })
 
-  it('gets a copy of its arguments, and its joiner a copy of the result', async () => {
+  it('gets a copy of its arguments, and its joiner a copy of the result, even a circular one', async () => {
     const value = { when: new Date(5), map: new Map([[1, new Set(['a'])]]), bytes: new Uint8Array([1, 2]), big: 7n }
-    assert.deepEqual(await started('echo', [value]).join(), value)
+    const circle: { value: unknown; self?: unknown } = { value }
+    circle.self = circle
+    const back = await started<typeof circle>('echo', [circle]).join()
+    assert.deepEqual(back.value, value)
+    assert.equal(back.self, back)
   })
 
   it('takes arguments and gives results of many megabytes', slow, async () => {
@@ -63,27 +64,16 @@ describe('a process', () => {
     assert.equal(Buffer.compare(back, bytes), 0)
   })
 
-  it('runs with the environment and in the folder that it was given', async () => {
+  it('runs with the module path, the environment and the folder that it was given', async () => {
     const folder = realpathSync(temporaryFolder().path)
     try {
-      const one = started('environment', ['FOR_IT'], { env: { FOR_IT: 'yes' }, workingFolder: folder })
+      const path = join(import.meta.dirname, 'fixtures', 'work.ts')
+      const one = new Process(path, 'environment', { args: ['FOR_IT'], env: { FOR_IT: 'yes' }, workingFolder: folder })
+      one.start()
       assert.deepEqual(await one.join(), { value: 'yes', folder })
     } finally {
       rmSync(folder, { recursive: true })
     }
-  })
-
-  it('may be named by the path of its module', async () => {
-    const one = new Process(join(import.meta.dirname, 'fixtures', 'work.ts'), 'add', { args: [1, 1] })
-    one.start()
-    assert.equal(await one.join(), 2)
-  })
-
-  it('cannot be started twice', async () => {
-    const one = started('add', [1, 2])
-    refuses(() => one.start(), 'thread-state', /already been started/)
-    await one.join()
-    refuses(() => one.start(), 'thread-state', /already been started/)
   })
 
   it('cannot be joined, terminated or killed before its start', async () => {
@@ -177,15 +167,13 @@ describe('how a process ends', () => {
     assert.equal((await failsWith(one.join(), 'state-unwritable')).executed, 'no')
   })
 
-  it('says which part of its result cannot be serialised', async () => {
-    await failsWith(started('returnsFunction').join(), 'cannot-travel', /the result\.inner\[0\] is a function/)
-  })
-
   for (const name of Object.keys(unreadable).filter((each) => each !== 'one'))
     it(`says that its function ran if the result cannot be serialised (${name})`, async () => {
       const one = new Process(new URL('../../../src/threads/sending/fixtures/unreadable.ts', import.meta.url), name)
       one.start()
-      assert.equal((await failsWith(one.join(), 'cannot-travel')).executed, 'yes')
+      const error = await failsWith(one.join(), 'cannot-travel')
+      assert.equal(error.executed, 'yes')
+      if (name === 'functionInside') assert.match(error.message, /the result\.inner\[0\] is a function/)
       assert.equal(one.exitCode, 1)
     })
 
@@ -273,13 +261,6 @@ describe('arguments of a process', () => {
       refuses(() => new Process(work, 'echo', { args: [value] }), 'cannot-travel', text)
     })
   }
-
-  it('may be circular', async () => {
-    const circle: { self?: unknown } = {}
-    circle.self = circle
-    const back = (await started('echo', [circle]).join()) as { self?: unknown }
-    assert.equal(back.self, back)
-  })
 
   it('are refused if they are nested without end', () => {
     let deep: unknown = 1
