@@ -20,7 +20,12 @@ describe('the view Files', () => {
   const sandbox = new Sandbox()
   const servers = new DisposableStack()
   let system: System
-  before(async () => void (system = await sandbox.member('m1')))
+  /** A console of the root directory that allows changes. */
+  let shared: Awaited<ReturnType<typeof serve>>
+  before(async () => {
+    system = await sandbox.member('m1')
+    shared = await serve()
+  })
   after(async () => {
     servers.dispose()
     await sandbox[Symbol.asyncDispose]()
@@ -58,7 +63,7 @@ describe('the view Files', () => {
   }
 
   it('lists a folder a page at a time', async () => {
-    const { ask } = await serve()
+    const { ask } = shared
     // These names are stored with an escape, and one of them ends the page.
     const names = Array.from({ length: filesPerPage + 2 }, (_, at) => `n${String(at).padStart(3, '0')} `)
     const { capability } = await system.files.put('/many/z', 'abc', { parents: true })
@@ -77,7 +82,7 @@ describe('the view Files', () => {
   })
 
   it('stores an upload, and sends it back only as an attachment', async () => {
-    const { upload, download } = await serve()
+    const { upload, download } = shared
     const path = `/new/folder/${oddName}`
     for (const bytes of [randomBytes(2_200_000), Buffer.alloc(0), Buffer.from('<script>alert(1)</script>')]) {
       assert.equal((await upload({ path, overwrite: '' }, bytes)).status, 200)
@@ -98,7 +103,7 @@ describe('the view Files', () => {
 
   it('transfers files only for its own page, with a session, and uploads only if changes are allowed', async () => {
     await system.files.put('/guarded', 'secret')
-    const { url, upload, download } = await serve()
+    const { url, upload, download } = shared
     const target = { path: '/guarded', overwrite: '' }
     assert.equal(await refusalOf(upload(target, 'x', { cookie: '' })), '401 session-absent')
     assert.equal(await refusalOf(upload(target, 'x', { origin: 'http://127.0.0.1:1' })), '403 origin-refused')
@@ -145,7 +150,7 @@ describe('the view Files', () => {
   })
 
   it('shows, changes and verifies the copies of a file', async () => {
-    const { ask } = await serve()
+    const { ask } = shared
     const path = '/copied'
     await system.files.put(path, 'copies')
     const found = await ask('fileCopies', { path })
@@ -157,7 +162,7 @@ describe('the view Files', () => {
   })
 
   it('brings back a deleted file, and a replaced one under another name', async () => {
-    const { ask } = await serve()
+    const { ask } = shared
     for (const content of ['first', 'second']) await system.files.put('/bin/replaced', content, { parents: true })
     await system.files.put('/bin/removed', 'gone')
     await system.files.remove('/bin/removed')
@@ -178,7 +183,7 @@ describe('the view Files', () => {
   it('uploads, downloads and brings back a file with an odd name in a browser', withBrowser, async () => {
     await using browser = await launchBrowser()
     const page = await newPage(browser)
-    await page.goto(`${(await serve()).link()}/files?path=/browser`)
+    await page.goto(`${shared.link()}/files?path=/browser`)
     const dialog = page.getByRole('dialog')
     const name = oddName.trim()
     const upload = async (content: string): Promise<void> => {

@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, request, type RequestListener } fro
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json, text } from 'node:stream/consumers'
-import { after, before, describe, it, type TestContext } from 'node:test'
+import { after, before, describe, it } from 'node:test'
 import { Capability, defineService, type System } from '../../src/cardumen.ts'
 import { consoleHandler, type ConsoleOptions } from '../../src/console.ts'
 import { requestBytesMax } from '../../src/console/handler.ts'
@@ -17,9 +17,9 @@ import { onlyIf, slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { clientOf, openConsole, post } from './fixtures/open-console.ts'
 
-async function listen(test: TestContext, listener: RequestListener): Promise<string> {
+async function listen(servers: DisposableStack, listener: RequestListener): Promise<string> {
   const server = createServer(listener).listen(0, '127.0.0.1')
-  test.after(() => server.close().closeAllConnections())
+  servers.defer(() => server.close().closeAllConnections())
   await once(server, 'listening')
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
 }
@@ -37,21 +37,30 @@ async function refusalOf(answer: Promise<Response>): Promise<string> {
 
 describe("the console's handler", () => {
   const sandbox = new Sandbox()
+  const servers = new DisposableStack()
   let system: System
-  before(async () => void (system = await sandbox.member('m1')))
-  after(() => sandbox[Symbol.asyncDispose]())
+  /** A console with the default options. */
+  let shared: Awaited<ReturnType<typeof serve>>
+  before(async () => {
+    system = await sandbox.member('m1')
+    shared = await serve()
+  })
+  after(async () => {
+    servers.dispose()
+    await sandbox[Symbol.asyncDispose]()
+  })
 
-  async function serve(test: TestContext, options: Partial<ConsoleOptions> = {}) {
+  async function serve(options: Partial<ConsoleOptions> = {}) {
     const handler = consoleHandler(system, { capability: system.directory.capability, ...options })
-    test.after(() => handler.close())
-    const url = await listen(test, handler)
+    servers.use(handler)
+    const url = await listen(servers, handler)
     const token = (): string | undefined => handler.link(url).split('#token=')[1]
     const [cookie = ''] = (await post(url, 'session', { token: token() })).headers.get('set-cookie')?.split(';') ?? []
     return { handler, url, token, cookie }
   }
 
-  it('exchanges a token once for a strict cookie', async (test) => {
-    const { url, token } = await serve(test)
+  it('exchanges a token once for a strict cookie', async () => {
+    const { url, token } = shared
     const input = { token: token() }
     const [one, other] = await Promise.all([post(url, 'session', input), post(url, 'session', input)])
     assert.deepEqual(
@@ -62,23 +71,23 @@ describe("the console's handler", () => {
     assert.match(String(cookie), /^cardumen-\w+=[\w-]{32}; Path=\/; HttpOnly; SameSite=Strict$/)
   })
 
-  it('forgets the oldest of too many tokens', async (test) => {
-    const { url, token } = await serve(test)
+  it('forgets the oldest of too many tokens', async () => {
+    const { url, token } = shared
     const [oldest, second] = Array.from({ length: secretsMax + 1 }, token)
     assert.equal((await post(url, 'session', { token: oldest })).status, 401)
     assert.equal((await post(url, 'session', { token: second })).status, 200)
   })
 
-  it("answers nothing without a session, with a token as the cookie, or with another console's cookie", async (test) => {
-    const [{ url, token, cookie: own }, other] = [await serve(test), await serve(test)]
+  it("answers nothing without a session, with a token as the cookie, or with another console's cookie", async () => {
+    const [{ url, token, cookie: own }, other] = [shared, await serve()]
     const name = own.split('=')[0]
     for (const cookie of ['', `${name}=`, `${name}=${token()}`, other.cookie, `${name}=${other.cookie.split('=')[1]}`])
       assert.equal(await refusalOf(post(url, 'overview', {}, { cookie })), '401 session-absent')
     assert.equal((await post(url, 'overview', {}, { cookie: `${other.cookie}; ${own}` })).status, 200)
   })
 
-  it('refuses another origin, or none, and does not spend a token on it', async (test) => {
-    const { url, cookie, token } = await serve(test)
+  it('refuses another origin, or none, and does not spend a token on it', async () => {
+    const { url, cookie, token } = shared
     const input = { token: token() }
     for (const origin of ['https://example.com', 'http://127.0.0.1:1', 'null', '']) {
       assert.equal(await refusalOf(post(url, 'overview', {}, { cookie, origin })), '403 origin-refused')
@@ -89,8 +98,8 @@ describe("the console's handler", () => {
     assert.equal((await post(url, 'session', input)).status, 200)
   })
 
-  it('refuses a name that only resolves to it', async (test) => {
-    const { url, cookie } = await serve(test)
+  it('refuses a name that only resolves to it', async () => {
+    const { url, cookie } = shared
     for (const host of ['example.com', '127.0.0.1.example.com', 'localhost.example.com:80', '127.0.0.1:99999']) {
       assert.equal((await send(url, { host })).statusCode, 403)
       assert.equal((await send(`${url}api/overview`, { host, cookie, origin: `http://${host}` }, '{}')).statusCode, 403)
@@ -98,8 +107,8 @@ describe("the console's handler", () => {
     assert.equal((await send(url, { host: 'localhost:7700' })).statusCode, 200)
   })
 
-  it('refuses every change unless changes are allowed', async (test) => {
-    const { url, cookie } = await serve(test)
+  it('refuses every change unless changes are allowed', async () => {
+    const { url, cookie } = shared
     const closed = new AbortController()
     const operations = operationsOf({ system, capability: system.directory.capability, signal: closed.signal })
     closed.abort()
@@ -108,16 +117,16 @@ describe("the console's handler", () => {
     for (const [name] of changes) assert.equal(await refusalOf(post(url, name, {}, { cookie })), '403 read-only')
   })
 
-  it('signals neither its own process nor one that is not a member', async (test) => {
-    const { handler, url } = await serve(test, { allowChanges: true })
+  it('signals neither its own process nor one that is not a member', async () => {
+    const { handler, url } = await serve({ allowChanges: true })
     const ask = await clientOf(handler.link(url))
     const signal = 'SIGCONT'
     await assert.rejects(ask('signalMember', { name: 'm1', pid: process.pid, signal }), /console's own process/)
     await assert.rejects(ask('signalMember', { name: 'm1', pid: process.ppid, signal }), { code: 'name-unknown' })
   })
 
-  it('names what is wrong with a request', async (test) => {
-    const { url, cookie } = await serve(test, { allowChanges: true })
+  it('names what is wrong with a request', async () => {
+    const { url, cookie } = await serve({ allowChanges: true })
     for (const name of ['missing', 'constructor', '__proto__'])
       assert.equal(await refusalOf(post(url, name, {}, { cookie })), '404 not-found')
     assert.equal(await refusalOf(post(url, 'overview', 'x'.repeat(requestBytesMax), { cookie })), '413 too-large')
@@ -127,8 +136,8 @@ describe("the console's handler", () => {
     assert.equal((await send(`${url}..%2f..%2fpackage.json`, {})).statusCode, 404)
   })
 
-  it('serves a page of under 150 KB, which may load nothing from elsewhere', async (test) => {
-    const { url } = await serve(test)
+  it('serves a page of under 150 KB, which may load nothing from elsewhere', async () => {
+    const { url } = shared
     const page = await send(url, {})
     assert.match(String(page.headers['content-security-policy']), /^default-src 'none'; [^*]*frame-ancestors 'none'$/)
     assert.doesNotMatch(String(page.headers['content-security-policy']), /unsafe|http|data:/)
@@ -141,10 +150,10 @@ describe("the console's handler", () => {
     assert.ok(sizeBytes > 10_000 && sizeBytes < 150_000, `${sizeBytes} bytes`)
   })
 
-  it('shows nothing more once its capability is revoked', slow, async (test) => {
+  it('shows nothing more once its capability is revoked', slow, async () => {
     const root = system.directory.capability
     const capability = root.restrict({ rights: ['read', 'owner'] })
-    const { url, cookie } = await serve(test, { capability })
+    const { url, cookie } = await serve({ capability })
     assert.equal((await post(url, 'overview', {}, { cookie })).status, 200)
     await system.revoke(root, { branch: capability })
     await until(async () => !(await post(url, 'overview', {}, { cookie })).ok, 'it refuses')
@@ -154,24 +163,24 @@ describe("the console's handler", () => {
   it("shows nothing more once its capability has expired, even if the directory's server is silent", async (test) => {
     test.mock.method(system, 'standard', () => ({ info: () => new Promise(() => undefined) }))
     const capability = system.directory.capability.restrict({ expiresAtMs: Date.now() - 1 })
-    const { url, cookie } = await serve(test, { capability })
+    const { url, cookie } = await serve({ capability })
     assert.equal(await refusalOf(post(url, 'overview', {}, { cookie })), '422 capability-expired')
   })
 
   it("tells a stranger nothing of an error in the server's own login", async (test) => {
     const warned = test.mock.method(process, 'emitWarning', () => undefined)
-    const { url } = await serve(test, { authorize: () => Promise.reject(new Error('db://shop:password is away')) })
+    const { url } = await serve({ authorize: () => Promise.reject(new Error('db://shop:password is away')) })
     const response = await post(url, 'overview', {})
     assert.equal(response.status, 500)
     assert.doesNotMatch(await response.text(), /password/)
     assert.match(String(warned.mock.calls[0]?.arguments[0]), /password is away/)
   })
 
-  it("redacts a capability in an object's error", async (test) => {
+  it("redacts a capability in an object's error", async () => {
     const info = (): never => assert.fail(`cannot open ${Capability.toText(system.directory.capability)}`)
     await using lamp = await system.serve(defineService('lamp', {}), {}, { objects: { info } })
     await system.directory.enter('/lamp', lamp.capabilityFor(1))
-    const { url, cookie } = await serve(test)
+    const { url, cookie } = shared
     assert.match(await (await post(url, 'nameInfo', { path: '/lamp' }, { cookie })).text(), /cannot open cap:…/)
   })
 
@@ -179,7 +188,7 @@ describe("the console's handler", () => {
     const asked = Promise.withResolvers<AbortSignal>()
     const open = (_path: string, { signal }: { signal: AbortSignal }) => (asked.resolve(signal), once(signal, 'abort'))
     test.mock.method(system, 'openDirectory', () => ({ open }))
-    const { handler, url, cookie } = await serve(test)
+    const { handler, url, cookie } = await serve()
     const answered = post(url, 'names', { path: '/' }, { cookie })
     const signal = await asked.promise
     handler.close()
@@ -198,13 +207,13 @@ describe("the console's handler", () => {
     assert.throws(() => handler.link(), /url is undefined/)
   })
 
-  it("works below a path, behind a proxy, with the server's own login and body parser", async (test) => {
+  it("works below a path, behind a proxy, with the server's own login and body parser", async () => {
     using handler = consoleHandler(system, {
       capability: system.directory.capability,
       url: 'https://shop.example/admin/console',
       authorize: ({ headers }) => headers['x-user'] === 'ana',
     })
-    const url = await listen(test, (incoming, response) => {
+    const url = await listen(servers, (incoming, response) => {
       const mount = (body: unknown): void =>
         handler(Object.assign(incoming, { body, originalUrl: incoming.url, url: '/cut' }), response)
       void json(incoming).then(mount, mount)
