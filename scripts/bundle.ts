@@ -69,7 +69,7 @@ const reading: InputOptions = {
 type Imports = ReadonlyMap<string, readonly string[]>
 
 /** Writes `cli/main.js` for `src/cli/main.ts`, and `chunks/`. msgpackr is included; other packages are not. */
-export async function bundle(folder: string, entryPoints: readonly string[]): Promise<void> {
+export async function bundle(folder: string, entryPoints: readonly string[], minifies: boolean): Promise<void> {
   const sources = sourceFiles(root, ['src'], ['.ts']).filter(
     ({ path }) => !isTest(path) && !path.endsWith('.d.ts') && layerOf(path) !== page,
   )
@@ -87,7 +87,7 @@ export async function bundle(folder: string, entryPoints: readonly string[]): Pr
     ...reading,
     input,
     preserveEntrySignatures: 'allow-extension',
-    plugins: [builtPages('./pages.cjs'), ownUrls, lazyBuiltins, minifying],
+    plugins: [builtPages('./pages.cjs'), ownUrls, lazyBuiltins, minifies && minifying],
     output: {
       dir: folder,
       chunkFileNames: ({ name }) => ([...chunkNames.values()].includes(name) ? '[name].js' : 'chunks/[name].js'),

@@ -115,11 +115,9 @@ function repairLinks(page: string): void {
  * Writes the part of the package that programs and members run. It needs no type check, so it takes only seconds.
  * @param importable - further source files that keep a file of their own, as entry points do.
  */
-export async function stageCode(folder: string, importable: readonly string[] = []): Promise<void> {
-  await bundle(join(folder, 'dist'), [
-    ...Object.values(own.exports).map((entryPoint) => entryPoint.default),
-    ...importable.map((path) => `./${path}`),
-  ])
+export async function stageCode(folder: string, importable: readonly string[] = [], minifies = true): Promise<void> {
+  const ownFiles = [...entryPoints, ...importable].map((path) => `./${path}`)
+  await bundle(join(folder, 'dist'), ownFiles, minifies)
   cpSync(join(root, starter), join(folder, 'dist', 'starter'), { recursive: true })
   for (const { path } of sourceFiles(
     root,

@@ -2,7 +2,8 @@
  * Stages the package's code for the tests that start processes: a member that loads a few compiled chunks starts in half the time.
  *
  * The staged code is never stale, because its folder is named after a hash of everything that goes into it. It differs from the published code
- * in one way: each module that a test imports keeps a file, to which `test-hooks.mjs` redirects the import.
+ * in one way: each module that a test imports keeps a file, to which `test-hooks.mjs` redirects the import. A run without `--thorough`
+ * also saves the time of minifying it.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -27,14 +28,14 @@ const parent = join(root, 'build', 'staged')
 const keptMs = 2 * 3_600_000
 
 /** Resolves to the folder of the staged package. `users` are the folders whose files may import it. */
-export async function stageForTests(users: readonly string[]): Promise<string> {
+export async function stageForTests(users: readonly string[], minifies = true): Promise<string> {
   const inputs = sourceFiles(root, ['src', 'scripts', 'bin'], ['']).filter(({ path }) => !isTest(path))
   const sources = new Set(inputs.map(({ path }) => path).filter((path) => path.startsWith('src/')))
   const imported = importedSources(users, sources)
   const settings = ['package.json', 'package-lock.json', 'tsconfig.base.json'].map((name) =>
     readFileSync(join(root, name), 'utf8'),
   )
-  const hash = createHash('sha256').update(JSON.stringify([inputs, imported, settings]))
+  const hash = createHash('sha256').update(JSON.stringify([inputs, imported, settings, minifies]))
   const folder = join(parent, hash.digest('hex').slice(0, 16))
   if (!existsSync(folder)) {
     mkdirSync(parent, { recursive: true })
@@ -42,7 +43,7 @@ export async function stageForTests(users: readonly string[]): Promise<string> {
       if (Date.now() - statSync(old).mtimeMs > keptMs) rmSync(old, { recursive: true, force: true })
     const unfinished = mkdtempSync(`${folder}-`)
     const { stageCode } = await import('./package.ts')
-    await stageCode(unfinished, imported)
+    await stageCode(unfinished, imported, minifies)
     // Another run may have been faster.
     if (existsSync(folder)) rmSync(unfinished, { recursive: true })
     else renameSync(unfinished, folder)

@@ -129,7 +129,7 @@ if (files.length > 0) {
   if (isEverything && !isThorough)
     console.log(`${thoroughFiles.size} costly files run only with --thorough, or by name.`)
   const [staged] = await Promise.all([
-    files.some(isStaged) ? stageForTests(stagedFolders) : undefined,
+    files.some(isStaged) ? stageForTests(stagedFolders, isThorough) : undefined,
     ...(isEverything ? [fillCompileCache(), fillCompileCache('threads')] : []),
   ])
   runTests(writeGroups(staged))
