@@ -43,15 +43,24 @@ const sharingFolders = new Set([
  */
 const sharingTrees: Readonly<Record<string, readonly string[]>> = {
   simulations: [
-    ...['admin', 'kernel', 'scenarios', 'simulator', 'store'].map((name) => `src/${name}/`),
+    ...['src/admin/', 'src/scenarios/', 'src/services/callers.', 'src/services/durable/'],
     ...['fuzz', 'mutants', 'simulator', 'testing', 'workflows'].map((name) => `test/${name}/`),
   ],
+  'kernel and services': ['src/kernel/', 'src/services/', 'src/simulator/', 'src/store/'],
   algorithms: ['src/base/', 'src/lab/', 'src/platform/', 'src/protocols/', 'test/course/'],
-  'durable work': ['campaign', 'documents', 'durable', 'lab', 'problems'].map((name) => `test/${name}/`),
+  'durable work and commands': ['campaign', 'cli', 'documents', 'durable', 'lab', 'problems'].map(
+    (name) => `test/${name}/`,
+  ),
   'files and HTTP': ['console', 'contents', 'files', 'gateway', 'http'].map((name) => `test/${name}/`),
   'engines and calls': ['conformance', 'coordination', 'engines', 'hosts', 'kernel', 'naming'].map(
     (name) => `test/${name}/`,
   ),
+  compute: [
+    'test/compute/',
+    'test/members/metrics/handler.',
+    'test/members/telemetry/logs.',
+    'test/threads/threads-in-jobs.',
+  ],
   adapters: [
     ...['cli', 'console', 'engines', 'gateway', 'http', 'node'].map((name) => `src/${name}/`),
     ...['src/cardumen.', 'test/builds/', 'test/memory/', 'test/network/'],
@@ -60,7 +69,7 @@ const sharingTrees: Readonly<Record<string, readonly string[]>> = {
     (name) => `src/threads/${name}/`,
   ),
   deadlocks: ['src/threads/deadlock/'],
-  'threads under load': ['test/threads/matrix-', 'test/threads/registers/'],
+  'threads under load': ['test/threads/late-waiter.', 'test/threads/matrix-', 'test/threads/registers/'],
   processes: ['test/threads/processes/'],
   'operating system': ['src/os/'],
   examples: ['examples/'],

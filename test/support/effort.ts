@@ -11,7 +11,7 @@ export interface SkipOptions {
 }
 
 export const isThorough = process.env['THOROUGH'] === '1'
-export const isQuick = process.env['QUICK'] === '1'
+const isQuick = process.env['QUICK'] === '1'
 const slowReason = 'slow: npm test -- --thorough'
 
 /** The options of a test or suite that only `--thorough` runs. */
