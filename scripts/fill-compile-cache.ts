@@ -13,11 +13,13 @@ import { sourceFiles, testFiles } from './source-files.ts'
 import { thoroughFiles } from './thorough-files.ts'
 import { root } from './tools.ts'
 
-const started = /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$/
+const inProcesses =
+  /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$|^scripts\/(?:test-|untracked-)/
+const inThreads =
+  /^(?:src\/threads|test\/threads|test\/compute)\/(?:.*\/)?fixtures\/|^src\/(?:threads|node\/jobs|engines\/sqlite)\/.*-(?:main|thread|work)\.ts$/
 
-export async function compileAll(tests: readonly string[] = []): Promise<void> {
-  const paths = sourceFiles(root, ['src', 'test'], ['.ts']).map(({ path }) => path)
-  for (const path of [...paths.filter((each) => started.test(each)), ...tests]) {
+export async function compileAll(paths: readonly string[]): Promise<void> {
+  for (const path of paths) {
     // Linking fails after the module and its imports were compiled, and before any of them runs.
     const text = `import { noSuchExport } from ${JSON.stringify(pathToFileURL(join(root, path)))}`
     await import(`data:text/javascript,${encodeURIComponent(text)}`).catch(() => undefined)
@@ -26,10 +28,15 @@ export async function compileAll(tests: readonly string[] = []): Promise<void> {
 }
 
 if (import.meta.main) {
+  const paths = sourceFiles(root, ['src', 'test', 'scripts'], ['.ts']).map(({ path }) => path)
   if (process.argv[2] === 'threads') {
     const { Thread } = await import('../src/threads.ts')
-    const thread = new Thread(new URL(import.meta.url), 'compileAll')
+    const args = [paths.filter((path) => inThreads.test(path))]
+    const thread = new Thread(new URL(import.meta.url), 'compileAll', { args })
     thread.start()
     await thread.joinAsync()
-  } else await compileAll(testFiles(root).filter((path) => !thoroughFiles.has(path)))
+  } else {
+    const tests = testFiles(root).filter((path) => !thoroughFiles.has(path))
+    await compileAll([...paths.filter((path) => inProcesses.test(path)), ...tests])
+  }
 }
