@@ -5,6 +5,7 @@ import type { System } from '../../../src/cardumen.ts'
 import { describeEvent } from '../../../src/simulator/traces/describe-event.ts'
 import { spaceTimeText } from '../../../src/simulator/traces/space-time-text.ts'
 import type { TraceEvent } from '../../../src/platform/trace.ts'
+import { eventually } from '../../support/eventually.ts'
 import { Probe } from './fixtures/probe-service.ts'
 import { recorded } from './fixtures/recorded.ts'
 import { TestSystem } from './fixtures/test-system.ts'
@@ -67,10 +68,13 @@ describe('a trace', () => {
     assert.ok(!JSON.stringify(atServer).includes('traced'), 'it shows the size of a body, not what is in it')
   })
 
-  it('has the same identifiers at both ends, also of messages that waited for a link or behind others', async () => {
+  it('has the same identifiers at both ends, also of messages that waited for a link or behind others', async (context) => {
     const late = await test.join({ name: 'late' })
     await test.serveHere(late, { name: 'late' })
-    const [ofCaller, ofLate] = [recorded(caller), recorded(late)]
+    const atCaller: TraceEvent[] = []
+    const atLate: TraceEvent[] = []
+    context.after(caller.internals.member.traces.add((event) => void atCaller.push(event)))
+    context.after(late.internals.member.traces.add((event) => void atLate.push(event)))
     const probe = caller.open(Probe, 'late')
     await Promise.all([
       ...Array.from({ length: 50 }, (_, index) =>
@@ -78,12 +82,14 @@ describe('a trace', () => {
       ),
       ...Array.from({ length: 4 }, () => probe.echo(new Uint8Array(300_000))),
     ])
-    const [atCaller, atLate] = [ofCaller(), ofLate()]
-    const sent = sentIds(atCaller, late.internals.member.address)
-    const answers = sentIds(atLate, caller.internals.member.address)
-    assert.equal(new Set([...sent, ...answers]).size, sent.length + answers.length, 'no identifier is used twice')
-    assert.deepEqual([...receivedIds(atLate, caller.internals.member.address)].sort(), [...sent].sort())
-    assert.deepEqual([...receivedIds(atCaller, late.internals.member.address)].sort(), [...answers].sort())
+    // An acknowledgement or an enquiry may still be on its way.
+    await eventually(() => {
+      const sent = sentIds(atCaller, late.internals.member.address)
+      const answers = sentIds(atLate, caller.internals.member.address)
+      assert.equal(new Set([...sent, ...answers]).size, sent.length + answers.length, 'no identifier is used twice')
+      assert.deepEqual([...receivedIds(atLate, caller.internals.member.address)].sort(), [...sent].sort())
+      assert.deepEqual([...receivedIds(atCaller, late.internals.member.address)].sort(), [...answers].sort())
+    })
   })
 
   it('has the same identifiers at both ends of a message to oneself', async () => {
