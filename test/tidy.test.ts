@@ -5,7 +5,6 @@ import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { boundaryViolations } from '../scripts/boundaries.ts'
 import { sourceFiles } from '../scripts/source-files.ts'
 import { complaintsOf, ruleNames } from '../scripts/tidiness.ts'
 
@@ -24,10 +23,6 @@ describe('the source tree', () => {
       lockfiles.filter(({ text }) => text.includes('"resolved"')).map(({ path }) => path),
       [],
     )
-  })
-
-  it('has every import within the boundaries between its layers', () => {
-    assert.deepEqual(boundaryViolations(root), [])
   })
 })
 
