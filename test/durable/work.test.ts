@@ -48,7 +48,7 @@ describe('a work', () => {
       const { engine } = system.internals.member
       for (const method of ['get', 'list', 'transact'] as const) {
         const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
-        engine[method] = (...given: unknown[]) =>
+        engine[method] = (...given: unknown[]): Promise<never> =>
           ask(...given).then((answer) => system.sleep(tripMs).then(() => answer))
       }
       const queue = system.queue('/queues/mails')
