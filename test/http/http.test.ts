@@ -261,7 +261,7 @@ describe('a service over HTTP', withCurl, () => {
     // Each call gives the stream several turns, so a stream that nothing holds back runs to its end.
     for (let countBefore = -1; countBefore !== floodedCount; ) {
       countBefore = floodedCount
-      for (let round = 0; round < 15; round++) await text(await open(`${url}reset`))
+      for (let round = 0; round < 50; round++) await text(await open(`${url}reset`))
     }
     response.destroy()
     await floodEnded

@@ -70,8 +70,8 @@ describe('a world of machines', () => {
       for (let count = 0; count < 1_000; count++)
         stage.world.submit(member, { kind: 'wait', name: 'far', delayMs: 1e9 })
     }
-    stage.world.run(10_000)
-    assert.equal(stage.world.counts.events, 3 * (1_001 + 1_000))
+    stage.world.run(100_000)
+    assert.equal(stage.world.counts.events, 3 * (1_001 + 10_000))
     assert.equal(stage.world.agendaSize, 6)
   })
 
