@@ -15,6 +15,7 @@ import type { CardumenError } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Signal } from '../base/signal.ts'
 import type { ObjectStore } from './object-store.ts'
+import type { RunStore, RunWrite } from './run-store.ts'
 import type { Staging } from './staging.ts'
 import type { SystemTime } from './system-time.ts'
 
@@ -44,6 +45,8 @@ export interface Engine {
    * it does not answer.
    */
   readonly isRemote?: boolean
+  /** Durable runs and their queues. */
+  readonly runs: RunStore
   /** Set if the engine's database can also keep files and large values. Its name is `database`. */
   readonly objectStore?: ObjectStore
   /** How many transactions with a put or a deletion this engine object was asked for. */
@@ -187,6 +190,8 @@ export interface Transaction {
   readonly conditions?: readonly Condition[]
   readonly then: readonly Operation[]
   readonly otherwise?: readonly Operation[]
+  /** Writes of the run store. Their conditions count like `conditions`, and the rest like `then`. */
+  readonly runs?: readonly RunWrite[] | undefined
 }
 
 export interface TransactionResult {
@@ -194,6 +199,11 @@ export interface TransactionResult {
   readonly succeeded: boolean
   /** The revision of this transaction if it wrote, otherwise one that includes all earlier writes. */
   readonly revision: Revision
+  /**
+   * The version of the runs and parts that it has written. If it has runs but neither writes nor gets a key, `revision`
+   * has no meaning.
+   */
+  readonly version?: number | undefined
   /** One entry per `get` of the branch that was executed, in order. */
   readonly reads: readonly (Entry | undefined)[]
 }

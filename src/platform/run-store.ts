@@ -1,0 +1,351 @@
+/**
+ * The run store: where an engine keeps durable runs and their queues. It knows order, limits and fences. It knows nothing
+ * of attempts, undos or children, which TypeScript decides.
+ *
+ * A run has *facts*, by which the store chooses, counts and finds it. Everything else is bytes: its `input`, which is
+ * written once, its `details`, and named *parts*, such as the pages of its journal and the items of its inbox.
+ *
+ * Runs are written by `Engine.transact` (`Transaction.runs`), so one commit can hold runs and keys. Claims and
+ * transactions with runs of one engine object are executed in the order of the calls, and those that wait together share
+ * a commit. Errors and durability are the engine's: nothing is acknowledged or read before it is durable, and a write in
+ * doubt is never committed after a later one.
+ *
+ * Every store passes `test/conformance/run-store.ts`. Texts are any well-formed Unicode, and sort by their code points.
+ */
+import type { Signal } from '../base/signal.ts'
+
+export const runStates = ['ready', 'running', 'waiting', 'stopped', 'done', 'failed', 'cancelled'] as const
+export type RunState = (typeof runStates)[number]
+/** A run in one of these states continues only if it is retried. */
+export const finishedStates = ['stopped', 'done', 'failed', 'cancelled'] as const
+export type FinishedState = (typeof finishedStates)[number]
+
+export const runsPerClaimMax = 128
+/** A claim returns the parts of a run unless they exceed one of these limits. */
+export const claimedPartsMax = 32
+export const claimedPartBytesMax = 65_536
+/** A queue records its endings for this long after a call of `endings`, and keeps each for this long. */
+export const endingsKeptMs = 300_000
+
+export interface RunStore {
+  /** Makes a worker the owner of the next runs that it can execute. See `Offer` for the rules. */
+  claim(offer: Offer): Promise<Claimed>
+  /** The runs that exist, in the order of `keys`. Calls that wait together may share a request, also with `parts`. */
+  read(keys: readonly string[]): Promise<readonly RunEntry[]>
+  /** Parts of one run from one moment, in the order of their names. None if there is no such run. */
+  parts(key: string, range: PartRange): Promise<readonly RunPart[]>
+  /** The parts of all runs, for a scan. It continues after a part that it has returned, and is empty at the end. */
+  allParts(after: PartName | undefined, partsMax: number): Promise<readonly (RunPart & PartName)[]>
+  /** A page with fewer than `runsMax` runs is the last. */
+  find(filter: RunSelector, page: RunPage): Promise<readonly RunEntry[]>
+  /** Counts at most `runsMax` runs in all, divided by the given facts. Combinations without a run are left out. */
+  count(filter: RunSelector, by: readonly CountedFact[], runsMax?: number): Promise<readonly RunCount[]>
+  /** Removes runs without a `flag` that have expired by this time, even on a full disk. Resolves to their number. */
+  removeExpired(untilMs: number, runsMax: number): Promise<number>
+  /** No version so far is greater than this, and every write that is sent afterwards gets a greater one. */
+  latestVersion(): Promise<number>
+  /** One item for each id. A queue that was never changed has no limits. */
+  queues(ids: readonly string[]): Promise<readonly QueueSettings[]>
+  /** Every claim that commits afterwards obeys the change. It is safe to repeat. */
+  changeQueue(id: string, change: QueueChange): Promise<void>
+  /**
+   * A page of the writes after the cursor that gave a run of the queue another, finished state, in the order of their
+   * commits. Without a cursor it returns no ending, and the cursor of this moment. A cursor is valid in any process.
+   * @throws CardumenError `compacted` if endings after the cursor may be missing.
+   */
+  endings(queue: string, cursor?: number): Promise<{ readonly endings: readonly Ending[]; readonly cursor: number }>
+  /**
+   * Resolves soon after the subject holds, also if it held before the call, and also behind a pooler or after an outage.
+   * It may resolve early, though not so often that a caller's loop would spin. It also resolves when the signal aborts
+   * or the engine ends. It never rejects, and keeps no process alive. Thousands of calls may be open at once.
+   */
+  until(subject: Subject, signal: Signal): Promise<void>
+}
+
+/** Times are finite milliseconds of the system's wall clock, and may have a fraction. */
+export interface RunFacts {
+  /** A waiting run whose `dueMs` has come by the store's clock is read, found and counted as ready. */
+  readonly state: RunState
+  readonly module: string
+  readonly functionName: string
+  /** Narrows the workers of the module that may claim the run. Usually empty. */
+  readonly route: string
+  /** The id of the run's queue. Empty for the implicit queue, which has no settings. */
+  readonly queue: string
+  /** Empty for the runs without a group. They take turns as one group, to which no limit for groups applies. */
+  readonly group: string
+  /** From 0, which goes first, to 255. */
+  readonly priority: number
+  /** A whole number that orders runs with the same `dueMs`. */
+  readonly order: number
+  readonly startedAtMs: number
+  /** The time of the run's end, or else of its start. */
+  readonly atMs: number
+  /** Since when a ready run is due, or from when a waiting run will be. A claim keeps it. */
+  readonly dueMs?: number | undefined
+  /** Set while the run is running. */
+  readonly owner?: string | undefined
+  /** The ready run was running, and still counts for the limits of its queue. A claim clears it. */
+  readonly isInterrupted?: true | undefined
+  /** The run counts for the limits of its queue while that has `keepSlot`. Never set for a finished run. */
+  readonly keepsSlot?: true | undefined
+  /** The run is claimed as one of the implicit queue, without a group and with priority 0. It takes only a kept slot. */
+  readonly isExempt?: true | undefined
+  /** When someone must act on a run that has no owner. A claim clears it. */
+  readonly deadlineMs?: number | undefined
+  readonly expiresMs?: number | undefined
+  /** The version of the code that the run needs. */
+  readonly pin?: string | undefined
+  readonly tags?: readonly string[] | undefined
+  /** Marks the few runs that a duty must find. */
+  readonly flag?: 'incompatible' | 'unreadable' | 'triggered' | undefined
+  /** The attempt's number from the second on, and the error in one line. The store only keeps these, for operators. */
+  readonly attempt?: number | undefined
+  readonly failure?: string | undefined
+}
+
+export interface RunEntry {
+  readonly key: string
+  /**
+   * The fence. Each put and each claim gives the run a version above all earlier ones of its key: across a removal, the
+   * conversion, a restore, a migration and a failover.
+   */
+  readonly version: number
+  readonly facts: RunFacts
+  readonly input: Uint8Array
+  readonly details: Uint8Array
+  /** Set from a claim until the next put, since a claim cannot change `details`. See `Offer.label`. */
+  readonly claim?: { readonly label: string; readonly isMarked: boolean } | undefined
+}
+
+export interface RunPart {
+  readonly name: string
+  readonly value: Uint8Array
+  /** The version of the transaction that has last written the part. */
+  readonly version: number
+}
+
+export interface PartName {
+  readonly key: string
+  readonly name: string
+}
+
+/** A page with fewer than `partsMax` parts is the last. */
+export type PartRange =
+  | { readonly names: readonly string[] }
+  | { readonly prefix: string; readonly after?: string | undefined; readonly partsMax: number }
+
+/**
+ * What a transaction requires of one run, and does to it. All conditions are about the state before the transaction.
+ * A transaction has at most one write for each key, and names a part at most once in `parts`.
+ */
+export interface RunWrite {
+  readonly key: string
+  /** The run must have this version. With 0, it must be absent. */
+  readonly ifVersion?: number | undefined
+  /** The run must be running, and have this owner. */
+  readonly ifOwner?: string | undefined
+  /** Each part must have its version. With 0, it must be absent. */
+  readonly ifParts?: readonly Omit<RunPart, 'value'>[] | undefined
+  /** Needs `ifVersion`. A new run needs `input`, and any other keeps the input that it has unless one is given. */
+  readonly put?: RunPut | undefined
+  /**
+   * A part without a value is deleted. Parts do not change the version of their run. The transaction fails if it gives
+   * a value to a part of a run that neither exists nor is put.
+   */
+  readonly parts?: readonly PartWrite[] | undefined
+  /** Removes the run with all its parts, even on a full disk. Needs `ifVersion`, and excludes `put` and `parts`. */
+  readonly removes?: true | undefined
+}
+
+export interface RunPut {
+  readonly facts: RunFacts
+  readonly details: Uint8Array
+  readonly input?: Uint8Array | undefined
+}
+
+export interface PartWrite {
+  readonly name: string
+  readonly value?: Uint8Array | undefined
+}
+
+export type Among = { readonly only: readonly string[] } | { readonly except: readonly string[] }
+
+/** The runs that some workers take. */
+export interface Scope {
+  readonly module: string
+  readonly queues: Among
+  readonly routes: Among
+}
+
+/**
+ * A worker's free slots for one scope. A run is *due* if it is ready, or waiting with a `dueMs` up to `nowMs`.
+ *
+ * **Queues** give one run each in turn, in the order of their ids, from the first after `afterQueue` and around. A queue
+ * that is paused or held at `nowMs` gives none.
+ *
+ * **Order.** Within a queue, the due runs that *have a slot* come first: interrupted runs, and with `keepSlot` those that
+ * keep a slot or whose *ancestor* in that queue does. An ancestor's key is the run's up to a "/". These runs are ordered
+ * by priority and *age*: `dueMs`, `order`, key. The others follow by priority, then by the later of their age and their
+ * group's *turn*, and then by age. Claiming one of those sets the turn of its group at its priority: to `nowMs`, behind
+ * all ages and earlier turns of that time. A turn may be forgotten when no run with a `dueMs` is left to wait for it.
+ *
+ * **Limits** hold for the queue and for each group. A run is passed over if it would exceed one.
+ * - A rate counts every claim, by the store's clock. It may merge the claims of 1/64 of its period into the latest.
+ * - For a run that has a slot, a concurrency counts the running runs.
+ * - For any other, it counts the running and the interrupted runs. The queue's concurrency leaves out the interrupted
+ *   runs that are in no scope of the offer. With `keepSlot`, it counts the running runs or those that keep a slot,
+ *   whichever are more.
+ * - A claim sets `keepsSlot` if the queue has `keepSlot` and no ancestor keeps a slot, and otherwise clears it. An exempt
+ *   run stays as it is.
+ *
+ * **Other workers.** A run in no scope of the offer is ignored. A run that is only in a scope of `others` is left to
+ * them, and takes its place in the order, so that the order holds across works:
+ * - If its group has a limit, the first such run of the group takes one place under it.
+ * - If its group's limits admit it, it takes a place under the queue's limits, and its group goes to the back for the
+ *   rest of this claim. A scope takes at most as many places as it has free slots, which are `slots` less its running
+ *   runs in all queues. It may take one if none of its runs is running in this queue.
+ */
+export interface Offer extends Scope {
+  readonly worker: string
+  /** Nothing is claimed unless this key of the engine exists. No claim commits after its deletion. */
+  readonly whilePresent: string
+  readonly nowMs: number
+  /** From 0 to `runsPerClaimMax`. With 0, the call only keeps an earlier write in doubt from committing later. */
+  readonly runsMax: number
+  readonly afterQueue: string
+  /** What else live workers take, including this one. The array is the same object until the workers change. */
+  readonly others: readonly (Scope & { readonly slots: number })[]
+  /** Stored in `RunEntry.claim`, with whether the run's function is one of `marked`. */
+  readonly label: string
+  readonly marked: readonly string[]
+}
+
+export interface Claimed {
+  /** In the order in which they were chosen. `parts` has all parts of the run, or is undefined if they were not read. */
+  readonly runs: readonly (RunEntry & { readonly parts: readonly RunPart[] | undefined })[]
+  /**
+   * Set if fewer than `runsMax` runs were claimed, and time alone may change that: a run comes due, a rate allows
+   * another, or a pause ends. It counts from `nowMs`, and is 0 if the store has cut the claim short.
+   */
+  readonly retryInMs: number | undefined
+}
+
+/** All given fields must match. */
+export interface RunSelector
+  extends Partial<Pick<RunFacts, 'module' | 'functionName' | 'queue' | 'group' | 'owner' | 'pin' | 'flag'>> {
+  readonly states?: readonly RunState[] | undefined
+  readonly tag?: string | undefined
+  /** The beginning of the key. */
+  readonly prefix?: string | undefined
+  /** `atMs` is at least `sinceMs`, and less than `untilMs`. */
+  readonly sinceMs?: number | undefined
+  readonly untilMs?: number | undefined
+}
+
+export interface RunPage {
+  /** Runs without this fact are left out. Runs with the same time are in the order of their keys. */
+  readonly by: 'key' | 'atMs' | 'dueMs' | 'deadlineMs' | 'expiresMs'
+  /** Reverses the whole order. Only for `atMs`. */
+  readonly isReversed?: boolean | undefined
+  /** The last run of the previous page, with its time unless the order is by key. */
+  readonly after?: { readonly key: string; readonly ms?: number | undefined } | undefined
+  readonly runsMax: number
+}
+
+export type CountedFact = 'state' | 'module' | 'functionName' | 'queue' | 'owner'
+
+export interface RunCount extends Partial<Pick<RunFacts, CountedFact>> {
+  readonly count: number
+  /** The least `dueMs` of the counted runs. */
+  readonly firstDueMs: number | undefined
+}
+
+export interface Rate {
+  readonly calls: number
+  readonly perMs: number
+}
+
+/** The claims that a rate still counts, oldest first. */
+export type RecentStarts = readonly (readonly [atMs: number, count: number])[]
+
+export interface QueueLimits {
+  readonly concurrency?: number
+  readonly perGroup?: number
+  readonly rate?: Rate
+  readonly ratePerGroup?: Rate
+  readonly keepSlot?: boolean
+}
+
+/** Each replaces `perGroup` or `ratePerGroup`. The concurrency may be Infinity. */
+export interface GroupLimits {
+  readonly concurrency?: number
+  readonly rate?: Rate
+}
+
+export interface QueueSettings {
+  readonly limits: QueueLimits
+  /** In the order of the groups. */
+  readonly groupLimits: readonly (GroupLimits & { readonly group: string })[]
+  /** Infinity for a pause without an end. Undefined once the end has passed by the store's clock. */
+  readonly pausedUntilMs: number | undefined
+}
+
+export type QueueChange =
+  | { readonly kind: 'limit'; readonly limits: QueueLimits }
+  /** Without limits, the group has those of the queue again. */
+  | { readonly kind: 'limit-group'; readonly group: string; readonly limits: GroupLimits }
+  /** If pauses overlap, the latest end counts. */
+  | { readonly kind: 'pause'; readonly untilMs: number }
+  | { readonly kind: 'resume' }
+  /** Like a pause, but independent of it and not shown. It replaces the previous hold, so 0 ends that. */
+  | { readonly kind: 'hold'; readonly untilMs: number }
+  /** Replaces what the rate of a group, or without one that of the queue, has counted. For a conversion or a restore. */
+  | { readonly kind: 'restore-starts'; readonly group?: string | undefined; readonly starts: RecentStarts }
+  /** Forgets all settings. Runs stay. */
+  | { readonly kind: 'forget' }
+
+export interface Ending {
+  readonly key: string
+  readonly state: FinishedState
+  /** The run's `atMs`, or the store's time for a run that has stopped. */
+  readonly atMs: number
+}
+
+export type Subject =
+  /**
+   * The offer, whose claim has just returned fewer than `runsMax` runs, may get another run or an earlier `retryInMs`
+   * than in that claim. It is the same object. A new run wakes about one of the workers that wait for it, each in turn.
+   * If that one does not claim it, the others learn of it within about a second.
+   */
+  | { readonly kind: 'work'; readonly offer: Offer }
+  /** The run is finished or absent, or was given an input after this version. */
+  | { readonly kind: 'end'; readonly key: string; readonly version: number }
+  /** The run, or its part, no longer has this version. 0 stands for absence. */
+  | { readonly kind: 'change'; readonly key: string; readonly part?: string | undefined; readonly version: number }
+  /** Some run has a `deadlineMs` before this time, which may be Infinity. This may be noticed a second late. */
+  | { readonly kind: 'deadline'; readonly beforeMs: number }
+  | { readonly kind: 'ending'; readonly queue: string; readonly cursor: number }
+
+/** What a write counts towards `operationsPerTransactionMax`. A transaction within that limit fits every store. */
+export function operationsOf({ ifVersion, put, parts, removes }: RunWrite): number {
+  const own = ifVersion === 0 ? 2 : 6
+  return (put === undefined && removes === undefined ? 0 : own + (put?.facts.tags?.length ?? 0)) + (parts?.length ?? 0)
+}
+
+/**
+ * The name of a run or its part as the holder of a large value, and in errors. Holds are stored under it.
+ * @param part - begins with "journal/", "inbox/" or "sent/".
+ */
+export function rowNameOf(key: string, part?: string): string {
+  if (part === undefined) return `durable/run/${key}`
+  const end = part.indexOf('/')
+  return `durable/${part.slice(0, end)}/${JSON.stringify(key)}${part.slice(end)}`
+}
+
+/** The inverse of `rowNameOf`. Undefined for any other name. */
+export function parseRowName(name: string): { readonly key: string; readonly part?: string } | undefined {
+  if (name.startsWith('durable/run/')) return { key: name.slice('durable/run/'.length) }
+  const [, section, quoted, rest] = /^durable\/(journal|inbox|sent)\/("(?:[^"\\]|\\.)*")(\/.*)$/s.exec(name) ?? []
+  return quoted === undefined ? undefined : { key: JSON.parse(quoted) as string, part: `${section}${rest}` }
+}
