@@ -6,7 +6,7 @@ import { warnOnProcess } from '../os/warning.ts'
 import { BackgroundErrors } from '../base/background-errors.ts'
 import { CardumenError, restated } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
-import type { Done } from '../platform/apply-transaction.ts'
+import { changesRun, type Done } from '../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkLeaseTtl, checkTransaction, copied } from '../platform/checked-transaction.ts'
 import type { Lease, LeaseId, Operation, StandingWrite, Transaction, TransactionResult } from '../platform/engine.ts'
 import type { EngineThread, News } from './engine-thread.ts'
@@ -164,7 +164,7 @@ export abstract class ThreadedEngine {
     try {
       this.checkOpen()
       const checked = checkTransaction(transaction)
-      if (checked.transaction.then.some(isWrite)) this.#writeCount++
+      if (transaction.then.some(isWrite) || transaction.runs?.some(changesRun)) this.#writeCount++
       return this.commit(checked, resultOf)
     } catch (error) {
       return Promise.reject(error)
@@ -189,8 +189,8 @@ function isWrite({ kind }: Operation): boolean {
   return kind !== 'get'
 }
 
-function resultOf({ succeeded, revision, reads = [] }: Done): TransactionResult {
-  return { succeeded, revision, reads }
+function resultOf({ succeeded, revision, version, reads = [] }: Done): TransactionResult {
+  return version === undefined ? { succeeded, revision, reads } : { succeeded, revision, version, reads }
 }
 
 function revisionOf({ revision }: Done): Revision {

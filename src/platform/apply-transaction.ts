@@ -7,6 +7,7 @@
 import { equalBytes } from '../base/bytes.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Condition, Entry, LeaseId, Operation, Transaction } from './engine.ts'
+import type { RunWrite } from './run-store.ts'
 
 /** The entries, as seen inside a commit. */
 export interface TransactionTable {
@@ -27,6 +28,8 @@ export interface Done {
   readonly succeeded: boolean
   readonly wrote: boolean
   readonly revision: Revision
+  /** The version of the runs and parts that were written. */
+  readonly version?: number | undefined
   /** Absent if nothing was read. */
   readonly reads?: readonly (Entry | undefined)[]
 }
@@ -63,7 +66,18 @@ export function applyTransaction(
 
 export function putsAnything(transaction: Transaction): boolean {
   const isPut = (operation: Operation): boolean => operation.kind === 'put'
-  return transaction.then.some(isPut) || (transaction.otherwise ?? []).some(isPut)
+  return (
+    transaction.then.some(isPut) || (transaction.otherwise ?? []).some(isPut) || (transaction.runs ?? []).some(putsRun)
+  )
+}
+
+function putsRun({ put, parts = [] }: RunWrite): boolean {
+  return put !== undefined || parts.some(({ value }) => value !== undefined)
+}
+
+/** False if the write has only conditions. */
+export function changesRun({ put, parts = [], removes }: RunWrite): boolean {
+  return put !== undefined || parts.length > 0 || removes === true
 }
 
 function holds(condition: Condition, table: TransactionTable): boolean {

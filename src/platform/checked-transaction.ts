@@ -14,6 +14,7 @@ import {
   type Transaction,
   valueBytesMax,
 } from './engine.ts'
+import { operationsOf, type RunFacts, type RunPut, type RunWrite } from './run-store.ts'
 
 export interface CheckedTransaction {
   readonly transaction: Transaction
@@ -23,17 +24,19 @@ export interface CheckedTransaction {
 
 /** @throws CardumenError `transaction-too-large`, `value-too-large`, `option-invalid`. */
 export function checkTransaction(transaction: Transaction): CheckedTransaction {
-  const { conditions = [], then, otherwise = [] } = transaction
-  return { transaction, sizeBytes: checkPart(conditions) + checkPart(then) + checkPart(otherwise) }
+  const { conditions = [], then, otherwise = [], runs } = transaction
+  const keyBytes = checkPart(conditions) + checkPart(then) + checkPart(otherwise)
+  return { transaction, sizeBytes: keyBytes + (runs === undefined ? 0 : checkRuns(runs, then.length)) }
 }
 
 /** The caller may reuse its bytes while the engine works, so an engine that keeps a transaction must copy it. */
 export function copied({ transaction, sizeBytes }: CheckedTransaction): CheckedTransaction {
-  const { conditions = [], then, otherwise = [] } = transaction
+  const { conditions = [], then, otherwise = [], runs = [] } = transaction
   const copy: Transaction = {
     ...(conditions.length > 0 && { conditions: conditions.map(copyCondition) }),
     then: then.map(copyOperation),
     ...(otherwise.length > 0 && { otherwise: otherwise.map(copyOperation) }),
+    ...(runs.length > 0 && { runs: runs.map(copyRunWrite) }),
   }
   return { transaction: copy, sizeBytes }
 }
@@ -57,11 +60,7 @@ export function checkLeaseTtl(ttlMs: number): void {
 
 /** Returns its size. */
 function checkPart(part: readonly (Condition | Operation)[]): number {
-  if (part.length > operationsPerTransactionMax)
-    throw new CardumenError(
-      'transaction-too-large',
-      `A transaction has ${part.length} operations; at most ${operationsPerTransactionMax} are allowed.`,
-    )
+  checkCount(part.length)
   let sizeBytes = 0
   for (const item of part) {
     checkKey(item.key)
@@ -70,6 +69,60 @@ function checkPart(part: readonly (Condition | Operation)[]): number {
     else if (item.kind === 'value') sizeBytes += checkValue(item.equals)
   }
   return sizeBytes
+}
+
+function checkCount(operations: number): void {
+  if (operations <= operationsPerTransactionMax) return
+  throw new CardumenError(
+    'transaction-too-large',
+    `A transaction has ${operations} operations; at most ${operationsPerTransactionMax} are allowed.`,
+  )
+}
+
+/** Returns their size. */
+function checkRuns(writes: readonly RunWrite[], operationsOnKeys: number): number {
+  checkCount(writes.length)
+  checkCount(writes.reduce((sum, write) => sum + operationsOf(write), operationsOnKeys))
+  if (writes.length > 1 && new Set(writes.map(({ key }) => key)).size < writes.length)
+    throw new CardumenError('option-invalid', 'A transaction must have at most one write for each run.')
+  return writes.reduce((sum, write) => sum + checkRunWrite(write), 0)
+}
+
+function checkRunWrite(write: RunWrite): number {
+  const { key, ifParts = [], put, parts = [] } = write
+  checkKey(key)
+  const flaw = flawOf(write)
+  if (flaw !== undefined) throw new CardumenError('option-invalid', `The write of the run "${key}" ${flaw}.`)
+  let sizeBytes = key.length
+  if (put !== undefined) sizeBytes += checkFacts(put.facts) + checkValue(put.details)
+  if (put?.input !== undefined) sizeBytes += checkValue(put.input)
+  for (const { name } of ifParts) checkKey(name)
+  for (const { name, value } of parts) {
+    checkKey(name)
+    sizeBytes += key.length + name.length + (value === undefined ? 0 : checkValue(value))
+  }
+  return sizeBytes
+}
+
+function flawOf({ ifVersion, put, parts = [], removes }: RunWrite): string | undefined {
+  if (ifVersion === undefined && (put !== undefined || removes)) return 'needs `ifVersion`'
+  if (removes && (put !== undefined || parts.length > 0)) return 'both removes and changes it'
+  if (ifVersion === 0 && put !== undefined && put.input === undefined) return 'needs an input'
+  if (parts.length > 1 && new Set(parts.map(({ name }) => name)).size < parts.length) return 'names a part twice'
+  return undefined
+}
+
+/** Returns their size. A fact that a database refuses would fail all transactions that share its commit. */
+function checkFacts(facts: RunFacts): number {
+  const { priority, order, startedAtMs, atMs, dueMs = 0, deadlineMs = 0, expiresMs = 0 } = facts
+  if (![priority, order].every(Number.isSafeInteger))
+    throw new CardumenError('option-invalid', 'The priority and the order of a run must be whole numbers.')
+  if (![startedAtMs, atMs, dueMs, deadlineMs, expiresMs].every(Number.isFinite))
+    throw new CardumenError('option-invalid', 'The times of a run must be finite.')
+  const texts = [facts.module, facts.functionName, facts.route, facts.queue, facts.group, ...(facts.tags ?? [])]
+  if (!texts.every((text) => text.isWellFormed()))
+    throw new CardumenError('option-invalid', 'The names, the group and the tags of a run must be well-formed Unicode.')
+  return texts.reduce((sum, text) => sum + text.length, facts.failure?.length ?? 0)
 }
 
 function checkValue(value: Uint8Array): number {
@@ -91,4 +144,13 @@ function copyOperation(operation: Operation): Operation {
 
 function copyCondition(condition: Condition): Condition {
   return condition.kind === 'value' ? { ...condition, equals: new Uint8Array(condition.equals) } : { ...condition }
+}
+
+function copyRunWrite(write: RunWrite): RunWrite {
+  const parts = write.parts?.map(({ name, value }) => ({ name, value: value && new Uint8Array(value) }))
+  return { ...write, put: write.put && copyRunPut(write.put), parts }
+}
+
+function copyRunPut({ facts, details, input }: RunPut): RunPut {
+  return { facts, details: new Uint8Array(details), input: input && new Uint8Array(input) }
 }
