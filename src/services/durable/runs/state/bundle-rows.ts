@@ -7,15 +7,15 @@
  *     durable/bundle-use/"MODULE"/"VERSION"/      empty; written with each new pin, which fails a removal that has missed it
  */
 import { concatBytes } from '../../../../base/bytes.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
 import type { Address, Revision } from '../../../../base/identifiers.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { RunChange } from './changes.ts'
-import { missingRow, pinPrefixOf, runKeyOf, scoped } from './rows.ts'
-import { asRead } from '../../../../kernel/engine-rows.ts'
-import { chunksOf } from '../../../../base/chunks.ts'
+import { missingRow, scoped } from './rows.ts'
 
 /** Members follow the bundles once this is marked as in use. */
 export const bundlesFeature = 'pinned-bundles'
@@ -115,18 +115,11 @@ export async function removeBundle(engine: Engine, bundle: StoredBundle): Promis
   if (succeeded) await commitInTurn(engine, { ...bundle, revision }, deletions)
 }
 
-/** The removal of a damaged run leaves its pin behind, so each look also takes out one such row. */
-async function hasPins(engine: Engine, { module, version }: ModuleVersion): Promise<boolean> {
-  const prefix = pinPrefixOf(module, version)
-  const [pin] = (await engine.list(prefix, { entriesMax: 1 })).entries
-  if (pin === undefined) return false
-  const key = runKeyOf(pin.key.slice(prefix.length))
-  if ((await engine.get(key)) === undefined)
-    await engine.transact({ conditions: [{ kind: 'absent', key }], then: [{ kind: 'delete', key: pin.key }] })
-  return true
-}
-
 async function commitInTurn(engine: Engine, fence: StoredBundle, writes: Operation[]): Promise<void> {
   for (const then of chunksOf(writes, partsPerCommit))
     if (!(await engine.transact({ conditions: [asRead(bundleKeyOf(fence), fence)], then })).succeeded) return
+}
+
+async function hasPins(engine: Engine, { module, version }: ModuleVersion): Promise<boolean> {
+  return (await engine.runs.count({ module, pin: version }, ['module'], 1)).length > 0
 }

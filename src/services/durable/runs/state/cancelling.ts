@@ -7,14 +7,11 @@ import { sleep } from '../../../../kernel/sleep.ts'
 import type { Clock } from '../../../../platform/clock.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
-import { cancelItem, hasEnded, inboxPrefixOf, type RunRow, type StoredRun } from './rows.ts'
+import { isCancelAsked } from './parts.ts'
+import { hasEnded, type RunRow, type StoredRun } from './rows.ts'
 
 const pauseMsMin = 20
 const pauseMsMax = 1_000
-
-export function cancelKeyOf(key: string): string {
-  return inboxPrefixOf(key) + cancelItem.id
-}
 
 export function isOverdue({ deadlineAtMs = Infinity }: RunRow, nowMs: number): boolean {
   return deadlineAtMs <= nowMs
@@ -22,7 +19,7 @@ export function isOverdue({ deadlineAtMs = Infinity }: RunRow, nowMs: number): b
 
 /** Whether the run was cancelled or has missed its deadline, and has not ended. */
 export async function isBeingCancelled(engine: Engine, { key, row }: StoredRun, nowMs: number): Promise<boolean> {
-  return !hasEnded(row.state) && (isOverdue(row, nowMs) || (await engine.get(cancelKeyOf(key))) !== undefined)
+  return !hasEnded(row.state) && (isOverdue(row, nowMs) || (await isCancelAsked(engine, key)))
 }
 
 export function cancellingRun(key: string): CardumenError {

@@ -7,41 +7,29 @@ import { toHex } from '../../../../base/bytes.ts'
 import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import type { Condition, Operation } from '../../../../platform/engine.ts'
+import { retentionFor } from '../../../../platform/run-retention.ts'
+import { operationsOf, type PartWrite, rowNameOf, type RunPart, type RunWrite } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { heldConditions, isSameValue, type StoredValue } from '../../../contents/interface.ts'
-import { endMarkOf } from './end-marks.ts'
-import { jobKeyOf, jobRowOf } from './queue-rows.ts'
+import { putOf } from './facts.ts'
+import { bellPart, cancelPart, inboxPrefix } from './parts.ts'
 import {
-  cancelItem,
-  deadlineKeyOf,
-  encodeRun,
   hasEnded,
   type InboxItem,
-  inboxPrefixOf,
-  incompatibleKeyOf,
-  indexKeyOf,
-  indexValueOf,
   isUntouched,
   journalEndOf,
-  livePrefixOf,
   notificationPrefixOf,
-  pinKeyOf,
-  runKeyOf,
   type RunRow,
   type RunSpec,
-  slotKeyOf,
-  stateKeyOf,
   type StoredRun,
   type StoredState,
-  tagKeysOf,
 } from './rows.ts'
-import { assert } from '../../../../base/assert.ts'
-import { retentionFor } from '../../../../platform/run-retention.ts'
 import { checkTransition, enter } from './transitions.ts'
 
 export interface RunChange {
   readonly conditions: readonly Condition[]
   readonly then: readonly Operation[]
+  readonly runs?: readonly RunWrite[] | undefined
 }
 
 /**
@@ -54,18 +42,55 @@ export type ClaimRun = (key: string, row: RunRow, item?: InboxItem) => Promise<R
 
 export const noChange: RunChange = { conditions: [], then: [] }
 const empty = new Uint8Array(0)
-/** Arguments below this size stay in the row that watchers get: omitting them is not worth a second encoding. */
-const omittedBytesMin = 512
-const secondIndexes = [deadlineKeyOf, incompatibleKeyOf, slotKeyOf]
 
 export function together(...changes: readonly RunChange[]): RunChange {
   const conditions: Condition[] = []
   const then: Operation[] = []
+  const runs = new Map<string, RunWrite>()
   for (const change of changes) {
     conditions.push(...change.conditions)
     then.push(...change.then)
+    for (const write of change.runs ?? []) {
+      const earlier = runs.get(write.key)
+      runs.set(write.key, earlier === undefined ? write : merged(earlier, write))
+    }
   }
-  return { conditions, then }
+  return runs.size === 0 ? { conditions, then } : { conditions, then, runs: [...runs.values()] }
+}
+
+/** Two writes of one run, as one. If they were decided on different versions, the older makes the write fail. */
+function merged(first: RunWrite, second: RunWrite): RunWrite {
+  const versions = [first.ifVersion, second.ifVersion].filter((version) => version !== undefined)
+  const parts = new Map([...(first.parts ?? []), ...(second.parts ?? [])].map((part) => [part.name, part]))
+  return {
+    key: first.key,
+    ifVersion: versions.length === 0 ? undefined : Math.min(...versions),
+    ifOwner: first.ifOwner ?? second.ifOwner,
+    ifParts: [...(first.ifParts ?? []), ...(second.ifParts ?? [])],
+    put: second.put === undefined ? first.put : { ...second.put, input: second.put.input ?? first.put?.input },
+    parts: parts.size === 0 ? undefined : [...parts.values()],
+    removes: first.removes ?? second.removes,
+  }
+}
+
+export function changeOfRun(write: RunWrite): RunChange {
+  return { conditions: [], then: [], runs: [write] }
+}
+
+/** What the change counts towards the limit of a transaction. */
+export function operationCountOf({ then, runs = [] }: RunChange): number {
+  return runs.reduce((sum, write) => sum + operationsOf(write), then.length)
+}
+
+/** The size of the values that the change writes. */
+export function writtenBytesOf({ then, runs = [] }: RunChange): number {
+  let sizeBytes = 0
+  for (const write of then) if (write.kind === 'put') sizeBytes += write.value.length
+  for (const { put, parts = [] } of runs) {
+    sizeBytes += (put?.details.length ?? 0) + (put?.input?.length ?? 0)
+    for (const { value } of parts) sizeBytes += value?.length ?? 0
+  }
+  return sizeBytes
 }
 
 export function firstRow(spec: RunSpec): RunRow {
@@ -92,11 +117,9 @@ export function delayedState(
 
 /** Fails if the key is in use. */
 export function startOf(key: string, row: RunRow): RunChange {
-  const runKey = runKeyOf(key)
-  return {
-    conditions: [{ kind: 'absent', key: runKey }, ...heldConditions(row.input, runKey)],
-    then: writesOf(key, undefined, row),
-  }
+  checkTransition(undefined, row.state)
+  const put = putOf(withRetentionOfState(row))
+  return { conditions: heldConditions(row.input, rowNameOf(key)), then: [], runs: [{ key, ifVersion: 0, put }] }
 }
 
 export function isSameCall(left: RunSpec, right: RunSpec): boolean {
@@ -109,73 +132,24 @@ function digestOf(input: StoredValue): string {
   return input instanceof Uint8Array ? toHex(sha256(unmarked(input))) : (input.unmarkedDigest ?? input.digest)
 }
 
-/**
- * Writes a run's row and keeps its index rows in step.
- * @param before - the row that is currently stored under this key.
- * @param isUnpacked - the run comes out of a segment, where it already had this state.
- */
-export function writesOf(key: string, before: RunRow | undefined, next: RunRow, isUnpacked = false): Operation[] {
-  const after = before?.state === next.state ? next : withRetentionOfState(next)
-  const writes: Operation[] = [putOf(key, before, after)]
-  if (before?.tags !== after.tags) {
-    const had = tagKeysOf(key, before)
-    const has = tagKeysOf(key, after)
-    for (const each of had) if (!has.includes(each)) writes.push({ kind: 'delete', key: each })
-    for (const each of has) if (!had.includes(each)) writes.push({ kind: 'put', key: each, value: empty })
-  }
-  if ((before?.pin ?? after.pin) !== undefined) moveRow(writes, before && pinKeyOf(key, before), pinKeyOf(key, after))
-  if (before?.state === after.state) {
-    if (before.deadlineAtMs !== after.deadlineAtMs)
-      moveRow(writes, deadlineKeyOf(key, before), deadlineKeyOf(key, after))
-    return writes
-  }
-  checkTransition(before?.state, after.state)
-  const left = before && jobKeyOf(key, before)
-  const entered = jobKeyOf(key, after)
-  if (left !== undefined && left !== entered) writes.push({ kind: 'delete', key: left })
-  if (entered !== undefined) writes.push({ kind: 'put', key: entered, value: jobRowOf(after, left === entered) })
-  for (const keyOf of secondIndexes) moveRow(writes, before && keyOf(key, before), keyOf(key, after))
-  moveRow(writes, before && stateKeyOf(key, before), stateKeyOf(key, after), endMarkOf(after, !isUnpacked))
-  const from = before && indexKeyOf(key, before)
-  const to = indexKeyOf(key, after)
-  if (from !== to) moveRow(writes, from, to, indexValueOf(after))
-  // A start may replace a run of another function under the same index key, so the value must be rewritten.
-  else if (before?.functionName !== after.functionName) moveRow(writes, undefined, to, indexValueOf(after))
-  if (from !== to && before?.state.kind === 'running')
-    writes.push({ kind: 'delete', key: notificationPrefixOf(before.state.owner) + key })
-  return writes
+/** Replaces the run's row, unless it has changed since it was read. */
+export function writeOf({ key, row: before, version }: StoredRun, next: RunRow): RunWrite {
+  if (before.state === next.state) return { key, ifVersion: version, put: putOf(next, before) }
+  checkTransition(before.state, next.state)
+  return { key, ifVersion: version, put: putOf(withRetentionOfState(next), before) }
 }
 
-/** Sets `retentionMs` for the run's state. The index key uses only that field, so all releases compute the same key. */
+/** Sets `retentionMs` for the run's state. */
 function withRetentionOfState(row: RunRow): RunRow {
   const { retentionByOutcome: times, state } = row
   if (times === undefined) return row
   return { ...row, retentionMs: hasEnded(state) ? times[state.kind] : retentionFor(times).retentionMs }
 }
 
-/**
- * Puts the run's row. Large arguments that have not changed are left out of the summary that watchers get. The console
- * does not read them, and the file collector has already seen any capabilities in them.
- */
-function putOf(key: string, before: RunRow | undefined, after: RunRow): Operation {
-  const put = { kind: 'put', key: runKeyOf(key), value: encodeRun(after) } as const
-  const { input, jobs } = after
-  if (before?.input !== input || before.jobs?.inputs !== jobs?.inputs || !(input instanceof Uint8Array)) return put
-  if ((jobs?.inputs ?? [input]).reduce((sum, { length }) => sum + length, 0) < omittedBytesMin) return put
-  const summary = { ...after, input: empty, ...(jobs && { jobs: { ...jobs, inputs: jobs.inputs.map(() => empty) } }) }
-  return { ...put, summary: encodeRun(summary) }
-}
-
-function moveRow(writes: Operation[], from?: string, to?: string, value: Uint8Array = empty): void {
-  if (from === to) return
-  if (from !== undefined) writes.push({ kind: 'delete', key: from })
-  if (to !== undefined) writes.push({ kind: 'put', key: to, value })
-}
-
 /** Fails if the run has changed since it was read. If the run has an owner, this fences it and cuts off its steps. */
 export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
   const row = run.row.state.kind === 'running' ? asCutOff({ ...run.row, ...fields }) : { ...run.row, ...fields }
-  return { conditions: [unchanged(run)], then: writesOf(run.key, run.row, row) }
+  return changeOfRun(writeOf(run, row))
 }
 
 /** The row after an execution that has ended without a report. */
@@ -185,7 +159,7 @@ export function asCutOff(row: RunRow): RunRow {
 
 /**
  * The fields that take a job out of its queue to clean up. The job is then claimed like any other run, regardless of
- * the queue's limits. `delayMs` is set so that members that do not know `formerJob` still treat the run as a job.
+ * the queue's limits. `delayMs` is set so that the run still counts as a job.
  */
 export function outOfQueue({ job, delayMs = 0 }: RunRow): Partial<RunRow> {
   return job === undefined ? {} : { job: undefined, formerJob: job, delayMs }
@@ -199,19 +173,20 @@ export function readyToCleanUp(run: StoredRun, nowMs: number): RunChange {
 /** Continues a run that has failed, was cancelled or is stopped. A deadline that has passed no longer applies. */
 export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): RunChange {
   const { tail, deadlineAtMs = 0, formerJob } = run.row
-  const { conditions, then } = updateOf(run, {
+  const retry = updateOf(run, {
     state: enter.ready('retry', atMs),
     tail: [...tail, { kind: 'retried', atMs, skipsUnasked }],
     deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
     losses: 0,
     failures: undefined,
     misfits: undefined,
+    referredTo: undefined,
     unfinished: undefined,
     obstructedAtMs: undefined,
     ...(run.row.keepsSlot === true && { keepsSlot: false }),
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })
-  return { conditions, then: [...then, { kind: 'delete', key: inboxPrefixOf(run.key) + cancelItem.id }] }
+  return together(retry, changeOfRun({ key: run.key, parts: [{ name: cancelPart }] }))
 }
 
 /**
@@ -221,21 +196,25 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
  */
 export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claimed?: RunRow): RunChange {
   const { state } = run.row
-  const put: Operation = { kind: 'put', key: inboxPrefixOf(run.key) + item.id, value: encodeRow(item) }
-  if (state.kind === 'running') return together({ conditions: [], then: [put] }, notificationOf(run.key, state.owner))
+  const put = changeOfRun({ key: run.key, parts: [inboxWriteOf(item)] })
+  if (state.kind === 'running') return together(put, notificationOf(run.key, state.owner))
   if (item.kind === 'cancel' && (state.kind === 'stopped' || (run.row.job !== undefined && !hasEnded(state))))
-    return together({ conditions: [], then: [put] }, readyToCleanUp(run, nowMs))
+    return together(put, readyToCleanUp(run, nowMs))
   if (state.kind === 'ready' && state.isTimed === true)
-    return together({ conditions: [], then: [put] }, updateOf(run, { state: enter.ready('requeue', state.sinceMs) }))
+    return together(put, updateOf(run, { state: enter.ready('requeue', state.sinceMs) }))
   const wakes = item.kind === 'message' ? awaitsMessage(state, item.name) : state.kind === 'waiting'
-  const waking = wakes ? updateOf(run, claimed ?? { state: enter.ready('wake', nowMs) }).then : []
-  return { conditions: [unchanged(run)], then: [put, ...waking] }
+  return together(put, wakes ? updateOf(run, claimed ?? { state: enter.ready('wake', nowMs) }) : unchanged(run))
+}
+
+export function inboxWriteOf(item: InboxItem): PartWrite {
+  return { name: inboxPrefix + item.id, value: encodeRow(item) }
 }
 
 /** Tells the owner to read the run's inbox again. Fails if the run no longer has that owner. */
 export function notificationOf(key: string, owner: Address): RunChange {
   return {
-    conditions: [{ kind: 'present', key: livePrefixOf(owner) + key }],
+    conditions: [],
+    runs: [{ key, ifOwner: owner, parts: [{ name: bellPart, value: encodeRow([]) }] }],
     then: [{ kind: 'put', key: notificationPrefixOf(owner) + key, value: empty }],
   }
 }
@@ -244,7 +223,12 @@ export function awaitsMessage(state: StoredState, name: string): boolean {
   return state.kind === 'waiting' && (state.messages?.includes(name) ?? true)
 }
 
-export function unchanged({ key, revision, segment }: Pick<StoredRun, 'key' | 'revision' | 'segment'>): Condition {
-  assert(segment === undefined, 'a job is unpacked before it is changed')
-  return { kind: 'revision', key: runKeyOf(key), equals: revision }
+/** Fails if the run has changed since it was read. */
+export function unchanged({ key, version }: Pick<StoredRun, 'key' | 'version'>): RunChange {
+  return changeOfRun({ key, ifVersion: version })
+}
+
+/** Fails if the part has changed since it was read. */
+export function partUnchanged(key: string, name: string, read: RunPart | undefined): RunChange {
+  return changeOfRun({ key, ifParts: [{ name, version: read?.version ?? 0 }] })
 }

@@ -6,20 +6,24 @@
  */
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
-import { asRead } from '../../../../kernel/engine-rows.ts'
-import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
-import { idOf } from '../../replay/recorded-steps.ts'
-import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import { retentionFor, retentionTimesOf, type Retention } from '../../../../platform/run-retention.ts'
-import { encodeRow } from '../../../../store/rows.ts'
+import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
+import type { Arrival, Entry } from '../../../../platform/journal.ts'
+import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import { idOf } from '../../replay/recorded-steps.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import type { Starts } from '../start/starts.ts'
 import { isOverdue } from './cancelling.ts'
 import {
+  changeOfRun,
   type ClaimRun,
   deliveryOf,
   firstRow,
+  inboxWriteOf,
   isSameCall,
   noChange,
+  partUnchanged,
   retryOf,
   type RunChange,
   startOf,
@@ -27,28 +31,24 @@ import {
   unchanged,
   updateOf,
 } from './changes.ts'
+import { type Claim, isOver, type RunStores, vacate, withInstance } from './key-reuse.ts'
+import { sentPrefix } from './messages.ts'
+import { inboxPrefix, readableJournal, readPart } from './parts.ts'
 import {
   cancelItem,
   type EndedState,
   hasEnded,
   type InboxItem,
-  inboxPrefixOf,
   isUntouched,
   outcomeIdOf,
   readableRunOf,
-  readJournal,
   readRun,
   runIdOf,
-  runKeyOf,
   type RunRow,
   type StoredRun,
   unlessUnreadable,
 } from './rows.ts'
-import { asideMarkOf } from './index-repair.ts'
-import { type Claim, isOver, type RunStores, vacate, withInstance } from './key-reuse.ts'
-import { sentPrefixOf } from './messages.ts'
-import { underNameOf } from '../code/module-moves.ts'
-import type { Starts } from '../start/starts.ts'
+import { settingAsideOf } from './set-aside.ts'
 import { enter } from './transitions.ts'
 
 type ChildEntry = Extract<Entry, { kind: 'child' }>
@@ -124,7 +124,7 @@ export async function startOfChild(
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
   const { pin } = parent.row
   const retention = retentionOfChild(parent.row, entry)
-  const input = await stores.contents.store(value, runKeyOf(key))
+  const input = await stores.contents.store(value, rowNameOf(key))
   const link = {
     key: parent.key,
     awaits: type === 'call',
@@ -157,7 +157,7 @@ export async function startOfChild(
   if (decision.kind === 'report') return await outcomeFor(stores, parent, key, decision.end)
   if (decision.kind === 'retry')
     return retryOf({ ...child, row: { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs } }, atMs)
-  if (child.row.parent?.awaits === true) return { conditions: [unchanged(child)], then: [] }
+  if (child.row.parent?.awaits === true) return unchanged(child)
   // Rewriting the row fences an owner, so the child must be claimed again.
   return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
 }
@@ -180,30 +180,26 @@ export async function reportToParent(
 ): Promise<RunChange> {
   if (row.parent?.awaits !== true) return noChange
   const { engine } = stores
-  const counterKey = sentPrefixOf(row.parent.key)
-  const [entry, counter] = await Promise.all([engine.get(runKeyOf(row.parent.key)), claim && engine.get(counterKey)])
+  const [[entry], counter] = await Promise.all([
+    engine.runs.read([row.parent.key]),
+    claim && readPart(engine, row.parent.key, sentPrefix),
+  ])
   if (entry === undefined) return noChange
   const parent = readableRunOf(entry)
   const item = await outcomeItemOf(stores, row.parent.key, key, end)
   if (parent !== undefined) {
     const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
-    const conditions = claimed === undefined ? [] : [asRead(counterKey, counter)]
-    return together(deliveryOf(parent, item, end.atMs, claimed), { conditions, then: [] })
+    const noNewMessage = claimed === undefined ? noChange : partUnchanged(parent.key, sentPrefix, counter)
+    return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage)
   }
   // The parent's row is unreadable. The outcome waits in its inbox in case the row is repaired.
-  return {
-    conditions: [unchanged({ key: row.parent.key, revision: entry.revision })],
-    then: [
-      { kind: 'put', key: inboxPrefixOf(row.parent.key) + item.id, value: encodeRow(item) },
-      asideMarkOf(row.parent.key),
-    ],
-  }
+  return together(settingAsideOf(entry), changeOfRun({ key: entry.key, parts: [inboxWriteOf(item)] }))
 }
 
 /** Removes a retried run's old outcome from its parent's inbox, so that the parent waits for the new outcome. */
 export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunChange {
   if (parent?.awaits !== true) return noChange
-  return { conditions: [], then: [{ kind: 'delete', key: inboxPrefixOf(parent.key) + outcomeIdOf(key) }] }
+  return changeOfRun({ key: parent.key, parts: [{ name: inboxPrefix + outcomeIdOf(key) }] })
 }
 
 /**
@@ -266,13 +262,6 @@ export async function* childrenToRetry(engine: Engine, parent: StoredRun): Async
   }
 }
 
-export async function readableJournal(
-  engine: Engine,
-  { key, row }: Pick<StoredRun, 'key' | 'row'>,
-): Promise<RunRow['tail']> {
-  return (await readJournal(engine, key, row).catch(unlessUnreadable)) ?? row.tail
-}
-
 /** A child with nothing to clean up ends at once, because its parent is waiting and its queue may be paused. */
 export async function cancellationOfChild(
   stores: RunStores,
@@ -298,6 +287,6 @@ export async function outcomeFor(
 
 async function outcomeItemOf(stores: RunStores, parent: string, key: string, end: EndedState): Promise<InboxItem> {
   const id = outcomeIdOf(key)
-  const value = await stores.contents.store(await stores.contents.load(end.value), inboxPrefixOf(parent) + id)
+  const value = await stores.contents.store(await stores.contents.load(end.value), rowNameOf(parent, inboxPrefix + id))
   return { ...reportOf(key, end), value }
 }

@@ -1,21 +1,21 @@
 /** The decisions of an owner about a run, as plain functions of its row. */
 import { backoffMs } from '../../../../base/backoff.ts'
+import { chunksBySize } from '../../../../base/chunks.ts'
 import type { Random } from '../../../../base/random.ts'
 import { isError } from '../../../../base/thrown.ts'
 import { type JobSettings, pauseMsAfter } from '../../../../platform/job-options.ts'
 import type { AttemptLimit, Entry, Outcome, Suspension } from '../../../../platform/journal.ts'
-import type { Operation } from '../../../../platform/engine.ts'
+import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { delayedState, interruptedState } from './changes.ts'
 import { failureTextOf } from './failure-text.ts'
+import { inboxPrefix, pagePartOf } from './parts.ts'
 import {
   hasRecords,
   type InboxItem,
-  inboxPrefixOf,
   outcomeIdOf,
-  pageKeyOf,
   runIdOf,
   type RunRow,
   type StoredEntry,
@@ -23,18 +23,16 @@ import {
 } from './rows.ts'
 import { tokenWriteOf } from './tokens.ts'
 import { enter } from './transitions.ts'
-import { chunksBySize } from '../../../../base/chunks.ts'
 
-/** The tail is written again at every step, so beyond this size it becomes a page. */
-const tailBytesMax = 2_048
 /** SQLite reads a row whole to compare its key, so a large page slows down the reads of its neighbours. */
 const pageBytesMax = 16_384
 const entryOverheadBytes = 96
-/** These limits keep a transaction small enough for every engine. A child takes up to six operations. */
+/** These limits keep a transaction small enough for every engine. A child takes up to eight operations. */
 export const commitBytesMax = 262_144
-const commitOperationsMax = 100
-const operationsPerChild = 6
+const commitOperationsMax = 80
+const operationsPerChild = 8
 const awaitedNamesMax = 64
+const recordersMax = 4
 /** A run keeps this many failed attempts in its row, which is written again at every step. */
 const failedAttemptsMax = 5
 /** Two versions of a program can alternate at every step, so `versions` is deduplicated when it reaches this length. */
@@ -93,36 +91,44 @@ export function cancelsChildren(entry: Entry): boolean {
   return entry.kind === 'cancelled' || 'cancels' in entry
 }
 
-/** The row after `version` of the code has added entries, and the writes to other rows that go with it. */
+/** The row after `version` of the code has added entries, and the writes of its parts. */
 export function appended(
-  key: string,
   before: RunRow,
   entries: readonly StoredEntry[],
   version: string,
-): { readonly row: RunRow; readonly writes: readonly Operation[] } {
-  const writes: Operation[] = []
-  let { pages, received, versions } = before
+): { readonly row: RunRow; readonly parts: readonly PartWrite[] } {
+  const parts: PartWrite[] = []
+  let { pages, received, versions, recorded } = before
   let hasTokens = false
   let tail = [...before.tail, ...entries]
   if (versions.at(-1) !== version)
     versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
+  const arrivals = new Set<string>()
   for (const entry of entries) {
+    recorded = { atMs: entry.atMs, members: withLatest(recorded?.members ?? [], entry.member) }
     if (entry.kind === 'done' && entry.token !== undefined) {
-      writes.push(tokenWriteOf(key, entry.token, { kind: 'open', runId: runIdOf(before) }))
+      parts.push(tokenWriteOf(entry.token, { kind: 'open', runId: runIdOf(before) }))
       hasTokens = true
     }
     const arrival = arrivalOf(entry)
     if (arrival === undefined) continue
-    writes.push({ kind: 'delete', key: inboxPrefixOf(key) + arrival })
+    arrivals.add(arrival)
     if ('type' in entry && entry.type === 'receive') received++
   }
-  if (tail.reduce((sum, entry) => sum + bytesOf(entry), 0) > tailBytesMax) {
+  for (const arrival of arrivals) parts.push({ name: inboxPrefix + arrival })
+  // A page counts as a record, so the mark of a retry alone stays in the tail.
+  if (entries.some(({ kind }) => kind !== 'retried')) {
     for (const page of chunksBySize(tail, bytesOf, pageBytesMax))
-      writes.push({ kind: 'put', key: pageKeyOf(key, pages++), value: encodeRow(page) })
+      parts.push({ name: pagePartOf(pages++), value: encodeRow(page) })
     tail = []
   }
-  const row = { ...before, versions, pages, tail, received, losses: 0 }
-  return { row: hasTokens ? { ...row, hasTokens } : row, writes }
+  const row = { ...before, versions, pages, tail, received, recorded, losses: 0 }
+  return { row: hasTokens ? { ...row, hasTokens } : row, parts }
+}
+
+function withLatest(members: readonly string[], latest: string | undefined): readonly string[] {
+  if (latest === undefined || members.at(-1) === latest) return members
+  return [...members.filter((member) => member !== latest), latest].slice(-recordersMax)
 }
 
 /** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */

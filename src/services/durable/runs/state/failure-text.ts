@@ -39,7 +39,7 @@ function innerOf(error: Error): unknown {
   return error.cause ?? (Array.isArray(errors) ? errors[0] : undefined)
 }
 
-function shortLine(message: string, lengthMax = charactersMax): string {
+export function shortLine(message: string, lengthMax = charactersMax): string {
   const text = oneLine(redacted(message))
   return abridged(text, lengthMax).toWellFormed()
 }

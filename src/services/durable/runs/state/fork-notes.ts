@@ -1,33 +1,29 @@
 /**
  * Lets a deletion and a bulk retry find the forks of a run without reading all runs.
  *
- *     durable/sent/"KEY"/fork:START    the key of a fork, and the id of the run that was forked
+ *     sent/fork:START    the key of a fork, and the id of the run that was forked
  *
- * The notes share a prefix with the receipts of messages, so every release removes them with the run. A note is only a
+ * The notes are parts of the run that was forked. A note is only a
  * hint: its fork may be gone. It is written before anything is copied. The commit that starts the fork adds the id.
  */
 import { attempt } from '../../../../base/thrown.ts'
-import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
-import type { RunChange } from './changes.ts'
-import { sentPrefixOf } from './messages.ts'
-import { runIdOf, runKeyOf, type StoredRun } from './rows.ts'
+import { changeOfRun, type RunChange } from './changes.ts'
+import { sentPrefix } from './messages.ts'
+import { partsBelow, rowOfPart } from './parts.ts'
+import { runIdOf, type StoredRun } from './rows.ts'
 
 interface Note {
   readonly fork?: string
   readonly sourceId?: string
 }
 
-function forkNotePrefixOf(key: string): string {
-  return `${sentPrefixOf(key)}fork:`
-}
+const notePrefix = `${sentPrefix}fork:`
 
+/** Fails if the source is gone. */
 export function noteOfFork(source: string, startId: string, note: Note): RunChange {
-  return {
-    conditions: [{ kind: 'present', key: runKeyOf(source) }],
-    then: [{ kind: 'put', key: forkNotePrefixOf(source) + startId, value: encodeRow(note) }],
-  }
+  return changeOfRun({ key: source, parts: [{ name: notePrefix + startId, value: encodeRow(note) }] })
 }
 
 export async function notedForks(engine: Engine, source: string): Promise<string[]> {
@@ -40,6 +36,6 @@ export async function wasForked(engine: Engine, { key, row }: StoredRun): Promis
 }
 
 async function notesOf(engine: Engine, source: string): Promise<Note[]> {
-  const entries = await entriesBelow(engine, forkNotePrefixOf(source))
-  return entries.flatMap((entry) => attempt(() => decodeRow(entry) as Note) ?? [])
+  const parts = await partsBelow(engine, source, notePrefix)
+  return parts.flatMap((part) => attempt(() => decodeRow(rowOfPart(source, part)) as Note) ?? [])
 }

@@ -2,7 +2,6 @@
  * The contract of a worker: a member that executes durable runs. No run needs a call, since workers claim runs in the
  * engine. A worker has no name; its capability is in its row (`workers.ts`).
  */
-import type { Revision } from '../../../../base/identifiers.ts'
 import { checked, objectOf, text, truth } from '../../../../kernel/schemas.ts'
 import { defineService } from '../../../../kernel/service.ts'
 import { keyBytesMax } from '../../../../platform/engine.ts'
@@ -14,12 +13,10 @@ export const modulePrefix = 'durable/module/'
 const name = text(keyBytesMax)
 
 const bytes = checked('bytes', (value): value is Uint8Array => value instanceof Uint8Array)
-const revision = checked('a revision', (value): value is Revision => Number.isSafeInteger(value))
-const runEntry = objectOf({ key: name, value: bytes, revision })
+/** `row` is the encoded row of the run. */
+const failedRun = objectOf({ key: name, row: bytes })
 
 export const WorkerService = defineService('runner', {
-  /** Fallback for level 4: passes a run to a worker that has the code it needs. Returns whether the worker took it. */
-  takeOver: { right: 'create', input: name, output: truth() },
   /** Asks a worker to report a run that was failed or stopped by a member that does not serve its work. */
-  reportFailure: { right: 'create', input: runEntry, output: truth() },
+  reportFailure: { right: 'create', input: failedRun, output: truth() },
 })

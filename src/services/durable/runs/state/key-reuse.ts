@@ -1,7 +1,7 @@
 /**
  * Decides what a start does when a run already has its key: it returns that run, or replaces it.
  *
- * An ended run is removed before the start, since it may have more rows than one transaction can delete. A run that has
+ * An ended run is removed before the start, with all its parts. A run that has
  * not begun is overwritten by the start itself, so exactly one of the two runs is stored at all times, and the new run
  * inherits the messages. In both cases the old outcome is kept in a separate row for callers that still wait.
  *
@@ -14,28 +14,29 @@ import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { retentionMsDefault, retentionTimesOf, shortestRetentionMs } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
+import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
 import { isOverdue } from './cancelling.ts'
-import { firstRow, type RunChange, unchanged, writesOf } from './changes.ts'
+import { firstRow, type RunChange, writeOf } from './changes.ts'
+import { cancelPart, readableJournal } from './parts.ts'
 import { removeRun, type ReplacedRow } from './retention.ts'
 import {
-  cancelItem,
   type EndedState,
   hasEnded,
-  inboxPrefixOf,
   isUntouched,
   replacedKeyOf,
   runIdOf,
-  runKeyOf,
   type RunRow,
   type RunSpec,
   type StoredRun,
 } from './rows.ts'
-import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
-import { unpack } from './segments.ts'
 import { enter } from './transitions.ts'
+
+/** Further large values of a removed run are released when its key is free again. */
+const releasesMax = 64
 
 export interface RunStores {
   readonly engine: Engine
@@ -118,28 +119,28 @@ export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonl
   throw new CardumenError('run-exists', message, { hint: 'Choose another key.' })
 }
 
-/** Removes an ended run, unless it has changed since it was read. A job in a segment is only unpacked. */
+/** Removes an ended run, unless it has changed since it was read. */
 export async function vacate(
   { engine, contents }: RunStores,
   run: StoredRun,
   claim: Claim,
   nowMs: number,
 ): Promise<void> {
-  const { key, row, segment } = run
+  const { key, row } = run
   claim.isKeyUsed = true
-  if (segment !== undefined) {
-    await unpack(engine, segment)
-    return
-  }
   const state = row.state as EndedState
   const keptKey = replacedKeyOf(key, runIdOf(row))
   const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
   const kept = bytes && keptOutcome(run, { ...state, value: await contents.store(bytes, keptKey) }, nowMs)
-  const values = [row.input, state.value, ...row.tail.flatMap((entry) => ('value' in entry ? [entry.value] : []))]
-  await removeRun(engine, run, [...releasesOf(key, values), ...(kept === undefined ? [] : [kept])])
+  const journal = await readableJournal(engine, run)
+  const values = [row.input, state.value, ...journal.flatMap((entry) => ('value' in entry ? [entry.value] : []))]
+  await removeRun(engine, run, [
+    ...releasesOf(key, values).slice(0, releasesMax),
+    ...(kept === undefined ? [] : [kept]),
+  ])
 }
 
-/** Whether the run has not begun. With workers of 0.2.1, the answer is certain only under a hold (`holds.ts`). */
+/** Whether the run has not begun. */
 export function isPending(row: RunRow): boolean {
   const { state, versions, tail, losses, failures, continuation, hasOutput } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false
@@ -152,11 +153,10 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
   const { key, row } = run
   const error = new CardumenError('cancelled', `The run ${JSON.stringify(key)} was replaced before it began.`)
   return {
-    conditions: [unchanged(run), ...heldConditions(spec.input, runKeyOf(key))],
+    conditions: heldConditions(spec.input, rowNameOf(key)),
+    runs: [{ ...writeOf(run, firstRow(spec)), parts: [{ name: cancelPart }] }],
     then: [
-      ...writesOf(key, row, firstRow(spec)),
       keptOutcome(run, enter.ended('abort', nowMs, { kind: 'cancelled', value: encode(error) }), nowMs),
-      { kind: 'delete', key: inboxPrefixOf(key) + cancelItem.id },
       ...releasesOf(key, isSameValue(row.input, spec.input) ? [] : [row.input]),
     ],
   }
@@ -170,5 +170,5 @@ export function keptOutcome({ key, row }: StoredRun, state: EndedState, replaced
 /** Releases the run's large values. They are held by the key of its row, so the next run would keep them alive. */
 function releasesOf(key: string, values: readonly StoredValue[]): Operation[] {
   const digests = new Set(values.flatMap((value) => (value instanceof Uint8Array ? [] : [value.digest])))
-  return Array.from(digests, (digest) => ({ kind: 'delete', key: holdKey(digest, runKeyOf(key)) }))
+  return Array.from(digests, (digest) => ({ kind: 'delete', key: holdKey(digest, rowNameOf(key)) }))
 }

@@ -1,23 +1,31 @@
 /**
- * Stores messages in the inbox of a run.
+ * Stores messages in the inbox of a run. The run has these parts for them:
  *
- *     durable/sent/"KEY"/           how many messages the run was sent; their numbers order them, whatever the clocks say
- *     durable/sent/"KEY"/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
+ *     sent/           how many messages the run was sent; their numbers order them, whatever the clocks say
+ *     sent/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
-import type { Revision } from '../../../../base/identifiers.ts'
-import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
-import type { Participant } from '../../../../store/participant.ts'
 import type { Engine, TransactionResult } from '../../../../platform/engine.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import type { RequestOptions, WriteGuard } from '../../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, heldConditions, inlineBytesMax } from '../../../contents/interface.ts'
-import { cancelKeyOf, cancellingRun, isOverdue } from './cancelling.ts'
-import { awaitsMessage, type ClaimRun, deliveryOf, noChange, type RunChange, together } from './changes.ts'
-import type { RequestOptions, WriteGuard } from '../../../../store/request.ts'
 import { type KnownWorkers, whileWorker } from '../code/workers.ts'
-import { type EndedState, hasEnded, inboxPrefixOf, readInbox, scoped, type StoredRun } from './rows.ts'
-import { unpackedRun } from './segments.ts'
+import { cancellingRun, isOverdue } from './cancelling.ts'
+import {
+  awaitsMessage,
+  changeOfRun,
+  type ClaimRun,
+  deliveryOf,
+  noChange,
+  partUnchanged,
+  type RunChange,
+  together,
+} from './changes.ts'
+import { cancelPart, inboxPrefix, partsBelow, readInbox, readPart, rowOfPart } from './parts.ts'
+import { type EndedState, existingRun, hasEnded, type StoredRun } from './rows.ts'
 
 /** Every execution loads the whole inbox. */
 export const unreadMessagesMax = 1_000
@@ -39,16 +47,17 @@ export interface MessageParts {
   readonly contents: Values
 }
 
-export function sentPrefixOf(key: string): string {
-  return scoped('durable/sent/', key)
+export const sentPrefix = 'sent/'
+
+export async function wasSent(engine: Engine, key: string, message: Pick<Message, 'key'>): Promise<boolean> {
+  return (await readPart(engine, key, sentPrefix + message.key)) !== undefined
 }
 
-/** The keys of the receipts older than `revision`. A receipt is the row by which a repeated message is recognised. */
-export async function receiptsBefore(engine: Engine, key: string, revision: Revision): Promise<string[]> {
-  const entries = await entriesBelow(engine, sentPrefixOf(key))
+/** The names of the receipts older than `version`. A receipt is the part by which a repeated message is recognised. */
+export async function receiptsBefore(engine: Engine, key: string, version: number): Promise<string[]> {
+  const parts = await partsBelow(engine, key, sentPrefix)
   // The counter and the notes of `fork-notes.ts` share this prefix. Only receipts are empty.
-  const receipts = entries.filter((entry) => entry.value.length === 0)
-  return receipts.filter((entry) => entry.revision < revision).map((entry) => entry.key)
+  return parts.filter((part) => part.value.length === 0 && part.version < version).map(({ name }) => name)
 }
 
 /** A sentence that names the messages that an ended run did not receive. Undefined if there are none. */
@@ -61,11 +70,11 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
 
 /** Rewrites the message counter, so that the next message sorts after all unread messages. */
 export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
-  const prefix = `${inboxPrefixOf(key)}m`
-  const unread = await entriesBelow(engine, prefix)
-  const least = Number(unread.at(-1)?.key.slice(prefix.length) ?? -1) + 1
+  const prefix = `${inboxPrefix}m`
+  const unread = await partsBelow(engine, key, prefix)
+  const least = Number(unread.at(-1)?.name.slice(prefix.length) ?? -1) + 1
   const value = encodeRow({ sent: Math.max(row.received + unread.length, least) })
-  return { conditions: [], then: [{ kind: 'put', key: sentPrefixOf(key), value }] }
+  return changeOfRun({ key, parts: [{ name: sentPrefix, value }] })
 }
 
 /** The change that delivers a message to a run. `sent` becomes the number of the message. */
@@ -77,17 +86,19 @@ export async function deliveryOfMessage(
   claim?: ClaimRun,
 ): Promise<RunChange> {
   const id = messageIdOf(sent)
-  const holder = inboxPrefixOf(run.key) + id
+  const holder = rowNameOf(run.key, inboxPrefix + id)
   const value = await contents.store(bytes, holder)
   const atMs = member.clock.wallMs()
   const item = { kind: 'message', id, name, atMs, value, ...(startsRun === true && { startsRun }) } as const
   const claimed = awaitsMessage(run.row.state, name) ? await claim?.(run.key, run.row, item) : undefined
+  const parts = [
+    { name: sentPrefix + key, value: new Uint8Array(0) },
+    { name: sentPrefix, value: encodeRow({ sent: sent + 1 }) },
+  ]
   return together(deliveryOf(run, item, atMs, claimed), claimed ? whileWorker(member.address) : noChange, {
     conditions: heldConditions(value, holder),
-    then: [
-      { kind: 'put', key: sentPrefixOf(run.key) + key, value: new Uint8Array(0) },
-      { kind: 'put', key: sentPrefixOf(run.key), value: encodeRow({ sent: sent + 1 }) },
-    ],
+    then: [],
+    runs: [{ key: run.key, parts }],
   })
 }
 
@@ -128,48 +139,30 @@ export async function storeMessage(
   { heldUntilMs, admit }: MessageTerms,
 ): Promise<void> {
   const { engine, clock } = parts.member
-  const counterKey = sentPrefixOf(key)
-  const receiptKey = counterKey + message.key
-  const cancelKey = cancelKeyOf(key)
+  const names = [sentPrefix, sentPrefix + message.key, cancelPart]
   for (;;) {
-    const [run, counter] = await Promise.all([
-      unpackedRun(engine, key, ({ row }) => !hasEnded(row.state)),
-      engine.get(counterKey),
-    ])
-    const sent = counter === undefined ? 0 : (decodeRow(counter) as { readonly sent: number }).sent
+    const [run, found] = await Promise.all([existingRun(engine, key), engine.runs.parts(key, { names })])
+    const [counter, receipt, cancellation] = names.map((name) => found.find((part) => part.name === name))
+    if (receipt !== undefined) return
+    const sent = counter === undefined ? 0 : (decodeRow(rowOfPart(key, counter)) as { readonly sent: number }).sent
     const also = admit === undefined ? noChange : await admit(run)
     const needsLiveRun = mayBeHeld(parts.member, run, message.name, heldUntilMs)
     let refusal = 'conditions' in also ? await refusalOf(engine, run, sent, message) : also
-    if (needsLiveRun && isOverdue(run.row, clock.wallMs())) refusal ??= cancellingRun(key)
+    if (needsLiveRun && (cancellation !== undefined || isOverdue(run.row, clock.wallMs())))
+      refusal ??= cancellingRun(key)
     if (refusal !== undefined) {
-      // An earlier attempt may have stored this message, and so ended the run or filled its inbox.
-      if ((await engine.get(receiptKey)) !== undefined) return
+      // An earlier attempt may have just stored this message, and so ended the run or filled its inbox.
+      if (await wasSent(engine, key, message)) return
       throw refusal
     }
-    // These conditions fail if the message is already stored, or another message was sent since the counter was read.
-    const isNext: RunChange = {
-      conditions: [{ kind: 'absent', key: receiptKey }, asRead(counterKey, counter)],
-      then: [],
-    }
-    const isLive: RunChange = needsLiveRun ? { conditions: [{ kind: 'absent', key: cancelKey }], then: [] } : noChange
+    // Every message writes the counter, so this also fails if the same message was stored meanwhile.
+    const isNext = partUnchanged(key, sentPrefix, counter)
+    const isLive = needsLiveRun ? partUnchanged(key, cancelPart, undefined) : noChange
     const write = async (claim?: ClaimRun): Promise<TransactionResult> => {
-      const change = together(
-        await deliveryOfMessage(parts, run, message, sent, claim),
-        isNext,
-        isLive,
-        also as RunChange,
-      )
-      return await progress.transact({
-        ...change,
-        otherwise: [
-          { kind: 'get', key: receiptKey },
-          { kind: 'get', key: cancelKey },
-        ],
-      })
+      const delivery = await deliveryOfMessage(parts, run, message, sent, claim)
+      return await progress.transact(together(delivery, isNext, isLive, also as RunChange))
     }
-    const { succeeded, reads } = await (parts.workers?.withClaims(write) ?? write())
-    if (succeeded || reads[0] !== undefined) return
-    if (needsLiveRun && reads[1] !== undefined) throw cancellingRun(key)
+    if ((await (parts.workers?.withClaims(write) ?? write())).succeeded) return
   }
 }
 

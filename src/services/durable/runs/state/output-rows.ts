@@ -1,20 +1,20 @@
 /**
- * The rows of a run's output. A run without `hasOutput` has none.
+ * The parts that hold a run's output. A run without `hasOutput` has none.
  *
- *     durable/journal/"KEY"/output        the head: how far each stream goes, and the progress
- *     durable/journal/"KEY"/events/LAST   consecutive events, written once; LAST is the offset of the last
- *     durable/journal/"KEY"/log/LAST      the same for lines
+ *     journal/output        the head: how far each stream goes, and the progress
+ *     journal/events/LAST   consecutive events, written once; LAST is the offset of the last
+ *     journal/log/LAST      the same for lines
  *
- * These rows sort after the pages of the journal and have the same shape, a list of items with a `kind`. So every
- * release removes them with the run, and no release reports them as damaged.
+ * They sort after the pages of the journal.
  */
 import { sortableNumber } from '../../../../base/sortable-number.ts'
 import { malformed } from '../../../../kernel/engine-rows.ts'
-import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import type { Entry as JournalEntry } from '../../../../platform/journal.ts'
 import { type OutputItem, startTagOf, stepTagOf } from '../../../../platform/run-output.ts'
+import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
 import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
-import { journalPrefixOf } from './rows.ts'
+import { readPart, rowOfPart } from './parts.ts'
 
 /** These limits keep the head small. */
 const openStepsMax = 256
@@ -33,11 +33,8 @@ export interface Extent {
 
 export interface Head extends Readonly<Record<Stream, Extent>> {
   readonly kind: 'output'
-  /** The next three fields are about this generation of the run. */
+  /** `open` is about this generation of the run. */
   readonly generation: number
-  /** Only releases before 0.3.0 read these two fields. They keep all events after `continuedAt`, up to a size limit. */
-  readonly continuedAt: number
-  readonly usedBytes: number
   readonly open: readonly string[] | 'all'
   /** The latest drops, so that a reader can skip events that were dropped later. */
   readonly drops: readonly (readonly [step: string, offset: number])[]
@@ -54,26 +51,22 @@ export const firstHead: Head = {
   events: noItems,
   log: noItems,
   generation: 0,
-  continuedAt: 0,
-  usedBytes: 0,
   open: [],
   drops: [],
 }
 
-export function headKeyOf(key: string): string {
-  return `${journalPrefixOf(key)}output`
+export const headPart = 'journal/output'
+
+export function streamPrefixOf(stream: Stream): string {
+  return `journal/${stream}/`
 }
 
-export function streamPrefixOf(key: string, stream: Stream): string {
-  return `${journalPrefixOf(key)}${stream}/`
+export function chunkPartOf(stream: Stream, last: number): string {
+  return streamPrefixOf(stream) + sortableNumber(last)
 }
 
-export function chunkKeyOf(key: string, stream: Stream, last: number): string {
-  return streamPrefixOf(key, stream) + sortableNumber(last)
-}
-
-export function lastOffsetOf({ key }: Pick<Entry, 'key'>): number {
-  return Number(key.slice(key.lastIndexOf('/') + 1))
+export function lastOffsetOf({ name }: Pick<RunPart, 'name'>): number {
+  return Number(name.slice(name.lastIndexOf('/') + 1))
 }
 
 /** @throws CardumenError `state-damaged`, `state-newer`. */
@@ -91,27 +84,26 @@ export function headOf(row: Row): Head {
 }
 
 export async function readHead(engine: Engine, key: string): Promise<Head | undefined> {
-  const entry = await engine.get(headKeyOf(key))
-  return entry && headOf(entry)
+  const part = await readPart(engine, key, headPart)
+  return part && headOf(rowOfPart(key, part))
 }
 
-export function putHead(key: string, head: Head): Operation {
-  return { kind: 'put', key: headKeyOf(key), value: encodeRow([head]) }
+export function putHead(head: Head): PartWrite {
+  return { name: headPart, value: encodeRow([head]) }
 }
 
 /** Moves the head to a generation. Open steps are forgotten, since steps of an earlier generation never run again. */
 export function inGeneration(head: Head, generation: number): Head {
   if (head.generation === generation) return head
-  return { ...head, generation, continuedAt: head.events.last, usedBytes: 0, open: [] }
+  return { ...head, generation, open: [] }
 }
 
 /** The new head and the writes that store `items`, to commit with `entries`. No writes if nothing changes. */
 export function withItems(
-  key: string,
   before: Head,
   items: readonly OutputItem[],
   entries: readonly JournalEntry[],
-): { readonly head: Head; readonly writes: readonly Operation[] } {
+): { readonly head: Head; readonly writes: readonly PartWrite[] } {
   const events = items.filter((item) => item.kind === 'event' || item.kind === 'drop')
   const open = new Set(before.open === 'all' ? [] : before.open)
   const drops = new Map(before.drops)
@@ -134,13 +126,13 @@ export function withItems(
     if ('type' in entry) open.delete(startTagOf(before.generation))
     if (entry.kind === 'done') open.delete(stepTagOf(entry, before.generation))
   }
-  const writes: Operation[] = []
+  const writes: PartWrite[] = []
   if (items.length === 0 && open.size === openCount) return { head: before, writes }
   const extended = (stream: Stream, after: number, added: readonly OutputItem[]): Extent => {
     if (added.length === 0) return before[stream]
     const last = after + added.length
     const value = encodeRow(added)
-    writes.push({ kind: 'put', key: chunkKeyOf(key, stream, last), value })
+    writes.push({ name: chunkPartOf(stream, last), value })
     return { last, keptBytes: before[stream].keptBytes + value.length }
   }
   const lines = items.filter((item) => item.kind === 'line')
@@ -154,5 +146,5 @@ export function withItems(
     drops: [...drops].slice(-dropsRememberedMax),
     progress: items.findLast((item) => item.kind === 'progress')?.value ?? before.progress,
   }
-  return { head, writes: [...writes, putHead(key, head)] }
+  return { head, writes: [...writes, putHead(head)] }
 }

@@ -1,72 +1,36 @@
 /**
- * The rows that durable runs have in the engine, and how they are read. `changes.ts` builds the writes.
+ * The row of a durable run, and how it is read from the run store. `facts.ts` turns a row into what the store keeps,
+ * `parts.ts` has the journal and the inbox, and `changes.ts` builds the writes.
  *
- *     durable/run/KEY                   the run, with the end of its journal; its revision fences the owner
- *     durable/journal/"KEY"/PAGE        earlier parts of a long journal, each written once
- *     durable/inbox/"KEY"/ID            a message, a child's outcome, or a request to cancel
- *     durable/bell/ADDRESS/KEY          a notification that the inbox has changed; the owner cannot suspend the run meanwhile
- *
- * A run has at most one index row, which is written in the same transaction as its state:
- *
- *     durable/live/ADDRESS/KEY          running; the value is its module
- *     durable/ready/"MODULE"/TIME/KEY   ready since that time; the value is its function, or empty from an earlier release
- *     durable/timer/"MODULE"/TIME/KEY   waiting until that time; the same value
- *     durable/ended/TIME/KEY            ended or stopped, and kept until that time
- *
- * A queued job also has a row in its queue (`queue-rows.ts`), which replaces the `ready` and `timer` rows.
- *
- *     durable/deadline/TIME/KEY         a second index row, for a run that may wait beyond its deadline (`deadlines.ts`)
- *     durable/misfit/KEY                a second index row, for a run that waits for other code (`incompatible-runs.ts`)
- *     durable/state/STATE/"FUNCTION"/KEY  lists a run that has ended, is stopped (`end-marks.ts`), or waits without a time
- *     durable/pin/"MODULE"/"VERSION"/KEY  empty; keeps the bundle of the version that the run is pinned to (`bundle-rows.ts`)
- *     durable/tag/"TAG"/KEY             empty; one for each tag, for as long as the run exists
- *     durable/ended/~aside/KEY          takes the place of the index rows of a run that cannot be read (`index-repair.ts`)
- *     durable/ended/~replaced.ID/KEY    the outcome of a run whose key another has taken (`key-reuse.ts`)
- *
- * The last two are below `ended` because a process that awaits many runs watches that prefix.
- *
- * A row below `run` may also be a segment of jobs, or a pointer to one (`segments.ts`). Only these have format 2.
- *
- * Quoted parts are JSON strings, so that none is a prefix of another. Values begin with the number of their format.
- * Within a format, fields may be added but never renamed. So a problem is stored as `trouble`, and incompatible code as `misfits`.
+ * Values begin with the number of their format. Within a format, fields may be added but never renamed. So a problem is
+ * stored as `trouble`, and incompatible code as `misfits`.
  */
 import { CardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
-import type { Address, Revision } from '../../../../base/identifiers.ts'
-import { asRead, entriesAt, entriesBelow, malformed } from '../../../../kernel/engine-rows.ts'
-import type { JobSettings, Retries } from '../../../../platform/job-options.ts'
-import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
-import type { Engine, Entry } from '../../../../platform/engine.ts'
-import type { TraceContext } from '../../../../platform/tracer.ts'
-import { timedKey } from '../../../../store/due-index.ts'
-import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
-import type { StoredValue } from '../../../contents/interface.ts'
-import { jobKeyOf, type JobPlacement, keptKeyOf, quotedAt } from './queue-rows.ts'
-import { type RunState, runStates } from '../../types.ts'
-import { decode, encode } from '../../../../base/codec/codec.ts'
-import { toUtf8 } from '../../../../base/text.ts'
+import type { Address } from '../../../../base/identifiers.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import { malformed } from '../../../../kernel/engine-rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { JobSettings, Retries, StoredPriority } from '../../../../platform/job-options.ts'
+import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
 import type { Retention } from '../../../../platform/run-retention.ts'
-import { drawnKeysOf, isSegmentKey, jobCountOf, segmentOfDrawnKey } from './segment-keys.ts'
-import { type SegmentJobs, segmentJobsOf, storedJobsOf } from './segment-columns.ts'
+import {
+  type FinishedState,
+  rowNameOf,
+  type RunEntry,
+  type RunFacts,
+  type RunPage,
+  type RunSelector,
+  type RunStore,
+} from '../../../../platform/run-store.ts'
+import type { TraceContext } from '../../../../platform/tracer.ts'
+import { decodeRow } from '../../../../store/rows.ts'
+import type { StoredValue } from '../../../contents/interface.ts'
+import { runStates } from '../../types.ts'
 
-const empty = new Uint8Array(0)
-/** A placeholder input. Only releases before 0.2.1 try to load it; they then leave the run to another worker. */
-const absentInput: StoredValue = { digest: '0'.repeat(64), sizeBytes: 1 }
-const pagesPerRead = 128
-/** Function names are truncated to this length in index keys, to leave room for the longest run key. */
-const indexedNameLengthMax = 32
-export const segmentFormat = 2
-
-export const runPrefix = 'durable/run/'
-export const livePrefix = 'durable/live/'
-export const readyPrefix = 'durable/ready/'
-export const timerPrefix = 'durable/timer/'
-export const endedPrefix = 'durable/ended/'
-export const deadlinePrefix = 'durable/deadline/'
-export const incompatiblePrefix = 'durable/misfit/'
-export const statePrefix = 'durable/state/'
-export const asidePrefix = `${endedPrefix}~aside/`
-export const replacedPrefix = `${endedPrefix}~replaced.`
+/** Keys of the engine: the outcomes of runs whose key another has taken (`key-reuse.ts`). */
+export const replacedPrefix = 'durable/ended/~replaced.'
+/** Keys of the engine, by owner and run: the inbox of a running run has changed. */
+export const notificationPrefix = 'durable/bell/'
 
 /** The same shape, with a large `value` replaced by a reference. */
 export type Stored<Of> = Of extends { readonly value: Uint8Array }
@@ -124,6 +88,16 @@ export type StoredState =
   | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
   | EndedState
 
+/** The position of a job in its queue. */
+export interface JobPlacement {
+  /** The id of the queue's resource. */
+  readonly queue: string
+  readonly group: string
+  readonly priority: StoredPriority
+  /** A counter of the member that added the job. It orders the jobs added in the same millisecond. */
+  readonly order: number
+}
+
 /** The fields of a run that its start decides. */
 export interface RunSpec extends Retention {
   /** The module's identifier (`versions.ts`). */
@@ -171,7 +145,11 @@ export interface RunRow extends RunSpec {
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
   readonly unpinnedFrom?: string | undefined
-  /** The journal is this many pages, followed by `tail`. */
+  /** The route of the workers to which another has passed the run on (`../code/routing.ts`). */
+  readonly referredTo?: string | undefined
+  /** The time of the journal's last entry, and the last few members that have added entries, in order. */
+  readonly recorded?: { readonly atMs: number; readonly members: readonly string[] } | undefined
+  /** The journal is this many pages, followed by `tail`. That has only marks of retries, unless the run was converted. */
   readonly pages: number
   readonly tail: readonly StoredEntry[]
   /** How many messages the run has taken from its inbox. */
@@ -216,10 +194,8 @@ export interface RunRow extends RunSpec {
   readonly hasTokens?: true
   /** The messages of starts that were unread when the function last began (`start-with-message.ts`). */
   readonly unreadStarts?: string
-  /** The run's removal has begun and its journal is gone, so it cannot be retried. */
+  /** The run's journal is incomplete, as while a fork is copied. It can only be removed. */
   readonly isBeingRemoved?: true
-  /** The jobs, if the row is a segment. */
-  readonly jobs?: SegmentJobs
 }
 
 /** An attempt of a whole run. The journal has nothing about it unless a step failed. */
@@ -236,61 +212,23 @@ export interface Continuation {
   readonly generation: number
   readonly functionName: string
   readonly input: StoredValue
-  /** Message receipts older than `revision` may be deleted once the run's retention has passed since `atMs`. */
-  readonly receipts: { readonly revision: Revision; readonly atMs: number }
+  /** Message receipts with a version below `revision` may be deleted once the run's retention has passed since `atMs`. */
+  readonly receipts: { readonly revision: number; readonly atMs: number }
 }
 
 export interface StoredRun {
   readonly key: string
   readonly row: RunRow
-  readonly revision: Revision
-  /** The key of the job's segment. `revision` is then the segment's. Unpack the segment to change the job. */
-  readonly segment?: string | undefined
+  readonly version: number
 }
 
-export type JobSegment = StoredRun & { readonly row: { readonly jobs: SegmentJobs } }
-
-/** A run's row, or what the row of a job in a segment would be. */
-export type RunEntry = Entry & Pick<StoredRun, 'segment'>
-
-export function isSegment(run: StoredRun): run is JobSegment {
-  return run.row.jobs !== undefined
+export function queueOf({ job, formerJob }: RunRow): string | undefined {
+  return (job ?? formerJob)?.queue
 }
 
-export function keysOfJobs({ key, row }: StoredRun): readonly string[] {
-  return row.jobs === undefined ? [key] : (row.jobs.keys ?? drawnKeysOf(key) ?? [])
-}
-
-/** Counts each job of a segment. */
-export function countOfRuns(runs: readonly Pick<StoredRun, 'key'>[]): number {
-  return runs.reduce((sum, { key }) => sum + jobCountOf(key), 0)
-}
-
-/** The jobs of a segment, or else the run itself. */
-export function jobsOf(run: StoredRun): StoredRun[] {
-  return isSegment(run) ? keysOfJobs(run).map((key, index) => jobAt(run, key, index)) : [run]
-}
-
-function jobAt(
-  { key: segment, row: { jobs, ...shared }, revision }: JobSegment,
-  key: string,
-  index: number,
-): StoredRun {
-  const { state, job, startedAtMs } = shared
-  const startId = jobs.startIds?.[index]
-  const traceContext = jobs.traceContexts?.[index]
-  const result = jobs.results?.[index]
-  const row = {
-    ...shared,
-    input: jobs.inputs[index] as Uint8Array,
-    startedAtMs: jobs.startTimes?.[index] ?? startedAtMs,
-    state: result === undefined ? state : { ...state, value: result },
-    job: job && { ...job, order: job.order + index },
-    ...(startId && { startId }),
-    ...(traceContext && { traceContext }),
-    ...(jobs.instances?.[index] !== undefined && { instance: jobs.instances[index] }),
-  }
-  return { key, row, revision, segment }
+/** Whether the run has ended or stopped. */
+export function isFinished(state: StoredState): state is Extract<StoredState, { readonly kind: FinishedState }> {
+  return hasEnded(state) || state.kind === 'stopped'
 }
 
 export function hasEnded(state: StoredState): state is EndedState {
@@ -314,7 +252,7 @@ export function hasRecords({ pages, tail }: Pick<RunRow, 'pages' | 'tail'>): boo
   return pages > 0 || tail.some(({ kind }) => kind !== 'retried')
 }
 
-/** Changes with every record, so a field that stores it goes stale even when an earlier release appends the record. */
+/** Changes with every record, so a field that stores it goes stale by itself. */
 export function journalEndOf({ continuation, pages, tail }: RunRow): string {
   return `${continuation?.generation ?? 0}.${pages}.${tail.filter(({ kind }) => kind !== 'retried').length}`
 }
@@ -341,20 +279,8 @@ export function journalIdOf({ row }: Pick<StoredRun, 'row'>): string {
   return `${runIdOf(row)} ${generationOf(row)}`
 }
 
-/**
- * A run that has begun under its `instance` is stored as if it had continued. This distinguishes it from a run begun by
- * a release before 0.2.1, whose steps have different keys.
- */
-function isStoredAsContinued(row: RunRow): boolean {
-  return row.continuation === undefined && generationOf(row) > 0 && (!isUntouched(row) || row.hasOutput === true)
-}
-
 export function replacedKeyOf(key: string, runId: string): string {
   return `${replacedPrefix}${runId}/${key}`
-}
-
-export function runKeyOf(key: string): string {
-  return runPrefix + key
 }
 
 /** The staged writes of one run take effect in order. */
@@ -362,33 +288,12 @@ export function runLaneOf(key: string): string {
   return `run ${JSON.stringify(key)}`
 }
 
-export function journalPrefixOf(key: string): string {
-  return scoped('durable/journal/', key)
-}
-
-export function pageKeyOf(key: string, page: number): string {
-  return journalPrefixOf(key) + String(page).padStart(8, '0')
-}
-
-/** The row that keeps a journal's large values alive. After `continueAs`, each generation has an empty page for this. */
-export function holderKeyOf(key: string, generation = 0): string {
-  return generation === 0 ? runKeyOf(key) : `${journalPrefixOf(key)}generation-${generation}`
-}
-
-export function inboxPrefixOf(key: string): string {
-  return scoped('durable/inbox/', key)
-}
-
 export function outcomeIdOf(child: string): string {
   return `child/${child}`
 }
 
 export function notificationPrefixOf(owner: Address): string {
-  return `durable/bell/${owner}/`
-}
-
-export function livePrefixOf(owner: Address): string {
-  return `${livePrefix}${owner}/`
+  return `${notificationPrefix}${owner}/`
 }
 
 /** The part of `prefix` that belongs to one run or module. */
@@ -396,229 +301,90 @@ export function scoped(prefix: string, name: string): string {
   return `${prefix}${JSON.stringify(name)}/`
 }
 
-export function indexKeyOf(key: string, { state, module, retentionMs, job }: RunRow): string | undefined {
-  if (state.kind === 'running') return livePrefixOf(state.owner) + key
-  if (job !== undefined && (state.kind === 'ready' || state.kind === 'waiting')) return undefined
-  if (state.kind === 'ready') return timedKey(scoped(readyPrefix, module), state.sinceMs, key)
-  if (state.kind === 'waiting') return timedKey(scoped(timerPrefix, module), state.wakeAtMs, key)
-  return timedKey(endedPrefix, state.kind === 'stopped' ? Number.POSITIVE_INFINITY : state.atMs + retentionMs, key)
-}
-
-/** The index key under which workers find the run, if it is ready. */
-export function readyKeyOf({ key, row }: StoredRun): string | undefined {
-  return row.state.kind === 'ready' ? (indexKeyOf(key, row) ?? jobKeyOf(key, row)) : undefined
-}
-
-/** Whether a job that has begun counts for the limits of its queue although it may not be running. */
-export function needsSlot({ state, job }: RunRow, keepsSlot: boolean): boolean {
-  if (keepsSlot) return !hasEnded(state) && state.kind !== 'stopped'
-  return job !== undefined && state.kind === 'ready' && state.isInterrupted === true
-}
-
-export function slotKeyOf(key: string, row: RunRow): string | undefined {
-  const job = row.job ?? row.formerJob
-  if (job === undefined || !needsSlot(row, row.keepsSlot === true)) return undefined
-  return keptKeyOf(job.queue, JSON.stringify(job.group), key)
-}
-
-export function indexValueOf({ state: { kind }, module, functionName }: RunRow): Uint8Array {
-  if (kind === 'running') return toUtf8(module)
-  return kind === 'ready' || kind === 'waiting' ? toUtf8(functionName) : empty
-}
-
-/** A run with steps needs this row only if it is stopped or queued. Otherwise it is ready, or wakes by its deadline. */
-export function deadlineKeyOf(key: string, row: RunRow): string | undefined {
-  const { deadlineAtMs, state, job } = row
-  if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
-  const isNeeded = state.kind === 'stopped' || job !== undefined || isUntouched(row)
-  return isNeeded ? timedKey(deadlinePrefix, deadlineAtMs, key) : undefined
-}
-
-export function incompatibleKeyOf(key: string, { state }: Pick<RunRow, 'state'>): string | undefined {
-  return 'isMisfit' in state ? incompatiblePrefix + key : undefined
-}
-
-export function statePrefixOf(state: RunState, functionName?: string): string {
-  const prefix = `${statePrefix}${state}/`
-  return functionName === undefined ? prefix : scoped(prefix, functionName.slice(0, indexedNameLengthMax))
-}
-
-/** A run has this row only if no other index tells its state, so that a start and a step write nothing for it. */
-export function stateKeyOf(key: string, { state, functionName, job }: RunRow): string | undefined {
-  if (state.kind === 'ready' || state.kind === 'running') return undefined
-  if (state.kind === 'waiting' && (state.wakeAtMs ?? job) !== undefined) return undefined
-  return statePrefixOf(state.kind, functionName) + key
-}
-
-export function runOfStateKey(stateKey: string): string {
-  const start = stateKey.indexOf('"')
-  return stateKey.slice(start + quotedAt(stateKey, start).length + 1)
-}
-
 /** A run that has failed or was cancelled keeps its pin, for a retry. */
 export function pinOf({ pin, state }: Pick<RunRow, 'pin' | 'state'>): Pin | undefined {
   return state.kind === 'done' ? undefined : pin
 }
 
-export function pinPrefixOf(module: string, version: string): string {
-  return scoped(scoped('durable/pin/', module), version)
+/** The fields that every run has are stored by position. Others keep their names. */
+export type PackedDetails = readonly [
+  retentionMs: number,
+  state: StoredState,
+  versions: RunRow['versions'],
+  pages: number,
+  tail: RunRow['tail'],
+  received: number,
+  losses: number,
+  others: Partial<RunRow>,
+]
+
+/** The arguments of the start, and those of the latest `step.continueAs`. */
+export type PackedInput = readonly [first: StoredValue, continued?: StoredValue]
+
+/** @throws CardumenError `state-damaged`, `state-newer`. */
+export function runOf(entry: RunEntry): StoredRun {
+  const { key, version, facts, claim } = entry
+  const row = writtenRowOf(entry)
+  if (claim !== undefined) return { key, version, row: asClaimed(row, facts, claim) }
+  if (facts.state !== 'ready' || row.state.kind !== 'waiting') return { key, version, row }
+  return { key, version, row: { ...row, state: { kind: 'ready', sinceMs: facts.dueMs ?? 0, isTimed: true } } }
 }
 
-export function pinKeyOf(key: string, row: RunRow): string | undefined {
-  const pin = pinOf(row)
-  return pin && pinPrefixOf(row.module, pin.version) + key
-}
-
-export function indexKeysOf(key: string, row: RunRow): string[] {
-  const keys = [
-    indexKeyOf(key, row),
-    jobKeyOf(key, row),
-    deadlineKeyOf(key, row),
-    incompatibleKeyOf(key, row),
-    stateKeyOf(key, row),
-    pinKeyOf(key, row),
-  ]
-  return [...keys.filter((each) => each !== undefined), ...tagKeysOf(key, row)]
-}
-
-export function tagPrefixOf(tag: string): string {
-  return scoped('durable/tag/', tag)
-}
-
-export function tagKeysOf(key: string, row: RunSpec | undefined): string[] {
-  return row?.tags?.map((tag) => tagPrefixOf(tag) + key) ?? []
-}
-
-type PackedRun = ReturnType<typeof packedOf>
-
-const packedFields: ReadonlySet<string> = new Set<keyof RunRow>([
-  'module',
-  'functionName',
-  'input',
-  'startedAtMs',
-  'retentionMs',
-  'state',
-  'versions',
-  'pages',
-  'tail',
-  'received',
-  'losses',
-  'job',
-])
-
-/** The fields that every run or job has are stored by position, which halves its row. Others keep their names. */
-function packedOf(row: RunRow, others: object) {
-  const { job } = row
-  return [
-    row.module,
-    row.functionName,
-    row.input,
-    row.startedAtMs,
-    row.retentionMs,
-    row.state,
-    row.versions,
-    row.pages,
-    row.tail,
-    row.received,
-    row.losses,
-    job && ([job.queue, job.group, job.priority, job.order] as const),
-    others,
-  ] as const
-}
-
-export function encodeRun(row: RunRow): Uint8Array {
-  // A rest pattern would cost as much as the encoding.
-  const others: Record<string, unknown> = {}
-  for (const field in row) if (!packedFields.has(field)) others[field] = row[field as keyof RunRow]
-  if (row.jobs !== undefined) others['jobs'] = storedJobsOf(row.jobs)
-  if (isStoredAsContinued(row)) {
-    const receipts = { revision: 0, atMs: row.startedAtMs }
-    others['continuation'] = { generation: row.instance, functionName: row.functionName, input: absentInput, receipts }
+/** The row as it was last written, before a claim or its due time. @throws CardumenError `state-damaged`, `state-newer`. */
+export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
+  const name = rowNameOf(key)
+  const packed = decodeRow({ key: name, value: details })
+  const inputs = decodeRow({ key: name, value: input })
+  if (!isPackedDetails(packed) || !Array.isArray(inputs)) throw malformed(name)
+  const [first, continued = first] = inputs as unknown as PackedInput
+  const [retentionMs, state, versions, pages, tail, received, losses, others] = packed
+  const { module, functionName, startedAtMs, queue, group, priority, order, tags } = facts
+  const job = queue === '' ? undefined : { queue, group, priority, order }
+  const row: { -readonly [Field in keyof RunRow]: RunRow[Field] } = {
+    module,
+    functionName,
+    input: first,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions,
+    pages,
+    tail,
+    received,
+    losses,
+    job: facts.isExempt ? undefined : job,
+    ...others,
   }
-  // An earlier release must not see this deadline: it would end the child without telling its parent.
-  if (row.parent?.awaits === true && row.deadlineAtMs !== undefined) {
-    others['callDeadlineAtMs'] = row.deadlineAtMs
-    delete others['deadlineAtMs']
-  }
-  const packed = packedOf(row, others)
-  return row.jobs === undefined ? encodeRow(packed) : encode([segmentFormat, packed])
+  if (facts.isExempt) row.formerJob = job
+  if (facts.keepsSlot) row.keepsSlot = true
+  if (tags !== undefined && tags.length > 0) row.tags = tags
+  if (row.continuation !== undefined) row.continuation = { ...row.continuation, input: continued }
+  return row
 }
 
-/** The content of a row of format 2. The first two bytes identify that format, so other rows are not decoded. */
-function segmentContentOf({ value }: Row): unknown {
-  return value[0] === 0x92 && value[1] === segmentFormat ? attempt(() => (decode(value) as unknown[])[1]) : undefined
-}
-
-/** The key of the segment, if the row is a pointer. */
-export function pointerOf(row: Row): string | undefined {
-  const content = row.key.endsWith('/') ? undefined : segmentContentOf(row)
-  return typeof content === 'string' && isSegmentKey(content) ? content : undefined
-}
-
-/** Decodes a row that is not a pointer. `runBehind` also follows pointers. */
-export function runOf(entry: Pick<RunEntry, 'key' | 'value' | 'revision' | 'segment'>): StoredRun {
-  const key = entry.key.slice(runPrefix.length)
-  const mustHaveJobs = isSegmentKey(key)
-  const packed = (mustHaveJobs ? segmentContentOf(entry) : undefined) ?? decodeRow(entry)
-  if (!isPackedRun(packed)) throw malformed(entry.key)
-  const placement = packed[11]
-  let row: RunRow = {
-    module: packed[0],
-    functionName: packed[1],
-    input: packed[2],
-    startedAtMs: packed[3],
-    retentionMs: packed[4],
-    state: packed[5],
-    versions: packed[6],
-    pages: packed[7],
-    tail: packed[8],
-    received: packed[9],
-    losses: packed[10],
-    job: placement && { queue: placement[0], group: placement[1], priority: placement[2], order: placement[3] },
-    ...packed[12],
-  }
-  if (row.parent !== undefined && 'callDeadlineAtMs' in row) {
-    const { callDeadlineAtMs, ...rest } = row
-    row = { ...rest, deadlineAtMs: callDeadlineAtMs as number }
-  }
-  // This release would have stored such a row with a continuation, so an earlier release began the run.
-  if (isStoredAsContinued(row)) row = { ...row, hasShortKeys: true }
-  else if (row.instance !== undefined && row.continuation?.generation === row.instance)
-    row = { ...row, continuation: undefined }
-  const { revision, segment } = entry
-  if (mustHaveJobs) {
-    const jobs = segmentJobsOf(key, row.jobs)
-    if (jobs === undefined) throw malformed(entry.key)
-    return { key, row: { ...row, jobs }, revision }
-  }
-  return segment === undefined ? { key, row, revision } : { key, row, revision, segment }
+/** A claim's label is the version of the worker's code. Its mark says that the function is known to have steps. */
+export function asClaimed(row: RunRow, facts: RunFacts, { label, isMarked }: NonNullable<RunEntry['claim']>): RunRow {
+  const state = { kind: 'running', owner: facts.owner as Address, sinceMs: facts.dueMs ?? row.startedAtMs } as const
+  // A job may work outside of steps and leave no record, so the claim records the version that begins it.
+  const isFirst = row.job !== undefined && label !== '' && row.pin === undefined
+  const versions = isFirst && (row.versions.length === 0 || isUntouched(row)) ? [label] : row.versions
+  if (isMarked && row.continuation === undefined) return { ...row, state, versions, hasSteps: true }
+  return { ...row, state, versions }
 }
 
 /** Checks the fields that readers use without checking them again. */
-function isPackedRun(content: unknown): content is PackedRun {
-  if (!Array.isArray(content) || typeof content[0] !== 'string' || typeof content[7] !== 'number') return false
-  const kind = (content[5] as Partial<StoredState> | undefined)?.kind
-  return kind !== undefined && runStates.includes(kind) && Array.isArray(content[6]) && isJournalPart(content[8])
+function isPackedDetails(content: unknown): content is PackedDetails {
+  if (!Array.isArray(content) || typeof content[0] !== 'number' || typeof content[3] !== 'number') return false
+  const kind = (content[1] as Partial<StoredState> | undefined)?.kind
+  return kind !== undefined && runStates.includes(kind) && Array.isArray(content[2]) && isJournalPart(content[4])
 }
 
-function isJournalPart(content: unknown): content is StoredEntry[] {
+export function isJournalPart(content: unknown): content is StoredEntry[] {
   return Array.isArray(content) && content.every(hasKind)
 }
 
-function hasKind(content: unknown): boolean {
+export function hasKind(content: unknown): boolean {
   return typeof (content as { readonly kind?: unknown } | undefined)?.kind === 'string'
-}
-
-export function journalPageOf(entry: Pick<Entry, 'key' | 'value'>): readonly StoredEntry[] {
-  const content = decodeRow(entry)
-  if (isJournalPart(content)) return content
-  throw malformed(entry.key)
-}
-
-export function inboxItemOf(entry: Pick<Entry, 'key' | 'value'>): InboxItem {
-  const content = decodeRow(entry)
-  if (hasKind(content)) return content as InboxItem
-  throw malformed(entry.key)
 }
 
 /** Whether the error is about one row, which is damaged or in a later format. */
@@ -639,48 +405,39 @@ export function flawOf(read: () => unknown): CardumenError | undefined {
   }
 }
 
-/** Reads a run, or a job in a segment. */
+/** @throws CardumenError `state-damaged`, `state-newer`. */
 export async function readRun(engine: Engine, key: string): Promise<StoredRun | undefined> {
-  // Read the segment first: if it is gone, its jobs already have their own rows.
-  const segment = segmentOfDrawnKey(key)
-  const job = segment === undefined ? undefined : await readJob(engine, segment, key)
-  if (job !== undefined) return job
-  const entry = await engine.get(runKeyOf(key))
-  return entry && (pointerOf(entry) === undefined ? runOf(entry) : await runBehind(engine, entry))
+  const [entry] = await engine.runs.read([key])
+  return entry && runOf(entry)
 }
 
-async function readJob(engine: Engine, segmentKey: string, key: string): Promise<StoredRun | undefined> {
-  const entry = await engine.get(runKeyOf(segmentKey))
-  const segment = entry && (runOf(entry) as JobSegment)
-  const index = segment === undefined ? -1 : keysOfJobs(segment).indexOf(key)
-  return index < 0 ? undefined : jobAt(segment as JobSegment, key, index)
-}
-
-/** The run of a row that may be a pointer. */
-export async function runBehind(engine: Engine, entry: Entry): Promise<StoredRun | undefined> {
-  const segment = pointerOf(entry)
-  if (segment === undefined) return runOf(entry)
-  const job = await readJob(engine, segment, entry.key.slice(runPrefix.length))
-  if (job !== undefined) return job
-  const later = await engine.get(entry.key)
-  if (later?.revision !== entry.revision) return later && (await runBehind(engine, later))
-  // An operator has removed the segment, because it was damaged.
-  await engine.transact({ conditions: [asRead(entry.key, entry)], then: [{ kind: 'delete', key: entry.key }] })
-  return undefined
-}
-
-/** The rows of those runs that exist. */
-export function readRunEntries(engine: Engine, keys: readonly string[]): Promise<readonly Entry[]> {
-  return entriesAt(engine, keys.map(runKeyOf))
-}
-
-/** Leaves out the runs that do not exist, cannot be read, or are in a segment. */
+/** Leaves out the runs that do not exist or cannot be read. */
 export async function readableRunsAt(engine: Engine, keys: readonly string[]): Promise<StoredRun[]> {
-  return (await readRunEntries(engine, keys)).flatMap((entry) => readableRunOf(entry) ?? [])
+  return readableRunsOf(await engine.runs.read(keys))
+}
+
+export function readableRunsOf(entries: readonly RunEntry[]): StoredRun[] {
+  return entries.flatMap((entry) => readableRunOf(entry) ?? [])
+}
+
+/** Yields all pages of a query, from `first` on. No page is empty. */
+export async function* foundPages(
+  store: Pick<RunStore, 'find'>,
+  selector: RunSelector,
+  first: RunPage = { by: 'key', runsMax: 128 },
+): AsyncGenerator<readonly RunEntry[]> {
+  for (let page = first; ; ) {
+    const entries = await store.find(selector, page)
+    const last = entries.at(-1)
+    if (last === undefined) return
+    yield entries
+    if (entries.length < page.runsMax) return
+    page = { ...page, after: { key: last.key, ms: page.by === 'key' ? undefined : last.facts[page.by] } }
+  }
 }
 
 /** Undefined for a row that is damaged or in a later format, which must not hold up the work on other runs. */
-export function readableRunOf(entry: Parameters<typeof runOf>[0]): StoredRun | undefined {
+export function readableRunOf(entry: RunEntry): StoredRun | undefined {
   try {
     return runOf(entry)
   } catch (error) {
@@ -688,47 +445,8 @@ export function readableRunOf(entry: Parameters<typeof runOf>[0]): StoredRun | u
   }
 }
 
-/** The journal as it was when `row` was written, from a page on. */
-export async function readJournal(
-  engine: Engine,
-  key: string,
-  row: RunRow,
-  fromPage = 0,
-): Promise<readonly StoredEntry[]> {
-  if (row.pages === fromPage) return row.tail
-  const parts: (readonly StoredEntry[])[] = []
-  for await (const part of journalParts(engine, key, row, fromPage)) parts.push(part)
-  return parts.flat()
-}
-
-/** The pages from the number `from`, and then the tail. @throws CardumenError `state-damaged`, `state-newer`. */
-export async function* journalParts(
-  engine: Engine,
-  key: string,
-  row: RunRow,
-  from = 0,
-): AsyncGenerator<readonly StoredEntry[]> {
-  const prefix = journalPrefixOf(key)
-  for (let page = from; page < row.pages; ) {
-    const after = page === 0 ? prefix : pageKeyOf(key, page - 1)
-    const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(pagesPerRead, row.pages - page) })
-    if (entries.length === 0) throw missingRow(pageKeyOf(key, page))
-    for (const entry of entries) {
-      const wanted = pageKeyOf(key, page++)
-      // A replay would repeat the steps of a page that is missing.
-      if (entry.key !== wanted) throw missingRow(wanted)
-      yield journalPageOf(entry)
-    }
-  }
-  yield row.tail
-}
-
 export function missingRow(key: string): CardumenError {
   return new CardumenError('state-damaged', `The row ${key} is missing; restore the state from a backup.`)
-}
-
-export async function readInbox(engine: Engine, key: string): Promise<readonly InboxItem[]> {
-  return (await entriesBelow(engine, inboxPrefixOf(key))).map(inboxItemOf)
 }
 
 export async function existingRun(engine: Engine, key: string): Promise<StoredRun> {

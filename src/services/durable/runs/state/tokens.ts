@@ -1,27 +1,28 @@
 /**
  * The tokens of a run (`../replay/token-text.ts`). An answer is a message, stored together with the mark that uses the token up.
  *
- *     durable/journal/"KEY"/token-ID    written with the record of the step that has created the token
- *
- * The row is among the pages of the journal and has their form, so every release removes it with its run.
+ *     journal/token-ID    a part of the run, written with the record of the step that has created the token
  */
-import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
-import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { type Token, tokenRefusal } from '../../replay/token-text.ts'
-import type { RunChange } from './changes.ts'
+import { changeOfRun, partUnchanged, type RunChange, together } from './changes.ts'
 import { type MessageParts, storeMessage } from './messages.ts'
-import { journalPrefixOf, runIdOf, type StoredRun } from './rows.ts'
+import { partsBelow, readPart, rowOfPart } from './parts.ts'
+import { runIdOf, type StoredRun } from './rows.ts'
 
 interface TokenRow {
   readonly kind: 'open' | 'used'
   readonly runId: string
 }
 
-export function tokenWriteOf(key: string, id: string, row: TokenRow): Operation {
-  return { kind: 'put', key: tokenKeyOf(key, id), value: encodeRow([row]) }
+const tokenPrefix = 'journal/token-'
+
+export function tokenWriteOf(id: string, row: TokenRow): PartWrite {
+  return { name: tokenPrefix + id, value: encodeRow([row]) }
 }
 
 /**
@@ -37,15 +38,16 @@ export async function completeToken(
 ): Promise<void> {
   const { engine, clock } = parts.member
   const use = async ({ row }: StoredRun): Promise<RunChange | Error> => {
-    const entry = await engine.get(tokenKeyOf(runKey, id))
+    const part = await readPart(engine, runKey, tokenPrefix + id)
     const runId = runIdOf(row)
-    if (entry === undefined || tokenRowOf(entry).runId !== runId) return tokenRefusal('callback-unknown')
-    if (tokenRowOf(entry).kind === 'used') return tokenRefusal('callback-used')
+    if (part === undefined || tokenRowOf(runKey, part).runId !== runId) return tokenRefusal('callback-unknown')
+    if (tokenRowOf(runKey, part).kind === 'used') return tokenRefusal('callback-used')
     if (expiresAtMs <= clock.wallMs()) return tokenRefusal('callback-expired')
-    return { conditions: [asRead(entry.key, entry)], then: [tokenWriteOf(runKey, id, { kind: 'used', runId })] }
+    const used = changeOfRun({ key: runKey, parts: [tokenWriteOf(id, { kind: 'used', runId })] })
+    return together(partUnchanged(runKey, part.name, part), used)
   }
   // Check the token first: a caller without the secret must learn nothing, not even that the run's row is damaged.
-  if ((await engine.get(tokenKeyOf(runKey, id))) === undefined) throw tokenRefusal('callback-unknown')
+  if ((await readPart(engine, runKey, tokenPrefix + id)) === undefined) throw tokenRefusal('callback-unknown')
   await storeMessage(parts, runKey, { ...answer, name: messageName }, progress, { heldUntilMs, admit: use }).catch(
     (error: unknown) => {
       throw isCardumenError(error, 'run-unknown') ? tokenRefusal('callback-unknown') : error
@@ -53,16 +55,12 @@ export async function completeToken(
   )
 }
 
-/** The keys of the used tokens' rows, which `continueAs` deletes with the journal. */
-export async function usedTokenKeys(engine: Engine, key: string): Promise<string[]> {
-  const entries = await entriesBelow(engine, tokenKeyOf(key, ''))
-  return entries.filter((entry) => tokenRowOf(entry).kind === 'used').map((entry) => entry.key)
+/** The parts of the used tokens, which `continueAs` deletes with the journal. */
+export async function usedTokenParts(engine: Engine, key: string): Promise<string[]> {
+  const parts = await partsBelow(engine, key, tokenPrefix)
+  return parts.filter((part) => tokenRowOf(key, part).kind === 'used').map(({ name }) => name)
 }
 
-function tokenKeyOf(key: string, id: string): string {
-  return `${journalPrefixOf(key)}token-${id}`
-}
-
-function tokenRowOf(entry: Entry): Partial<TokenRow> {
-  return (decodeRow(entry) as TokenRow[])[0] ?? {}
+function tokenRowOf(key: string, part: RunPart): Partial<TokenRow> {
+  return (decodeRow(rowOfPart(key, part)) as TokenRow[])[0] ?? {}
 }

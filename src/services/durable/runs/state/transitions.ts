@@ -1,6 +1,6 @@
 /**
  * The states of a run, and the transitions between them. Only this file builds a state, and each state is built for one
- * named transition. `writesOf` checks at every write that this transition may leave the state that it replaces.
+ * named transition. `writeOf` checks at every write that this transition may leave the state that it replaces.
  *
  * The diagram in the README is generated from the table (`transitions.test.ts`).
  */
@@ -65,7 +65,7 @@ export const enter = {
 /** A wrong transition fails a simulation. In production it only warns, since a refused write would strand the run. */
 export function checkTransition(before: StoredState | undefined, after: StoredState): void {
   const by = builtFor.get(after)
-  // A state read from the engine has no transition. It is copied when a segment is unpacked or a run changes module.
+  // A state read from the engine has no transition. It is copied when a run is converted.
   if (by === undefined && (before === undefined || before.kind === after.kind)) return
   // A start may overwrite a run with the same key, unless that run has an owner.
   const from = before === undefined || (by === 'start' && before.kind !== 'running') ? 'new' : before.kind

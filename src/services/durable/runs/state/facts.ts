@@ -1,0 +1,111 @@
+/** Turns a run's row into what the run store keeps: the facts by which it chooses and finds the run, and the rest as bytes. */
+import { priorityOf } from '../../../../platform/job-options.ts'
+import type { RunFacts, RunPut } from '../../../../platform/run-store.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { isSuspect } from './decisions.ts'
+import { failureTextOf, shortLine } from './failure-text.ts'
+import { hasEnded, isFinished, isUntouched, type PackedDetails, type PackedInput, pinOf, type RunRow } from './rows.ts'
+
+/** The fields that are stored as facts, as the input, or by position. */
+const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
+  'module',
+  'functionName',
+  'startedAtMs',
+  'job',
+  'formerJob',
+  'keepsSlot',
+  'tags',
+  'input',
+  'retentionMs',
+  'state',
+  'versions',
+  'pages',
+  'tail',
+  'received',
+  'losses',
+])
+
+/** @param before - the row that is stored now. Its arguments are not written again. */
+export function putOf(row: RunRow, before?: RunRow): RunPut {
+  const { input, continuation } = row
+  const isInputStored = before?.input === input && before.continuation?.input === continuation?.input
+  const inputs: PackedInput = continuation === undefined ? [input] : [input, continuation.input]
+  return { facts: factsOf(row), details: detailsOf(row), input: isInputStored ? undefined : encodeRow(inputs) }
+}
+
+function detailsOf(row: RunRow): Uint8Array {
+  // A rest pattern would cost as much as the encoding.
+  const others: Record<string, unknown> = {}
+  for (const field in row) {
+    const value = row[field as keyof RunRow]
+    if (value !== undefined && !unnamedFields.has(field)) others[field] = value
+  }
+  if (row.continuation !== undefined) others['continuation'] = { ...row.continuation, input: undefined }
+  const { retentionMs, state, versions, pages, tail, received, losses } = row
+  return encodeRow([retentionMs, state, versions, pages, tail, received, losses, others] satisfies PackedDetails)
+}
+
+function factsOf(row: RunRow): RunFacts {
+  const { state, startedAtMs, failures } = row
+  const job = row.job ?? row.formerJob
+  const route = row.referredTo ?? row.pin?.version ?? ''
+  return {
+    state: state.kind === 'ready' && state.isTimed === true ? 'waiting' : state.kind,
+    module: row.module,
+    functionName: row.functionName,
+    route: isSuspect(row) ? suspectRouteOf(route) : route,
+    queue: job?.queue ?? '',
+    group: job?.group ?? '',
+    priority: job === undefined ? 0 : priorityOf(job.priority),
+    order: job?.order ?? 0,
+    startedAtMs,
+    atMs: hasEnded(state) ? state.atMs : startedAtMs,
+    dueMs: dueMsOf(row),
+    owner: state.kind === 'running' ? state.owner : undefined,
+    isInterrupted: state.kind === 'ready' && row.job !== undefined ? state.isInterrupted : undefined,
+    keepsSlot: row.keepsSlot === true && !isFinished(state) ? true : undefined,
+    isExempt: job === row.job ? undefined : true,
+    deadlineMs: unownedDeadlineOf(row),
+    expiresMs: hasEnded(state) ? ifFinite(state.atMs + row.retentionMs) : undefined,
+    pin: pinOf(row)?.version,
+    tags: row.tags,
+    flag: flagOf(row),
+    attempt: failures === undefined || failures.count === 0 ? undefined : failures.count + 1,
+    failure: failureOf(row),
+  }
+}
+
+/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../owner/trial.ts`). */
+export function suspectRouteOf(route: string): string {
+  return `suspect ${route}`
+}
+
+/**
+ * The deadline, if the run may wait beyond it without an owner (`deadlines.ts`). A run with steps does so only if it is
+ * stopped or queued. Otherwise it is ready, or wakes by its deadline.
+ */
+export function unownedDeadlineOf(row: RunRow): number | undefined {
+  const { deadlineAtMs, state, job } = row
+  if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
+  return state.kind === 'stopped' || job !== undefined || isUntouched(row) ? ifFinite(deadlineAtMs) : undefined
+}
+
+function dueMsOf({ state, startedAtMs }: RunRow): number | undefined {
+  if (state.kind === 'waiting') return ifFinite(state.wakeAtMs)
+  return isFinished(state) ? undefined : (state.sinceMs ?? startedAtMs)
+}
+
+function flagOf({ state, trigger }: RunRow): RunFacts['flag'] {
+  if ('isMisfit' in state) return 'incompatible'
+  return trigger !== undefined && hasEnded(state) ? 'triggered' : undefined
+}
+
+function failureOf({ state, failures }: RunRow): string | undefined {
+  if (state.kind === 'failed') return failureTextOf(state.value)
+  if (state.kind === 'stopped') return shortLine(state.message)
+  return hasEnded(state) ? undefined : failures?.latest?.at(-1)?.failure
+}
+
+function ifFinite(ms: number | undefined): number | undefined {
+  return Number.isFinite(ms) ? ms : undefined
+}
