@@ -5,6 +5,7 @@ import { etcdFormat } from '../../src/engines/etcd/layout.ts'
 import { EtcdSystem } from '../engines/fixtures/etcd-system.ts'
 import { type Etcd, slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
 import { engineConformance } from './engine.ts'
+import { runStoreConformance } from './run-store.ts'
 
 describe('on one node', slowWithEtcd, () => {
   let etcd: Etcd
@@ -12,10 +13,13 @@ describe('on one node', slowWithEtcd, () => {
   before(async () => (etcd = await startEtcd()))
   after(() => etcd.close())
 
-  engineConformance('etcd', async () => {
+  async function makeEngines(): Promise<EtcdSystem> {
     const system = new EtcdSystem(etcd)
     const record = { format: etcdFormat, systemId: randomBytes(16).toString('hex'), revisionOffset: 1_000_000 }
     if (++systems % 2 === 0) await system.rawPut(system.layout.system, JSON.stringify(record))
     return system
-  })
+  }
+
+  engineConformance('etcd', makeEngines)
+  runStoreConformance('etcd', makeEngines)
 })

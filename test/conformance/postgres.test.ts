@@ -3,9 +3,15 @@ import { after, before, describe } from 'node:test'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { needsPooler, TestPostgres } from '../support/postgres.ts'
-import { engineConformance } from './engine.ts'
+import { engineConformance, type MakeEngines } from './engine.ts'
+import { runStoreConformance } from './run-store.ts'
 import { borrowEngine } from '../../src/engines/postgres/borrowed-engine.ts'
 import { lendEngine } from '../../src/engines/postgres/engine-lender.ts'
+
+function conformance(name: string, makeEngines: MakeEngines): void {
+  engineConformance(name, makeEngines)
+  runStoreConformance(name, makeEngines)
+}
 
 describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
   let server: TestPostgres
@@ -27,7 +33,7 @@ describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
   after(() => Promise.all([server.close(), primary.close()]))
 
   for (const way of ['directly', 'through PgBouncer', 'with a standby'] as const)
-    engineConformance(`PostgreSQL ${way}`, () => {
+    conformance(`PostgreSQL ${way}`, () => {
       const address = server.newSystem(ports[way])
       const opened: PostgresEngine[] = []
       return Promise.resolve({
@@ -38,7 +44,7 @@ describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
       })
     })
 
-  engineConformance('PostgreSQL, borrowed by a thread', async () => {
+  conformance('PostgreSQL, borrowed by a thread', async () => {
     const address = server.newSystem()
     const stack = new AsyncDisposableStack()
     const lender = stack.use(await openPostgresEngine({ address }))

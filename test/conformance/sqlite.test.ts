@@ -5,6 +5,7 @@ import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { engineConformance, type Engines } from './engine.ts'
+import { runStoreConformance } from './run-store.ts'
 
 const fillerBytes = 1_048_576
 
@@ -33,3 +34,4 @@ async function makeEngines(): Promise<Engines> {
 }
 
 engineConformance('sqlite', makeEngines)
+runStoreConformance('sqlite', makeEngines)
