@@ -154,8 +154,8 @@ export class Ownership {
       for (let attempt = 0; ; attempt++) {
         this.#refuseIfEnded()
         try {
-          const { succeeded, revision: at, reads } = await this.#options.engine.transact(transaction)
-          return { succeeded, revision: at, reads, wasInDoubt }
+          const { succeeded, revision: at, version, reads } = await this.#options.engine.transact(transaction)
+          return { succeeded, revision: at, version, reads, wasInDoubt }
         } catch (error) {
           if (!this.#mayRetry(error)) throw error
           wasInDoubt ||= error.executed !== 'no'
@@ -303,6 +303,11 @@ export class Owned {
     }
   }
 
+  /** Whether the ownership has certainly ended. */
+  get isOver(): boolean {
+    return this.#isOver
+  }
+
   isOurs(): boolean {
     return !this.#isOver && this.#ownership.isHeld()
   }
@@ -338,12 +343,15 @@ export class Owned {
     this.#onLost?.()
   }
 
-  async #commit({ conditions = [], then, otherwise = [] }: Transaction, signal: Signal | undefined): Promise<Settled> {
+  async #commit(
+    { conditions = [], then, otherwise = [], runs }: Transaction,
+    signal: Signal | undefined,
+  ): Promise<Settled> {
     if (this.#isOver) throw replaced('no')
     const { key, fence } = this
     const write = then.findLast((operation) => operation.key === key && operation.kind !== 'get')
     let result = await this.#ownership.transact(
-      { conditions: [fence, ...conditions], then, otherwise: [{ kind: 'get', key }, ...otherwise] },
+      { conditions: [fence, ...conditions], then, otherwise: [{ kind: 'get', key }, ...otherwise], runs },
       signal,
     )
     if (!result.succeeded) {

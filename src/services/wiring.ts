@@ -318,13 +318,7 @@ export class Wiring {
       runs: this.runs,
       latest: () => system.internals.queues,
     })
-    this.#servers = [
-      new QueueServer(member, workers, this.durableServer.table),
-      scheduleServer,
-      this.durableServer,
-      this.#reports,
-      workers,
-    ]
+    this.#servers = [new QueueServer(this.durableServer), scheduleServer, this.durableServer, this.#reports, workers]
     this.directories = new DirectoryHost(member, (capability) => this.ensureServed(capability))
     const directoryOf = (capability: Capability): Directory => this.directories.directory(capability)
     this.faults = new Faults({ member, inherited: machine.faultsTo, root, directoryOf })

@@ -241,12 +241,13 @@ class MarkingWriter implements Writer {
     this.#epoch = epoch
   }
 
-  async transact({ conditions = [], then, otherwise = [] }: Transaction): Promise<TransactionResult> {
+  async transact({ conditions = [], then, otherwise = [], runs }: Transaction): Promise<TransactionResult> {
     const keys = this.#keys
     const result = await this.#engine.transact({
       conditions: [...conditions, sameEpoch(this.#epoch), ...keys.map((key): Condition => ({ kind: 'absent', key }))],
       then: [...then, ...keys.map((key): Operation => ({ kind: 'put', key, value: empty }))],
       otherwise: [...otherwise, ...[epochKey, ...keys].map((key): Operation => ({ kind: 'get', key }))],
+      runs,
     })
     this.hasMarked = result.succeeded
     if (result.succeeded) return result

@@ -36,8 +36,6 @@ export interface DueIndexOptions {
   /** True: entries that no member takes do not hold up those behind them. */
   readonly skipsRefused?: boolean
   readonly signal: Signal
-  /** How long this member leaves a due entry to another that follows the index too. Default 0. */
-  lagMs?(): number
   /** Resolves to the number of runs that members took. */
   offer(keys: readonly string[]): Promise<number>
   /** Called when no run of an offer was taken. Resolves to the number of rows that it has removed from the index. */
@@ -166,6 +164,6 @@ export class DueIndex {
   }
 
   #dueAtMs(indexKey: string): number {
-    return parseTimedKey(this.#options.prefix, indexKey).atMs + (this.#options.lagMs?.() ?? 0)
+    return parseTimedKey(this.#options.prefix, indexKey).atMs
   }
 }

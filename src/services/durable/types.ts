@@ -1,4 +1,5 @@
 /** Durable runs and queues as their callers see them. */
+import type { runStates } from '../../platform/run-store.ts'
 import type { IfGenerator } from '../../base/generator-call.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
@@ -323,7 +324,7 @@ export interface RunSearchPage {
 
 /** `ready`: due, but no member has taken it yet. `stopped`: its code no longer fits it, and it waits for a retry. */
 export type RunState = (typeof runStates)[number]
-export const runStates = ['ready', 'running', 'waiting', 'stopped', 'done', 'failed', 'cancelled'] as const
+export { runStates } from '../../platform/run-store.ts'
 
 /** A run as listings show it. Times are milliseconds since 1970. */
 export interface RunSummary {
@@ -451,7 +452,7 @@ export interface QueueDescription extends QueueOptions, QueueCounts {
   readonly groupLimits?: readonly (QueueGroupLimits & { readonly group: string })[]
   /** The done jobs that are still kept. Only with `countDone`. */
   readonly done?: number
-  /** A live worker that has taken jobs from it, if one is known. It has no special role: every worker claims its own jobs. */
+  /** A worker that is running one of its jobs, if there is one. It has no special role: every worker claims its own jobs. */
   readonly owner?: string
   /** Why it starts no jobs although it is not paused, as text for people. */
   readonly problem?: string

@@ -16,7 +16,7 @@ import { anyOutage } from '../../../base/temporary-errors.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { Begun, Waits } from '../../../kernel/waits.ts'
 import type { Cancel } from '../../../platform/clock.ts'
-import type { PlannedStart, RunChange } from '../runs/client.ts'
+import { operationCountOf, type PlannedStart, type RunChange } from '../runs/client.ts'
 import { definitionOf, type Effect, guardIsFalse, Invocation, type Snapshot, withoutAlarm } from './invocation.ts'
 import { mustReopen, ObjectRecord, type RecordedCall, type RecordParts, type WrittenRow } from './object-record.ts'
 import { nextAlarmOf } from './rows.ts'
@@ -382,7 +382,7 @@ export class LiveObject {
         inOrder(async () => {
           const change = await this.#record.changeTo(snapshot, plans)
           checkIsHeld()
-          if (change.then.length > 0) this.#inDoubt ??= Promise.withResolvers()
+          if (operationCountOf(change) > 0) this.#inDoubt ??= Promise.withResolvers()
           return change
         }),
       release: () => (released ??= release()),

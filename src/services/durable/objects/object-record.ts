@@ -3,20 +3,28 @@
  * next one. Each builds on the one before, so after any failure the record is over and the object must be opened again.
  */
 import { reportAs } from '../../../base/background-errors.ts'
-import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
+import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import { type Condition, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
+import type { RunWrite } from '../../../platform/run-store.ts'
 import type { Span } from '../../../platform/tracer.ts'
 import { decodeRow, encodeRow, type Row } from '../../../store/rows.ts'
 import { heldConditions, holdKey, inlineBytesMax, type StoredValue } from '../../contents/interface.ts'
-import { type Destination, type PlannedStart, type RunChange, together } from '../runs/client.ts'
+import {
+  type Destination,
+  operationCountOf,
+  type PlannedStart,
+  type RunChange,
+  together,
+  writtenBytesOf,
+} from '../runs/client.ts'
 import { answerNameOf, type CallNumber, LatestAnswers } from './call-numbers.ts'
 import type { HandlerParts, Snapshot } from './invocation.ts'
 import {
@@ -68,6 +76,7 @@ interface Writes {
 }
 
 interface Batch extends Writes {
+  readonly runs: RunWrite[]
   readonly done: PromiseWithResolvers<void>
   sizeBytes: number
 }
@@ -155,7 +164,7 @@ export class ObjectRecord {
     if (this.#failure !== undefined) throw this.#failure
     const { clock } = this.#parts.member
     if (this.#open === undefined) {
-      this.#open = { conditions: [], then: [], sizeBytes: 0, done: Promise.withResolvers() }
+      this.#open = { conditions: [], then: [], runs: [], sizeBytes: 0, done: Promise.withResolvers() }
       this.#open.done.promise.catch(() => undefined)
       if (this.#sent === undefined) clock.soon(() => void this.#flush())
     }
@@ -165,6 +174,7 @@ export class ObjectRecord {
     if (rows === undefined) return
     this.#open.conditions.push(...rows.conditions)
     this.#open.then.push(...rows.then)
+    this.#open.runs.push(...(rows.runs ?? []))
     this.#open.sizeBytes += sizeOf(rows)
   }
 
@@ -236,7 +246,7 @@ export class ObjectRecord {
       conditions.push(...heldConditions(result, key))
       then.push({ kind: 'put', key, value: encodeRow(answer) })
     }
-    const rows = { conditions, then, hasAnswer: answerName !== undefined }
+    const rows = { conditions, then, runs: started?.runs, hasAnswer: answerName !== undefined }
     if (sizeOf(rows) > bytesPerCommitMax)
       throw new CardumenError(
         'transaction-too-large',
@@ -256,8 +266,8 @@ export class ObjectRecord {
     const change = await build()
     if (distinct.every(({ isKeyDrawn }) => isKeyDrawn)) return change
     // The engine does not know yet that an earlier call has taken the key of a run.
-    const keys = new Set(change.then.map(({ key }) => key))
-    if (!uncommitted.some((batch) => batch?.then.some(({ key }) => keys.has(key)))) return change
+    const keys = new Set(change.runs?.map(({ key }) => key))
+    if (!uncommitted.some((batch) => batch?.runs.some(({ key }) => keys.has(key)))) return change
     await this.pending
     return build()
   }
@@ -297,11 +307,16 @@ export class ObjectRecord {
     this.#onFailed(error)
   }
 
-  async #commit({ conditions, then }: Writes): Promise<void> {
+  async #commit({ conditions, then, runs }: Writes & RunChange): Promise<void> {
     const after = this.latest
     const { row, value, obsolete } = await this.#addRow({ conditions, then }, after)
     conditions.push(asRead(this.#key, this.#stored))
-    const result = await this.#parts.owned.commit({ conditions, then, otherwise: [{ kind: 'get', key: this.#key }] })
+    const result = await this.#parts.owned.commit({
+      conditions,
+      then,
+      runs,
+      otherwise: [{ kind: 'get', key: this.#key }],
+    })
     const [found] = result.reads
     const wasCommittedBefore = result.wasInDoubt && found !== undefined && equalBytes(found.value, value)
     // The object was destroyed, or another member has taken the key of a run since it was checked.
@@ -434,10 +449,13 @@ function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
 }
 
 function hasRoom(batch: Batch, rows: RunChange): boolean {
-  const count = Math.max(batch.then.length + rows.then.length, batch.conditions.length + rows.conditions.length)
+  const count = Math.max(
+    operationCountOf(batch) + operationCountOf(rows),
+    batch.conditions.length + rows.conditions.length,
+  )
   return count <= rowsPerCommitMax && batch.sizeBytes + sizeOf(rows) <= bytesPerCommitMax
 }
 
-function sizeOf({ then }: RunChange): number {
-  return then.reduce((sum, write) => sum + write.key.length + (write.kind === 'put' ? write.value.length : 0), 0)
+function sizeOf(change: RunChange): number {
+  return [...change.then, ...(change.runs ?? [])].reduce((sum, { key }) => sum + key.length, writtenBytesOf(change))
 }

@@ -123,8 +123,15 @@ export class TransactionAttempt {
         'The function of a transaction returned before all its calls were answered, so nothing was committed. Await each call.',
       )
     const held = [...this.#held.values()].filter(({ resource }) => this.used.has(resource.id))
-    const changes = held.map(({ owner, token }) => this.#vital(owner.prepare(token, this.#options)))
-    return together(...(await Promise.all(changes)))
+    const changes = await Promise.all(held.map(({ owner, token }) => this.#vital(owner.prepare(token, this.#options))))
+    const keys = changes.flatMap(({ runs = [] }) => runs.map(({ key }) => key))
+    const twice = keys.find((key, index) => keys.indexOf(key) !== index)
+    if (twice !== undefined)
+      throw new CardumenError(
+        'run-exists',
+        `Two objects of the transaction start the run ${twice}; give each its own key.`,
+      )
+    return together(...changes)
   }
 
   /** Frees the objects. When it resolves, `failure` is set if one of them had been lost before. */

@@ -12,8 +12,8 @@
 import { reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
 import { CardumenError, invalidOption, withLastError } from '../../../base/cardumen-error.ts'
-import { checkOptionNames } from '../../../base/options.ts'
 import { decode } from '../../../base/codec/codec.ts'
+import { checkOptionNames } from '../../../base/options.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import { engineOutage, isTemporaryFor } from '../../../base/temporary-errors.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
@@ -28,7 +28,7 @@ import { retryInBackground } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { heldConditions, type StoredValue } from '../../contents/interface.ts'
-import { type RunChange, together } from '../runs/client.ts'
+import { operationCountOf, type RunChange, together } from '../runs/client.ts'
 import { keyRetentionMsDefault } from './object-record.ts'
 import { checkCallOptions } from './operations.ts'
 import { deletionsOf } from './rows.ts'
@@ -222,13 +222,6 @@ function checkFits(change: RunChange): void {
     const message = `The transaction needs ${amount} ${unit}, and the engine takes ${limit}; nothing was committed.`
     throw new CardumenError('transaction-too-large', message, { hint: 'Change fewer objects, or start fewer runs.' })
   }
-  check(Math.max(change.conditions.length, change.then.length), 'rows', operationsPerTransactionMax)
+  check(Math.max(change.conditions.length, operationCountOf(change)), 'rows', operationsPerTransactionMax)
   check(checkTransaction(change).sizeBytes, 'bytes', transactionBytesMax)
-  const keys = change.then.map(({ key }) => key)
-  const twice = keys.find((key, index) => keys.indexOf(key) !== index)
-  if (twice !== undefined)
-    throw new CardumenError(
-      'run-exists',
-      `Two objects of the transaction start the run ${twice}; give each its own key.`,
-    )
 }

@@ -1,83 +1,75 @@
 /** Declares, steers and describes queues. It works on the engine alone, so it needs no live worker. */
 import { isUnexpected } from '../../../base/background-errors.ts'
-import { equalBytes } from '../../../base/bytes.ts'
-import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import {
   checkCount,
   checkDuration,
   checkFlag,
+  checkNumber,
   checkOneOf,
   checkOptionNames,
   warnOfNumber,
   warnOfUnknownOptions,
   warnOnce,
 } from '../../../base/options.ts'
-import { fromUtf8 } from '../../../base/text.ts'
+import { linkedSignal } from '../../../base/signal.ts'
+import { originalOf } from '../../../base/view.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
+import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { inUseMark } from '../../../kernel/ports/server-rows.ts'
-import type { Engine, Listing } from '../../../platform/engine.ts'
+import type { Engine } from '../../../platform/engine.ts'
 import { checkGroup } from '../../../platform/job-options.ts'
-import { parseTimedKey } from '../../../store/due-index.ts'
+import {
+  endingsKeptMs,
+  type GroupLimits,
+  type QueueChange,
+  type QueueLimits,
+  type QueueSettings,
+  type Rate,
+} from '../../../platform/run-store.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
 import { decodeRow, encodeRow, pathOf } from '../../../store/rows.ts'
 import type { Values } from '../../contents/client.ts'
+import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
+import type { Resource } from '../../naming/resources/interface.ts'
 import {
   checkChangeOptions,
   flawOf,
-  holdQueue,
+  foundPages,
   isUnreadable,
+  readableRunOf,
   type RunCallOptions,
-  workersWithJobs,
   type Runs,
+  unlessUnreadable,
   untilClaimsSettled,
 } from '../runs/client.ts'
-import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
-import type { Resource } from '../../naming/resources/interface.ts'
-import { queuePrefixOf } from '../runs/state/queue-rows.ts'
 import type {
   EndedJob,
   FailedJob,
-  QueueGroupLimits,
   Queue,
   QueueCleanOptions,
   QueueCounts,
   QueueDescribeOptions,
   QueueDescription,
   QueueEmptyOptions,
+  QueueGroupLimits,
   QueueOptions,
   QueuePauseOptions,
   RetryFailedOptions,
 } from '../types.ts'
-import { type Ask, currentRevision, endingsAfter, finishedJobs } from './finished-jobs.ts'
-import { endOfPause, storePause } from './pauses.ts'
-import { Removal } from './removal.ts'
-import { groupLimitsPrefixOf, readGroupLimits, storeGroupLimits } from './group-limits.ts'
-import { forgetGroupStarts } from './group-rates.ts'
-import type { Rate } from './rate.ts'
-import {
-  ownerKeyOf,
-  pauseOf,
-  queuesFeature,
-  registryPrefix,
-  runsUnder,
-  settingKeyOf,
-  unfinishedStates,
-} from './rows.ts'
-import { askForTally, countRow, noJobs } from './tally.ts'
-import { originalOf } from '../../../base/view.ts'
-import { entriesBelow, entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
+import { type Ask, askedPages, Removal } from './removal.ts'
+import { registryPrefix, unfinishedStates } from './rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
 const observe = { rights: rights.read, operation: 'observe' }
 const anyMethod = 'A method of a queue'
 const lookUpMsDefault = 30_000
-const entriesPerPage = 2_000
 const changesAtOnce = 128
 const keysPerPage = 1_000
-const limitsAwaitedMs = 1_000
+/** The latest time that a `Date` can hold. */
+const timeMsMax = 8.64e15
 
 export type ListedQueue = Pick<Resource, 'id' | 'path'>
 
@@ -98,16 +90,16 @@ export interface EmptiedJob {
 }
 
 interface Declaration {
-  readonly limits: Uint8Array
+  readonly limits: QueueLimits
   readonly isStored: Promise<boolean>
 }
 
-/** Makes sure that the queue is listed, and that workers look for jobs. */
+/** Makes sure that the queue is listed. */
 export async function enterQueue(engine: Engine, { id, path }: ListedQueue): Promise<void> {
   const key = registryPrefix + id
   const entry = await engine.get(key)
   if (entry !== undefined && flawOf(() => decodeRow(entry))?.code !== 'state-damaged') return
-  await engine.transact({ then: [{ kind: 'put', key, value: encodeRow({ path }) }, inUseMark(queuesFeature)] })
+  await engine.put(key, encodeRow({ path }))
 }
 
 const finders = new WeakMap<object, Finder>()
@@ -126,7 +118,7 @@ export class Queues {
   /** Limits are stored in the background. Every use of the queue waits for that write, and retries it if it failed. */
   open(target: ResourceTarget, options: QueueOptions | undefined): Queue {
     checkTarget(target, 'queue')
-    let limits = options === undefined ? undefined : encodeRow(checkedLimits(options))
+    let limits = options === undefined ? undefined : checkedLimits(options)
     const isStored = limits && this.#declareInOrder(target, limits)
     const find: Finder = async (use, given) => {
       const queues = this.#parts.latest()
@@ -178,18 +170,13 @@ export class Queues {
   /** Jobs are runs that callers may be waiting for, so they are not removed with their queue. */
   async remove(id: string): Promise<void> {
     const { engine } = this.#parts.member
-    for (const state of unfinishedStates)
-      if ((await engine.list(queuePrefixOf(id, state), { entriesMax: 1 })).entries.length > 0)
-        throw new CardumenError('queue-not-empty', `The queue still has ${state} jobs.`, {
-          hint: 'Let them end, or cancel them with "cardumen work queues PATH --cancel".',
-        })
-    await forgetGroupStarts(this.#parts.member, id, 0)
-    const keys = (['limits', 'groups', 'paused', 'starts', 'count'] as const).map((name) => settingKeyOf(id, name))
-    for (const prefix of [queuePrefixOf(id, 'kept'), groupLimitsPrefixOf(id)])
-      for await (const { key } of entriesOf(engine, prefix)) await engine.delete(key)
-    await engine.transact({
-      then: [...keys, ownerKeyOf(id), registryPrefix + id].map((key) => ({ kind: 'delete', key })),
-    })
+    const [left] = await engine.runs.count({ queue: id, states: unfinishedStates }, ['state'], 1)
+    if (left !== undefined)
+      throw new CardumenError('queue-not-empty', `The queue still has ${left.state} jobs.`, {
+        hint: 'Let them end, or cancel them with "cardumen work queues PATH --cancel".',
+      })
+    await engine.runs.changeQueue(id, { kind: 'forget' })
+    await engine.delete(registryPrefix + id)
   }
 
   async #findDeclared(target: ResourceTarget, use: ResourceUse, options: RunCallOptions): Promise<Resource> {
@@ -214,9 +201,9 @@ export class Queues {
     return resource
   }
 
-  #declareInOrder(target: ResourceTarget, limits: Uint8Array): Promise<boolean> {
+  #declareInOrder(target: ResourceTarget, limits: QueueLimits): Promise<boolean> {
     const earlier = this.#declaring.get(target)
-    if (earlier !== undefined && equalBytes(earlier.limits, limits)) return earlier.isStored
+    if (earlier !== undefined && isSameLimits(earlier.limits, limits)) return earlier.isStored
     const isStored: Promise<boolean> = Promise.resolve(earlier?.isStored)
       .then(() => this.#declare(target, limits, {}))
       .then(
@@ -238,15 +225,13 @@ export class Queues {
     return isStored
   }
 
-  async #declare(target: ResourceTarget, value: Uint8Array, options: RunCallOptions): Promise<void> {
+  async #declare(target: ResourceTarget, limits: QueueLimits, options: RunCallOptions): Promise<void> {
     const { member } = this.#parts
     const resource = await this.#find(target, steer, options)
-    const key = settingKeyOf(resource.id, 'limits')
     await askAbout(member, resource, options, async () => {
-      const stored = await member.engine.get(key)
-      if (stored !== undefined && equalBytes(stored.value, value)) return
-      await member.engine.put(key, value)
-      await untilInForce(member, resource.id, { withinMs: limitsAwaitedMs })
+      const [stored] = (await member.engine.runs.queues([resource.id]).catch(unlessUnreadable)) ?? []
+      if (stored === undefined || !isSameLimits(stored.limits, limits))
+        await member.engine.runs.changeQueue(resource.id, { kind: 'limit', limits })
     })
   }
 }
@@ -272,19 +257,16 @@ class QueueClient implements Queue {
     const { member } = this.#parts()
     await ask(async (guard) => {
       if (untilMs <= member.clock.wallMs()) return
-      await storePause(member.engine, id, untilMs, guard)
+      await this.#change(id, { kind: 'pause', untilMs: Math.ceil(untilMs) }, guard)
       guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
-      await Promise.all([
-        untilClaimsSettled(member, id, guard.signal),
-        untilInForce(member, id, { signal: guard.signal }),
-      ])
+      await untilClaimsSettled(member, id, guard.signal)
     })
   }
 
   async resume(options: RunCallOptions = {}): Promise<void> {
     warnOfRequestOptions(anyMethod, options)
     const { id, ask } = await this.#open(steer, options)
-    await ask((guard) => guard.transact({ then: [{ kind: 'delete', key: settingKeyOf(id, 'paused') }] }))
+    await ask((guard) => this.#change(id, { kind: 'resume' }, guard))
   }
 
   async setGroupLimits(group: string, given: QueueGroupLimits, options: RunCallOptions = {}): Promise<void> {
@@ -292,57 +274,36 @@ class QueueClient implements Queue {
     const limits = checkedGroupLimits(given)
     checkOptionNames('setGroupLimits', options, ['signal', 'timeoutMs'])
     const { id, ask } = await this.#open(steer, options)
-    await ask((guard) => storeGroupLimits(this.#parts().member.engine, id, group, limits, guard))
+    await ask((guard) => this.#change(id, { kind: 'limit-group', group, limits }, guard))
+  }
+
+  #change(id: string, change: QueueChange, guard: WriteGuard): Promise<void> {
+    return guard.write(() => this.#parts().member.engine.runs.changeQueue(id, change))
   }
 
   async describe(options: QueueDescribeOptions = {}): Promise<QueueDescription> {
     warnOfUnknownOptions(anyMethod, options, ['countDone', 'signal', 'timeoutMs'])
     checkFlag('countDone', options.countDone)
     const queue = await this.#open(observe, options)
-    const description = await this.#describe(queue, options)
+    const { engine } = this.#parts().member
+    const description = await queue.ask(() => describeQueue(engine, queue))
     if (options.countDone !== true) return description
-    let done = 0
-    for await (const ends of finishedJobs(this.#parts().member.engine, queue.id, 'done', queue.ask))
-      for (const { jobKeys } of ends) done += jobKeys.length
-    return { ...description, done }
-  }
-
-  async #describe(queue: ListedQueue, options: RunCallOptions): Promise<QueueDescription> {
-    const { member } = this.#parts()
-    const { engine } = member
-    const counts = noJobs()
-    let isAsked = false
-    let tally: QueueCounts | undefined
-    // All states are counted in one listing, so the total is exact if it fits on one page.
-    for await (const { entries, more } of this.#pages(queue, queuePrefixOf(queue.id), options)) {
-      for (const { key } of entries) countRow(counts, key)
-      if (isAsked || !more) continue
-      isAsked = true
-      tally = await askForTally(member, queue.id, options.signal)
-      if (tally !== undefined) break
-    }
-    return await askAbout(member, queue, options, async () => {
-      const [description, byGroup] = await Promise.all([
-        describeQueue(engine, queue, tally ?? counts),
-        readGroupLimits(engine, queue.id),
-      ])
-      const groupLimits = Array.from(byGroup, ([group, limits]) => ({ group: JSON.parse(group) as string, ...limits }))
-      return groupLimits.length === 0 ? description : { ...description, groupLimits }
-    })
+    const [done] = await queue.ask(() => engine.runs.count({ queue: queue.id, states: ['done'] }, ['state']))
+    return { ...description, done: done?.count ?? 0 }
   }
 
   async *failed(options: RunCallOptions = {}): AsyncGenerator<FailedJob> {
-    const queue = await this.#find(observe, options)
-    const prefix = queuePrefixOf(queue.id, 'failed')
+    warnOfRequestOptions(anyMethod, options)
+    const { id, ask } = await this.#open(observe, options)
+    const { engine } = this.#parts().member
     // A job that is retried and fails again must not be listed twice.
-    let beganAt: number | undefined
-    for await (const page of this.#pages(queue, prefix, options)) {
-      beganAt ??= page.revision
-      for (const entry of page.entries) {
-        const { key, atMs } = parseTimedKey(prefix, entry.key)
-        if (entry.revision <= beganAt) yield Object.assign(this.#parts().runs.get(key), { failedAtMs: atMs })
+    const beganAt = await ask(() => engine.runs.latestVersion())
+    for await (const entries of askedPages(engine, ask, { queue: id, states: ['failed', 'stopped'] }, 'atMs'))
+      for (const entry of entries.filter(({ version }) => version <= beganAt)) {
+        const state = readableRunOf(entry)?.row.state
+        const failedAtMs = state?.kind === 'stopped' ? state.atMs : entry.facts.atMs
+        yield Object.assign(this.#parts().runs.get(entry.key), { failedAtMs })
       }
-    }
   }
 
   async retryFailed(options: RetryFailedOptions = {}): Promise<number> {
@@ -390,7 +351,7 @@ class QueueClient implements Queue {
     let count = 0
     for await (const page of inPages(typeof keys === 'string' ? [keys] : keys, keysPerPage)) {
       const parts = this.#parts()
-      count += await new Removal(parts, id, ask).remove(new Set(page.map((key) => parts.runs.get(key).key)))
+      count += await new Removal(parts, id, ask).remove([...new Set(page.map((key) => parts.runs.get(key).key))])
     }
     return count
   }
@@ -410,17 +371,34 @@ class QueueClient implements Queue {
   async endings(options: RunCallOptions = {}): Promise<AsyncIterable<EndedJob>> {
     checkOptionNames('endings', options, ['signal', 'timeoutMs'])
     const queue = await this.#open(observe, options)
-    return this.#endingsAfter(await queue.ask(() => currentRevision(this.#parts().member.engine)), queue, options)
+    const { cursor } = await queue.ask(() => this.#parts().member.engine.runs.endings(queue.id))
+    return this.#endingsAfter(cursor, queue, options)
   }
 
-  async *#endingsAfter(after: number, queue: ListedQueue, { signal }: RunCallOptions): AsyncGenerator<EndedJob> {
-    const untilAvailable = async (): Promise<Member> => {
+  /** Continues where it was after a failure of the engine, and on the system's next member. */
+  async *#endingsAfter(first: number, queue: ListedQueue, { signal }: RunCallOptions): AsyncGenerator<EndedJob> {
+    for (let cursor = first; ; ) {
       const { member } = this.#parts()
-      await askAbout(member, queue, { signal, timeoutMs: Infinity }, () => currentRevision(member.engine))
-      return member
+      const { runs } = member.engine
+      const read = (): ReturnType<typeof runs.endings> => runs.endings(queue.id, cursor)
+      const page = await askAbout(member, queue, { signal, timeoutMs: Infinity }, () =>
+        read().catch(recoverWith(undefined, 'compacted')),
+      )
+      if (page === undefined)
+        throw new CardumenError(
+          'compacted',
+          'The reader fell too far behind, and has missed endings: call endings() again.',
+        )
+      cursor = page.cursor
+      for (const { key, state, atMs } of page.endings)
+        yield Object.assign(this.#parts().runs.get(key), { state, endedAtMs: atMs })
+      if (page.endings.length > 0) continue
+      using wait = linkedSignal(signal)
+      // The store records endings only while it is asked for them. The timer also keeps the process alive.
+      const cancel = member.clock.after(endingsKeptMs / 5, () => wait.abort())
+      await runs.until({ kind: 'ending', queue: queue.id, cursor }, wait.signal)
+      cancel()
     }
-    for await (const { jobKeys, state, atMs } of endingsAfter(after, queue.id, untilAvailable, signal))
-      for (const key of jobKeys) yield Object.assign(this.#parts().runs.get(key), { state, endedAtMs: atMs })
   }
 
   async #open(use: ResourceUse, { signal, timeoutMs }: RunCallOptions): Promise<ListedQueue & { readonly ask: Ask }> {
@@ -428,18 +406,16 @@ class QueueClient implements Queue {
     const queue = await this.#find(use, wait)
     return { id: queue.id, path: queue.path, ask: (attempt) => askAbout(this.#parts().member, queue, wait, attempt) }
   }
-
-  #pages(queue: ListedQueue, prefix: string, options: RunCallOptions): AsyncGenerator<Listing> {
-    const { member } = this.#parts()
-    const list: Engine['list'] = (_, range) =>
-      askAbout(member, queue, options, () => member.engine.list(prefix, { ...range, entriesMax: entriesPerPage }))
-    return pagesOf({ list }, prefix, prefix)
-  }
 }
 
 /** The keys of the jobs that have not ended. */
 export async function* unfinishedJobs(engine: Engine, id: string): AsyncGenerator<string> {
-  for (const state of unfinishedStates) yield* runsUnder(engine, queuePrefixOf(id, state))
+  for await (const entries of foundPages(
+    engine.runs,
+    { queue: id, states: unfinishedStates },
+    { by: 'atMs', runsMax: changesAtOnce },
+  ))
+    yield* entries.map(({ key }) => key)
 }
 
 async function* inPages<Item>(items: Iterable<Item> | AsyncIterable<Item>, itemsMax: number): AsyncGenerator<Item[]> {
@@ -456,30 +432,58 @@ function ifUnreadable(error: unknown): CardumenError {
   throw error
 }
 
-/** Fallback for level 4: waits until the queue's owner knows a new setting, and no job is in transit to a worker. */
-async function untilInForce(member: Member, id: string, wait: Parameters<typeof holdQueue>[2]): Promise<void> {
-  if ((await workersWithJobs(member.engine, id)).length > 0) await (await holdQueue(member, id, wait))?.release()
-}
-
+/** @param known - the numbers of the queue's jobs, if the caller has counted them. */
 export async function describeQueue(
   engine: Engine,
   { id, path }: ListedQueue,
-  counts: QueueCounts,
+  known?: QueueCounts,
 ): Promise<QueueDescription> {
-  const keys = [settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused'), ownerKeyOf(id)]
-  const [limits, paused, owner] = await Promise.all(keys.map((key) => engine.get(key)))
-  const flaw = limits && flawOf(() => decodeRow(limits))
-  const pausedUntilMs = paused === undefined ? Infinity : pauseOf(paused).untilMs
+  const [counts, settings] = await Promise.all([
+    known ?? countJobs(engine, id),
+    engine.runs.queues([id]).catch(ifUnreadable),
+  ])
+  if (isCardumenError(settings))
+    return {
+      path,
+      isPaused: false,
+      ...counts,
+      problem: `It starts no jobs until its limits are declared again. ${settings.message}`,
+    }
+  const { limits, groupLimits, pausedUntilMs } = settings[0] as QueueSettings
   return {
     path,
-    isPaused: paused !== undefined,
-    ...(pausedUntilMs < Infinity && { pausedUntilMs }),
+    isPaused: pausedUntilMs !== undefined,
+    ...(pausedUntilMs !== undefined && pausedUntilMs < Infinity && { pausedUntilMs }),
     ...counts,
-    ...(flaw === undefined
-      ? limits && decodeRow(limits)
-      : { problem: `It starts no jobs until its limits are declared again. ${flaw.message}` }),
-    ...(owner && { owner: memberOf(fromUtf8(owner.value) as Address) }),
+    ...limits,
+    ...(groupLimits.length > 0 && { groupLimits }),
   }
+}
+
+async function countJobs(engine: Engine, queue: string): Promise<QueueCounts & Pick<QueueDescription, 'owner'>> {
+  const found = await engine.runs.count({ queue, states: [...unfinishedStates, 'failed', 'stopped'] }, [
+    'state',
+    'owner',
+  ])
+  const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
+  for (const { state, count } of found) counts[state === 'stopped' ? 'failed' : (state as keyof QueueCounts)] += count
+  const owner = found.find(({ state }) => state === 'running')?.owner
+  return owner === undefined ? counts : { ...counts, owner: memberOf(owner as Address) }
+}
+
+/** Infinity for a pause without an end. @throws CardumenError `option-invalid`. */
+function endOfPause({ forMs, untilMs }: QueuePauseOptions, nowMs: number): number {
+  if (forMs !== undefined && untilMs !== undefined)
+    throw new CardumenError('option-invalid', 'Give a pause either "forMs" or "untilMs", not both.')
+  if (forMs !== undefined) checkDuration('forMs', forMs)
+  if (untilMs !== undefined) checkNumber('untilMs', untilMs, { kind: 'instant', allowsInfinity: true })
+  const endMs = untilMs ?? nowMs + (forMs ?? Infinity)
+  return endMs > timeMsMax ? Infinity : endMs
+}
+
+function isSameLimits(left: QueueLimits, right: QueueLimits): boolean {
+  const fields = ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot', 'calls', 'perMs']
+  return JSON.stringify(left, fields) === JSON.stringify(right, fields)
 }
 
 function askAbout<Answer>(
@@ -494,7 +498,7 @@ function askAbout<Answer>(
 const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-newer')
 
 /** Validates the limits, and omits those that are unset or Infinity. */
-function checkedLimits(options: QueueOptions): QueueOptions {
+function checkedLimits(options: QueueOptions): QueueLimits {
   checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
   const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = options
   checkFlag('keepSlot', keepSlot)
@@ -512,7 +516,7 @@ function checkedLimits(options: QueueOptions): QueueOptions {
   }
 }
 
-function checkedGroupLimits(limits: QueueGroupLimits): QueueGroupLimits {
+function checkedGroupLimits(limits: QueueGroupLimits): GroupLimits {
   checkOptionNames('setGroupLimits', limits, ['concurrency', 'rate'])
   const { concurrency, rate } = limits
   if (concurrency !== undefined && concurrency !== Infinity) checkCount('concurrency', concurrency, 1)

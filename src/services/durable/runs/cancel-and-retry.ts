@@ -2,22 +2,20 @@
 import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { chunksBySize } from '../../../base/chunks.ts'
 import { encode } from '../../../base/codec/codec.ts'
-import type { Address } from '../../../base/identifiers.ts'
-import type { Participant } from '../../../store/participant.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import { cancelKeyOf, cancellingRun } from './state/cancelling.ts'
-import { deliveryOf, noChange, retryOf, together, updateOf } from './state/changes.ts'
+import type { Participant } from '../../../store/participant.ts'
+import type { WriteGuard } from '../../../store/request.ts'
 import { isDelayed, openAttemptsOf } from './read/backoffs.ts'
 import type { Endings } from './read/endings.ts'
+import { cancellingRun } from './state/cancelling.ts'
+import { changeOfRun, deliveryOf, noChange, notificationOf, retryOf, together, updateOf } from './state/changes.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from './state/children.ts'
-import type { WriteGuard } from '../../../store/request.ts'
-import type { MessageParts as Parts } from './state/messages.ts'
 import { appended, commitBytesMax } from './state/decisions.ts'
 import { untilRead } from './state/fresh-claims.ts'
-import { type DispatchBarrier, holdJob, workersWithJobs } from './state/holds.ts'
+import type { MessageParts as Parts } from './state/messages.ts'
+import { isCancelAsked, readJournal } from './state/parts.ts'
 import {
-  notificationPrefixOf,
   cancelItem,
   existingRun,
   hasEnded,
@@ -25,18 +23,14 @@ import {
   isJob,
   isUntouched,
   journalEndOf,
+  notificationPrefixOf,
   pinOf,
-  readJournal,
   type RunRow,
   type StoredRun,
   unknownRun,
 } from './state/rows.ts'
-import { unpackedRun } from './state/segments.ts'
 import { enter } from './state/transitions.ts'
 
-/** A forced cancellation waits at most this long for a worker. */
-const workerAwaitedMs = 1_000
-const notificationsMax = 64
 const trialMsMax = 10_000
 const replayMsMax = 3_000
 const pollMs = 50
@@ -45,15 +39,14 @@ const pollMs = 50
 export async function cancelRun(parts: Parts, key: string, isForced: boolean, guard: WriteGuard): Promise<boolean> {
   const { engine, clock } = parts.member
   for (;;) {
-    const run = await unpackedRun(engine, key, ({ row }) => !hasEnded(row.state))
+    const run = await existingRun(engine, key)
     const { state } = run.row
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
     if (state.kind === 'cancelled')
       for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, guard)
     if (hasEnded(state)) return state.kind === 'cancelled'
     const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
-    if (isForced || hasNoCleanup)
-      await endAtOnce(parts, run, await holdIfReady(parts.member, run, isForced, guard), guard)
+    if (isForced || hasNoCleanup) await endAtOnce(parts, run, guard)
     else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) {
       // A job that was just claimed may be about to begin.
       if (state.kind === 'running' && !hasRecords(run.row))
@@ -63,59 +56,16 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
   }
 }
 
-/**
- * Fallback for level 4: a job stored as ready may have begun or even returned. If so, its row changes before the hold
- * is granted.
- */
-async function holdIfReady(
-  member: Participant,
-  run: StoredRun,
-  isForced: boolean,
-  guard: WriteGuard,
-): Promise<DispatchBarrier | undefined> {
-  if (run.row.state.kind !== 'ready') return undefined
-  guard.obstacle = 'A worker that may have begun the job does not answer: try again later, or cancel it with force.'
-  const hold = await holdJob(member, run, { signal: guard.signal, withinMs: isForced ? workerAwaitedMs : undefined })
-  guard.obstacle = undefined
-  return hold
-}
-
-async function endAtOnce(
-  { member, contents }: Parts,
-  run: StoredRun,
-  hold: DispatchBarrier | undefined,
-  guard: WriteGuard,
-): Promise<void> {
-  const { engine, clock, ownership } = member
+async function endAtOnce({ member, contents }: Parts, run: StoredRun, guard: WriteGuard): Promise<void> {
+  const { engine, clock } = member
   const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
   const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
   const state = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value })
   const report = await reportToParent({ engine, contents }, run.key, run.row, state)
-  const { conditions, then } = together(updateOf(run, { state }), report, hold ?? noChange)
-  // A notification makes the executing member check the run and abort it. That member is fenced and cannot delete the
-  // notification, so this member deletes it.
-  const keys = (hold?.isGranted === true ? [] : await executorsOf(engine, run)).map(
-    (address) => notificationPrefixOf(address) + run.key,
-  )
-  const lease = ownership && { lease: ownership.leaseId }
-  const notifications = keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0), ...lease }) as const)
-  const { succeeded, revision } = await guard.transact({ conditions, then: [...then, ...notifications] })
-  if (!succeeded) {
-    await hold?.release()
-    return
-  }
-  for (const key of keys) {
-    const isOwn = { kind: 'revision', key, equals: revision } as const
-    if (ownership === undefined) await engine.transact({ conditions: [isOwn], then: [{ kind: 'delete', key }] })
-    else ownership.removeLater(isOwn, [key])
-  }
-}
-
-/** The owner of a run, or the members that may be about to begin a queued job without having claimed it. */
-async function executorsOf(engine: Engine, { row: { state, job } }: StoredRun): Promise<Address[]> {
-  if (state.kind === 'running') return [state.owner]
-  if (state.kind !== 'ready' || job === undefined) return []
-  return (await workersWithJobs(engine, job.queue)).slice(0, notificationsMax)
+  // A notification makes the owner find out that it is fenced, and abort the run.
+  const before = run.row.state
+  const notification = before.kind === 'running' ? notificationOf(run.key, before.owner) : noChange
+  await guard.transact(together(updateOf(run, { state }), report, notification))
 }
 
 /** Reads the run after newly deployed code has tried it. A retry during that attempt would find nothing to do. */
@@ -172,11 +122,7 @@ export async function retryRun(
   const { engine, clock } = member
   const { state, isBeingRemoved } = run.row
   if (isBeingRemoved === true) throw unknownRun()
-  if (state.kind === 'cancelled' && run.segment !== undefined) {
-    const job = await unpackedRun(engine, run.key)
-    if (job.row.state.kind === 'cancelled') await retryRun(member, endings, job, skipsUnasked, guard)
-  }
-  if (state.kind === 'running' || state.kind === 'ready' || run.segment !== undefined) return
+  if (state.kind === 'running' || state.kind === 'ready') return
   const isPostponed = run.row.failures?.postponedUntilMs !== undefined
   // Do not wake a delayed run: a replay resumes a sleep, but the rest of a delay would be lost.
   if (state.kind === 'waiting' && state.trouble === undefined && (isJob(run.row) || isPostponed)) return
@@ -200,7 +146,7 @@ export async function retryRun(
 /** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */
 async function afterCleanup(engine: Engine, endings: Endings, run: StoredRun, guard: WriteGuard): Promise<StoredRun> {
   const { key, row } = run
-  if (hasEnded(row.state) || (await engine.get(cancelKeyOf(key))) === undefined) return run
+  if (hasEnded(row.state) || !(await isCancelAsked(engine, key))) return run
   guard.obstacle = cancellingRun(key).message
   await endings.wait(key, guard.signal)
   guard.obstacle = undefined
@@ -222,6 +168,7 @@ export async function unpinRun({ engine, clock }: Participant, key: string, guar
     guard.obstacle = undefined
     const change = updateOf(run, {
       pin: undefined,
+      referredTo: undefined,
       unpinnedFrom: pin.version,
       ...('isMisfit' in state && { state: enter.ready('resume', clock.wallMs()) }),
     })
@@ -230,12 +177,12 @@ export async function unpinRun({ engine, clock }: Participant, key: string, guar
 }
 
 /**
- * Ends a run's delay or backoff. Every release takes a step's backoff from the step's latest entry, so this appends a
+ * Ends a run's delay or backoff. A step's backoff comes from the step's latest entry, so this appends a
  * copy of that entry that is already due.
  */
 export async function runNow({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
   for (;;) {
-    const run = await unpackedRun(engine, key, ({ row }) => isDelayed(row))
+    const run = await existingRun(engine, key)
     const { state, versions } = run.row
     if (state.kind !== 'waiting' || state.trouble !== undefined) return false
     const nowMs = clock.wallMs()
@@ -243,8 +190,8 @@ export async function runNow({ engine, clock }: Participant, key: string, guard:
     if (paused.length === 0 && !isDelayed(run.row)) return false
     const copies = paused.map(({ patches: _, ...entry }) => ({ ...entry, untilMs: entry.atMs, isCopy: true as const }))
     const [first = []] = chunksBySize(copies, (entry) => encode(entry).length, commitBytesMax)
-    const { row, writes } = appended(key, run.row, first, versions.at(-1) ?? '')
+    const { row, parts } = appended(run.row, first, versions.at(-1) ?? '')
     const change = updateOf(run, { pages: row.pages, tail: row.tail, state: enter.ready('wake', nowMs) })
-    if ((await guard.transact(together(change, { conditions: [], then: writes }))).succeeded) return true
+    if ((await guard.transact(together(change, changeOfRun({ key, parts })))).succeeded) return true
   }
 }

@@ -4,31 +4,17 @@
  * Everything here works on the engine alone, so it needs no live owner. A member with a free slot claims a run in the commit
  * that starts or wakes it.
  */
-import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { showCallSite } from '../../../base/call-site.ts'
+import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { Lazy } from '../../../base/lazy.ts'
 import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
+import { keyOfText } from '../../../platform/run-keys.ts'
 import { runSpan, type Span, within } from '../../../platform/tracer.ts'
 import { workNameOf } from '../../../platform/work-targets.ts'
-import { keyOfText } from '../../../platform/run-keys.ts'
 import { type MemberGate, openGate } from '../../../store/member-gate.ts'
-import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
-import type { RemoteTarget } from '../../compute/client.ts'
-import { readEvents } from './read/event-reader.ts'
-import { type OutputSource, readLog } from './read/output-reader.ts'
-import { removeDamagedRun } from './read/damaged-rows.ts'
-import { Endings, type FinalState } from './read/endings.ts'
-import { forkRun } from './start/fork.ts'
-import { retryWhileCancelling } from './state/cancelling.ts'
-import { heldUntilMsOf, type Message, storeMessage } from './state/messages.ts'
-import { pinProblemOf } from './code/pins.ts'
-import { startWithMessage } from './start/start-with-message.ts'
-import { completeToken } from './state/tokens.ts'
-import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
-import { parseToken, tokenRefusal } from '../replay/token-text.ts'
 import {
   checkText,
   encodeAs,
@@ -37,106 +23,118 @@ import {
   warnOfRequestOptions,
   type WriteGuard,
 } from '../../../store/request.ts'
-import {
-  existingRun,
-  hasEnded,
-  isUnreadable,
-  readRun,
-  unlessUnreadable,
-  runLaneOf,
-  stoppedRun,
-  type StoredRun,
-} from './state/rows.ts'
-import type { KnownWorkers } from './code/workers.ts'
-import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
-import {
-  afterTrial,
-  endsAsBefore,
-  cancelRun,
-  failsAgain,
-  mayBeUndone,
-  retryRun,
-  runNow,
-  unpinRun,
-} from './cancel-and-retry.ts'
-import { checkDeletionFilter, deleteRuns } from './deletion.ts'
-import { dependsOnUndoneChild } from './state/children.ts'
-import { describeRun, type PageReader, readerOf, searchRuns, storedProblemOf, summariesOf } from './read/inspect.ts'
-import { criteriaOf } from './read/run-filter.ts'
-import { withStoredKey } from './read/short-keys.ts'
-import type { Situation } from './read/stuck-children.ts'
-import type { FailureReports } from './owner/failure-reports.ts'
-import type { StuckWarnings } from './owner/stuck-warnings.ts'
+import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
+import type { RemoteTarget } from '../../compute/client.ts'
+import { parseToken, tokenRefusal } from '../replay/token-text.ts'
 import {
   type CancelOptions,
   type DescribeOptions,
   type EventsOptions,
+  type Exclusion,
   type ForkOptions,
   type RetryOptions,
   type RunCallOptions,
   type RunChangeOptions,
-  type Exclusion,
-  type UnchangedRun,
   type RunDeletion,
   type RunDescription,
   type RunEvent,
   type RunFilter,
-  type RunSearch,
-  type RunSearchPage,
   type RunHandle,
   type Runs,
+  type RunSearch,
+  type RunSearchPage,
   runStates,
   type RunSummary,
   type SendOptions,
   type StartedRun,
   type StartMessage,
   type StartOptions,
+  type UnchangedRun,
 } from '../types.ts'
-import { checkChangeOptions, exclusionOf, type Reason, unchangedRun } from './unchanged.ts'
+import {
+  afterTrial,
+  cancelRun,
+  endsAsBefore,
+  failsAgain,
+  mayBeUndone,
+  retryRun,
+  runNow,
+  unpinRun,
+} from './cancel-and-retry.ts'
+import { pinProblemOf } from './code/pins.ts'
+import type { KnownWorkers } from './code/workers.ts'
+import { checkDeletionFilter, deleteRuns } from './deletion.ts'
+import type { FailureReports } from './owner/failure-reports.ts'
+import type { StuckWarnings } from './owner/stuck-warnings.ts'
+import { removeDamagedRun } from './read/damaged-rows.ts'
+import { Endings, type FinalState } from './read/endings.ts'
+import { readEvents } from './read/event-reader.ts'
+import { describeRun, type PageReader, readerOf, searchRuns, storedProblemOf, summariesOf } from './read/inspect.ts'
+import { type OutputSource, readLog } from './read/output-reader.ts'
+import { criteriaOf } from './read/run-filter.ts'
+import { withStoredKey } from './read/short-keys.ts'
+import type { Situation } from './read/stuck-children.ts'
+import { forkRun } from './start/fork.ts'
+import { startWithMessage } from './start/start-with-message.ts'
 import { Starter } from './start/starter.ts'
-import { unpack } from './state/segments.ts'
-import { isSegmentKey, segmentOfDrawnKey } from './state/segment-keys.ts'
-
-export { delayedState, firstRow, noChange, type RunChange, together, updateOf, writesOf } from './state/changes.ts'
-export { enter } from './state/transitions.ts'
-export { repairIndexRows } from './state/index-repair.ts'
-export { dutySetter, lagMsOf, shareOf } from './code/duties.ts'
-export {
-  flawOf,
+import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
+import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
+import { retryWhileCancelling } from './state/cancelling.ts'
+import { dependsOnUndoneChild } from './state/children.ts'
+import { heldUntilMsOf, type Message, storeMessage } from './state/messages.ts'
+import {
+  existingRun,
   hasEnded,
   isUnreadable,
-  keysOfJobs,
-  needsSlot,
+  readRun,
+  runLaneOf,
+  stoppedRun,
+  type StoredRun,
+  unlessUnreadable,
+} from './state/rows.ts'
+import { completeToken } from './state/tokens.ts'
+import { checkChangeOptions, exclusionOf, type Reason, unchangedRun } from './unchanged.ts'
+
+export {
+  delayedState,
+  noChange,
+  operationCountOf,
+  type RunChange,
+  together,
+  updateOf,
+  writtenBytesOf,
+} from './state/changes.ts'
+export { enter } from './state/transitions.ts'
+export { dutySetter, shareOf } from './code/duties.ts'
+export {
+  flawOf,
+  foundPages,
+  hasEnded,
+  isUnreadable,
+  queueOf,
   readableRunOf,
   readableRunsAt,
+  readableRunsOf,
   readRun,
-  readyKeyOf,
-  readyPrefix,
-  runKeyOf,
   type RunRow,
   scoped,
-  statePrefix,
-  statePrefixOf,
   type StoredRun,
   unlessUnreadable,
 } from './state/rows.ts'
 export { unfinishedRun, untilFinished } from './read/endings.ts'
 export type { LocalWork } from './code/code.ts'
 export { versionOf } from './code/release-order.ts'
-export { drawnKeysOf, isSegmentKey, segmentJobsMax } from './state/segment-keys.ts'
-export { unpack } from './state/segments.ts'
+export { liveScopes, ownScopes, without, type WorkerScope } from './code/scopes.ts'
 export { Slots } from './owner/slots.ts'
-export { cancelQueued, isQueued, keepCancellations, wholeRunsAt } from './bulk-changes.ts'
+export { cancelQueued, isQueued, keepCancellations } from './bulk-changes.ts'
 export { checkChangeOptions, unchangedRun } from './unchanged.ts'
 export { cancelRun } from './cancel-and-retry.ts'
-export { endsAmong, type MarkedEnd, queueOf } from './state/end-marks.ts'
 export { purgeRuns } from './state/retention.ts'
-export { type DispatchBarrier, holdQueue, workersWithJobs } from './state/holds.ts'
-export { isAnyWorkerAlive, type KnownWorker, readWorkerRow, KnownWorkers } from './code/workers.ts'
+export { isAnyWorkerAlive, type KnownWorker, readWorkerRow, KnownWorkers, workerKeyOf } from './code/workers.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
-export type { Reservation, RunClaim, RunTable } from './owner/run-table.ts'
-export { wakeRuns } from './owner/upkeep.ts'
+export type { RunContext } from './owner/run-record.ts'
+export type { Refusal, RunTable } from './owner/run-table.ts'
 export { untilClaimsSettled } from './state/fresh-claims.ts'
 
 /** The limit for the names of steps, and for the names and keys of messages. */
@@ -213,13 +211,6 @@ export class DurableClient implements Runs {
   }
 
   async #store(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
-    // A job in a segment may have this key but no row, and the start's condition would miss it. So unpack first.
-    const segment = plan.isKeyDrawn ? undefined : segmentOfDrawnKey(plan.key)
-    const { member } = this.#parts
-    if (segment !== undefined)
-      await request(member, about('start', plan.key, plan), async () => {
-        while ((await unpack(member.engine, segment))?.succeeded === false) continue
-      })
     if (transaction !== undefined) return await this.#stageStart(plan, message, transaction)
     const starting =
       message === undefined ? this.#starter.start(plan, about('start', plan.key, plan)) : this.#startWith(plan, message)
@@ -262,19 +253,7 @@ export class DurableClient implements Runs {
   }
 
   get<Result = unknown>(key: string): RunHandle<Result> {
-    const run = this.#handleOf(keyOfText(key)) as RunHandle<Result>
-    if (!isSegmentKey(key)) return run
-    // A damaged segment is listed under its own key, by which an operator inspects and removes it.
-    const orSegment = <Answer>(ask: (handle: RunHandle) => Promise<Answer>): Promise<Answer> =>
-      ask(run).catch((error: unknown) => {
-        if (!isCardumenError(error, 'run-unknown')) throw error
-        return ask(this.#handleOf(key))
-      })
-    return {
-      ...run,
-      describe: (options) => orSegment((handle) => handle.describe(options)),
-      cancel: (options) => orSegment((handle) => handle.cancel(options)),
-    }
+    return this.#handleOf(keyOfText(key)) as RunHandle<Result>
   }
 
   async completeToken(text: string, value?: unknown, options: RunCallOptions = {}): Promise<void> {

@@ -3,9 +3,9 @@ import { invalidOption } from '../../../base/cardumen-error.ts'
 import { checkOneOf } from '../../../base/options.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from '../types.ts'
-import { cancelKeyOf } from './state/cancelling.ts'
 import { childrenToRetry } from './state/children.ts'
 import { wasForked } from './state/fork-notes.ts'
+import { isCancelAsked } from './state/parts.ts'
 import { readRun, type StoredRun, unlessUnreadable } from './state/rows.ts'
 
 export type Reason = UnchangedRun['reason']
@@ -50,7 +50,7 @@ export async function exclusionOf(
 
 /** A run that was asked to cancel can fail or get stuck in its cleanup. */
 async function wasCancelled(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
-  return row.state.kind === 'cancelled' || (await engine.get(cancelKeyOf(key))) !== undefined
+  return row.state.kind === 'cancelled' || (await isCancelAsked(engine, key))
 }
 
 async function withRelatives(engine: Engine, run: StoredRun): Promise<StoredRun[]> {

@@ -107,7 +107,7 @@ export async function admit(
     const isReplaced = overlap === 'replace' && key !== runs.at(-1)?.key
     const mustWait = !isEmpty || added.length > 0 || isReplaced
     const change = await start(mustWait ? { ...run, template: { ...template, delayMs: Infinity } } : run)
-    if (change.then.length > 0) added.push({ key, delayMs: template.delayMs ?? 0 })
+    if (change !== noChange) added.push({ key, delayMs: template.delayMs ?? 0 })
     changes.push(change)
   }
   if (added.length === 0) return { change: noChange, taken }

@@ -154,6 +154,18 @@ export class CodeOffer {
     return this.#servedWorks.size === this.#works.size ? latest : latest && servingFor(this.#servingsOf(latest), queue)
   }
 
+  /** The calls of `serve` whose slots the module's runs take. None unless it is a work. */
+  servingsOfModule(module: string): readonly LocalWork[] {
+    const latest = this.#works.get(this.#ownCode.currentOf(module))
+    return latest === undefined ? [] : this.#servingsOf(latest)
+  }
+
+  /** Whether this member has code for the module now. Its row may not say so yet, or may still say so. */
+  has(module: string): boolean {
+    const current = this.#ownCode.currentOf(module)
+    return this.#works.has(current) || this.#chosen.has(current) || this.#bundled.has(module)
+  }
+
   remove(work: LocalWork): void {
     this.#servedWorks.delete(work)
     void this.#onWorksChanged()

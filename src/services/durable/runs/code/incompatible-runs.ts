@@ -3,78 +3,68 @@
  * does this, so a deployment that fixes or reverts a change needs no manual retry.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
-import type { Signal } from '../../../../base/signal.ts'
-import { pagesOf } from '../../../../kernel/engine-rows.ts'
-import { watchFromNow } from '../../../../kernel/follow.ts'
-import type { Member } from '../../../../kernel/member.ts'
-import { retryInBackground } from '../../../../store/retry.ts'
-import { updateOf } from '../state/changes.ts'
-import { repairIndexRows } from '../state/index-repair.ts'
-import {
-  cancelItem,
-  inboxPrefixOf,
-  incompatibleKeyOf,
-  incompatiblePrefix,
-  readableRunsAt,
-  type StoredRun,
-} from '../state/rows.ts'
-import type { KnownWorkers } from './workers.ts'
-import { enter } from '../state/transitions.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
-import { type Engine } from '../../../../platform/engine.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { fromUtf8, toUtf8 } from '../../../../base/text.ts'
+import { watchFromNow } from '../../../../kernel/follow.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Engine, LeaseId, Operation } from '../../../../platform/engine.ts'
+import type { RunEntry } from '../../../../platform/run-store.ts'
+import { retryInBackground } from '../../../../store/retry.ts'
+import { updateOf } from '../state/changes.ts'
+import { isCancelAsked } from '../state/parts.ts'
+import { foundPages, readableRunsOf, type StoredRun } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+import type { KnownWorkers } from './workers.ts'
 
 const runsPerRead = 64
-/** When more rows than this are waiting to be checked, the whole index is listed instead. */
+/** When more runs than this are waiting to be checked, all are listed instead. */
 const notedMax = 4_096
+/** Written with each run that is set aside. Its value is the run's key, and it ends with its writer's lease. */
+const noticeKey = 'durable/incompatible'
+
+export function noticeOfIncompatible(key: string, lease: LeaseId): Operation {
+  return { kind: 'put', key: noticeKey, value: toUtf8(key), lease }
+}
 
 /** Runs until the signal aborts. Call the returned function when live code changes; a spurious call costs a listing. */
 export function resumeIncompatibleRuns({ clock, engine }: Member, workers: KnownWorkers, signal: Signal): () => void {
   const noted = new Set<string>()
   let mustList = false
 
-  const resume = async (run: StoredRun, isListed: boolean): Promise<void> => {
-    // Only a listing wakes a stranded run, since a member of an earlier release would set it aside again at once.
-    if (!(await workers.routeOf(run.row)).mayFit && !(isListed && (await isStranded(engine, run)))) return
-    const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()) })
-    if (!(await engine.transact(change)).succeeded) note(incompatiblePrefix + run.key)
-  }
-  const resumeAll = async (all: readonly string[], isListed: boolean): Promise<void> => {
-    for (const indexKeys of chunksOf(all, runsPerRead)) {
-      if (signal.aborted) return
-      const keys = indexKeys.map((indexKey) => indexKey.slice(incompatiblePrefix.length))
-      const runs = (await readableRunsAt(engine, keys)).filter(({ key, row }) => incompatibleKeyOf(key, row))
-      if (runs.length < keys.length) await repairIndexRows(engine, keys, indexKeys)
-      await Promise.all(runs.map((run) => resume(run, isListed)))
-    }
+  const resume = async (run: StoredRun): Promise<void> => {
+    if (signal.aborted || !('isMisfit' in run.row.state)) return
+    if (!(await workers.routeOf(run.row)).mayFit && !(await isStranded(engine, run))) return
+    const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()), referredTo: undefined })
+    if (!(await engine.transact(change)).succeeded) note(run.key)
   }
   const look = coalesced(
     () => {
-      const indexKeys = mustList ? undefined : [...noted]
+      const keys = mustList ? undefined : [...noted]
       mustList = false
       noted.clear()
       return retryInBackground(clock, signal, async () => {
-        if (indexKeys !== undefined) return await resumeAll(indexKeys, false)
-        for await (const { entries } of pagesOf(engine, incompatiblePrefix)) {
-          const listed = entries.map(({ key }) => key)
-          await resumeAll(listed, true)
-        }
+        for await (const entries of keys === undefined
+          ? foundPages(engine.runs, { flag: 'incompatible' })
+          : pagesAt(engine, keys))
+          await Promise.all(readableRunsOf(entries).map(resume))
       })
     },
     reportAs(engine, 'resume the runs that wait for other code'),
   )
-  /** Schedules a check of one index row, or of all rows if no key is given. */
-  function note(indexKey?: string): void {
-    if (indexKey !== undefined && noted.size < notedMax) noted.add(indexKey)
+  /** Schedules a check of one run, or of all if no key is given. */
+  function note(key?: string): void {
+    if (key !== undefined && noted.size < notedMax) noted.add(key)
     else mustList = true
     if (!signal.aborted) void look()
   }
 
   // The member that sets a run aside may not have heard of the latest code yet.
   retryInBackground(clock, signal, () =>
-    watchFromNow(engine, incompatiblePrefix, signal, {
-      onListing: ([first]) => first && note(),
-      onChange: ({ kind, key }) => (kind === 'put' ? note(key) : undefined),
+    watchFromNow(engine, noticeKey, signal, {
+      onListing: () => note(),
+      onChange: (change) => (change.kind === 'put' ? note(fromUtf8(change.value)) : undefined),
     }),
   ).catch(reportAs(engine, 'watch the runs that wait for other code'))
   return note
@@ -83,5 +73,9 @@ export function resumeIncompatibleRuns({ clock, engine }: Member, workers: Known
 /** Whether an earlier release has set a pinned run aside without regard to its deadline or its cancellation. */
 async function isStranded(engine: Engine, { key, row: { pin, state, deadlineAtMs } }: StoredRun): Promise<boolean> {
   if (pin === undefined || state.kind !== 'waiting' || state.wakeAtMs !== undefined) return false
-  return deadlineAtMs !== undefined || (await engine.get(inboxPrefixOf(key) + cancelItem.id)) !== undefined
+  return deadlineAtMs !== undefined || (await isCancelAsked(engine, key))
+}
+
+async function* pagesAt(engine: Engine, keys: readonly string[]): AsyncGenerator<readonly RunEntry[]> {
+  for (const some of chunksOf(keys, runsPerRead)) yield await engine.runs.read(some)
 }

@@ -6,27 +6,16 @@
  * afterwards.
  */
 import { attempt } from '../../../../base/thrown.ts'
-import { entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import { noChange, together, updateOf } from '../state/changes.ts'
-import { type DispatchBarrier, holdQueue } from '../state/holds.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { updateOf } from '../state/changes.ts'
 import { modulePrefix } from '../state/interface.ts'
+import { foundPages, pinOf, readableRunsOf, readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { releasesPrefix } from './release-order.ts'
-import {
-  countOfRuns,
-  isSegment,
-  pinOf,
-  readableRunOf,
-  readRun,
-  runPrefix,
-  type StoredRun,
-  unlessUnreadable,
-} from '../state/rows.ts'
 
-const holdMsMax = 5_000
 export const movedPrefix = 'durable/moved/'
 /** Members look for moves once this is marked as in use. */
 export const movesFeature = 'module-moves'
@@ -97,42 +86,21 @@ export async function knownModules(engine: Engine): Promise<readonly string[]> {
 
 /** The runs of a module, a page at a time. A page may be empty. */
 export async function* runsOfModule(engine: Engine, module: string): AsyncGenerator<readonly StoredRun[]> {
-  for await (const { entries } of pagesOf(engine, runPrefix))
-    yield entries.flatMap((entry) => readableRunOf(entry) ?? []).filter(({ row }) => row.module === module)
+  for await (const entries of foundPages(engine.runs, { module })) yield readableRunsOf(entries)
 }
 
 /**
  * Resolves to the number of runs renamed. Skips running runs, which a write would interrupt, and pinned runs, whose
  * code is kept under the former name.
  */
-export async function moveRuns(member: Participant, runs: readonly StoredRun[], to: string): Promise<number> {
-  if (runs.length === 0) return 0
-  const { engine } = member
-  const holds = new Map<string, Promise<DispatchBarrier | undefined>>()
-  const holdOf = (queue: string): Promise<DispatchBarrier | undefined> => {
-    const hold = holds.get(queue) ?? holdQueue(member, queue, { withinMs: holdMsMax })
-    holds.set(queue, hold)
-    return hold
-  }
+export async function moveRuns({ engine }: Participant, runs: readonly StoredRun[], to: string): Promise<number> {
   const move = async (first: StoredRun): Promise<boolean> => {
     for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {
-      const { state, job } = run.row
-      if (state.kind === 'running') return false
-      if ((pinOf(run.row) ?? run.segment) !== undefined) return false
-      // Only in these states does the index key contain the module. A copy of the state makes `writesOf` move the row.
-      const isIndexed = state.kind === 'ready' || (state.kind === 'waiting' && job === undefined)
-      const change = updateOf(run, { module: to, state: isIndexed ? { ...state } : state })
-      const hold = state.kind === 'ready' && job !== undefined ? await holdOf(job.queue) : noChange
-      if (hold === undefined) return false
-      if ((await engine.transact(together(change, { conditions: hold.conditions, then: [] }))).succeeded) return true
-      const revision: number = run.revision
+      if (run.row.state.kind === 'running' || pinOf(run.row) !== undefined) return false
+      if ((await engine.transact(updateOf(run, { module: to }))).succeeded) return true
       run = await readRun(engine, run.key).catch(unlessUnreadable)
-      // If the segment was unpacked meanwhile, or the hold has ended, the jobs are left for the next attempt.
-      if (run === undefined ? isSegment(first) : run.revision === revision) return false
     }
     return true
   }
-  const isMoved = await Promise.all(runs.map(move))
-  for (const hold of await Promise.all(holds.values())) await hold?.release()
-  return countOfRuns(runs.filter((_, index) => isMoved[index]))
+  return (await Promise.all(runs.map(move))).filter(Boolean).length
 }

@@ -47,9 +47,7 @@ export class OwnRow {
   async write(content: WorkerRow): Promise<Pick<Entry, 'key' | 'value' | 'lease'>> {
     const { engine, ownership } = this.#member
     const edition = ++this.#edition
-    // Fallback for level 4: `blockedAfter` keeps members of that level from handing this worker runs or duties. They
-    // also require `hasChannel`.
-    const row = { ...content, edition, level: ownLevel, isBlocked: false, blockedAfter: 0, hasChannel: true }
+    const row = { ...content, edition, level: ownLevel, isBlocked: false }
     const written = { row, value: encodeRow(row) }
     // Three candidates are enough: more failed writes in a row mean an outage, in which no mark can be written either.
     this.#candidates = [...this.#candidates.slice(0, 1), ...this.#candidates.slice(1).slice(-1), written]

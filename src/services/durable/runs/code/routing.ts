@@ -23,17 +23,22 @@ export interface LiveCode {
   readonly isFailing?: boolean | undefined
 }
 
-export interface Candidate<Worker extends { readonly address: Address } = { readonly address: Address }>
-  extends LiveCode {
+interface RoutedWorker {
+  readonly address: Address
+  readonly isBlocked?: boolean
+}
+
+export interface Candidate<Worker extends RoutedWorker = RoutedWorker> extends LiveCode {
   readonly worker: Worker
 }
 
-/** The candidates with the newest version that loads. */
+/** The candidates with the newest version that loads. A blocked worker counts only if all are blocked. */
 export function newestOf<Each extends Candidate>(candidates: readonly Each[]): readonly Each[] {
   const loading = preferring(candidates, ({ isFailing }) => isFailing !== true)
-  const rank = Math.max(...loading.map((each) => each.rank))
+  const able = preferring(loading, ({ worker }) => worker.isBlocked !== true)
+  const rank = Math.max(...able.map((each) => each.rank))
   return preferring(
-    loading.filter((each) => each.rank === rank),
+    able.filter((each) => each.rank === rank),
     ({ isStandby }) => isStandby !== true,
   )
 }

@@ -6,23 +6,23 @@
  */
 import type { Address } from '../../../../base/identifiers.ts'
 import { Lazy } from '../../../../base/lazy.ts'
-import { compareCodePoints, fromUtf8 } from '../../../../base/text.ts'
+import { compareCodePoints } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { levelOf, oldestLevel, ownLevel } from '../../../../base/version.ts'
+import { levelOf, oldestLevel } from '../../../../base/version.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Client } from '../../../../kernel/service.ts'
-import type { Engine, Entry, LeaseId, TransactionResult } from '../../../../platform/engine.ts'
+import type { Engine, Entry, TransactionResult } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import type { ClaimRun, RunChange } from '../state/changes.ts'
 import { WorkerService } from '../state/interface.ts'
+import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
-import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
 
 const workerPrefix = 'durable/runner/'
 
@@ -65,11 +65,8 @@ export interface WorkerRow {
   readonly edition?: number
   /** True while the worker's event loop is blocked (`own-row.ts`). */
   readonly isBlocked?: boolean
-  /** Marks a blocked worker in 0.2.1. This release always sets it, so that members of 0.2.1 hand it no work. */
-  readonly blockedAfter?: number
   /** The level of the worker's release. Read it with `levelOf`. */
   readonly level?: number
-  readonly hasChannel?: boolean
   /** The worker's event loop was blocked recently. */
   readonly wasBlocked?: boolean
 }
@@ -84,8 +81,6 @@ export interface KnownWorker {
   readonly client: Client<(typeof WorkerService)['operations']>
   readonly isBlocked: boolean
   readonly wasBlocked: boolean
-  readonly level: number
-  readonly lease: LeaseId | undefined
   /** The worker's release is too old. It keeps its runs, but counts as having no code, so it gets no work or duty. */
   readonly isOutdated: boolean
   isUnreachable(): boolean
@@ -107,25 +102,10 @@ export function whileWorker(address: Address): RunChange {
   return { conditions: [{ kind: 'present', key: workerKeyOf(address) }], then: [] }
 }
 
-/** Fallback for level 4: the row written when a worker of that level blocks. It holds `StoredWorker.held` as JSON. */
-function heldKeyOf(address: Address): string {
-  return `durable/held/${address}`
-}
-
-interface StoredWorker extends WorkerRow {
-  readonly level: number
-  /** For a blocked worker: the index keys of the jobs that it was handed, by the name of their batch. */
-  readonly held: Readonly<Record<string, readonly string[]>> | undefined
-}
-
 /** The row of a worker as the engine has it now. */
-export async function readWorkerRow(engine: Engine, address: Address): Promise<StoredWorker | undefined> {
+export async function readWorkerRow(engine: Engine, address: Address): Promise<WorkerRow | undefined> {
   const entry = await engine.get(workerKeyOf(address))
-  const row = entry && attempt(() => decodeRow(entry) as WorkerRow)
-  // The list may be newer than the row. That is safe, since it then lacks only batches that have ended.
-  const list = row?.blockedAfter === undefined ? undefined : await engine.get(heldKeyOf(address))
-  const held = list && attempt(() => JSON.parse(fromUtf8(list.value) ?? '') as StoredWorker['held'])
-  return row && { ...row, level: levelOf(row), held }
+  return entry && attempt(() => decodeRow(entry) as WorkerRow)
 }
 
 /**
@@ -208,7 +188,7 @@ export class KnownWorkers {
   }
 
   /** This member acts on its own row at once, without waiting for the watch. */
-  onPublished(entry: Pick<Entry, 'key' | 'value' | 'lease'>): void {
+  onPublished(entry: Pick<Entry, 'key' | 'value'>): void {
     this.#learn(entry)
     this.#onChanged()
   }
@@ -256,11 +236,7 @@ export class KnownWorkers {
    * pinned runs, and set its other runs aside.
    */
   #firstOf(module: string, queue: string | undefined): readonly LiveCandidate[] {
-    // Fallback for level 4: only one release at a time executes a queue, and this release has priority.
-    const candidates = preferring(
-      this.candidatesOf(module, queue),
-      ({ worker }) => queue === undefined || worker.level >= ownLevel,
-    )
+    const candidates = this.candidatesOf(module, queue)
     return candidates.length > 0 ? newestOf(candidates) : this.#withBundles(module)
   }
 
@@ -302,10 +278,23 @@ export class KnownWorkers {
     return routeAmong(candidates, row, seenRank || Math.max(0, ...liveRanks))
   }
 
-  /** The members that should execute the run. Undefined if this member is one of them. */
-  async othersFor(row: RoutedRun): Promise<readonly KnownWorker[] | undefined> {
-    const eligible = (await this.routeOf(row)).eligible.map(({ worker }) => worker)
-    return eligible.some(({ address }) => address === this.#member.address) ? undefined : eligible
+  /**
+   * The route under which the right members will claim the run (`scopes.ts`). Undefined if this member is one of them.
+   * @throws CardumenError what the engine throws.
+   */
+  async referralOf(row: RoutedRun): Promise<string | undefined> {
+    const { eligible } = await this.routeOf(row)
+    const addresses = eligible.map(({ worker }) => worker.address)
+    if (addresses.includes(this.#member.address)) return undefined
+    if (eligible.length === 0) return ''
+    const { version, worker } = eligible[this.#member.random.below(eligible.length)] as LiveCandidate
+    const takers = this.takersOf(row.module, version, row.job?.queue)
+    return takers.every(({ address }) => addresses.includes(address)) ? version : worker.address
+  }
+
+  /** The members that claim the runs whose route is this version. */
+  takersOf(module: string, version: string, queue: string | undefined): readonly KnownWorker[] {
+    return newestOf(this.withVersion(module, version, queue)).map(({ worker }) => worker)
   }
 
   /** The workers as the engine has them now. */
@@ -315,7 +304,7 @@ export class KnownWorkers {
 
   /** The workers that are claiming runs of the module, in an order on which all of them agree. */
   claimersOf(module: string, queue: string | undefined): readonly Address[] {
-    const active = this.of(module, queue).filter(({ isBlocked, level }) => !isBlocked && level >= ownLevel)
+    const active = this.of(module, queue).filter(({ isBlocked }) => !isBlocked)
     return active.map(({ address }) => address).sort(compareCodePoints)
   }
 
@@ -328,13 +317,13 @@ export class KnownWorkers {
     await (await this.#following.started?.catch(() => undefined))?.close()
   }
 
-  #learn(entry: Pick<Entry, 'key' | 'value' | 'lease'>): void {
+  #learn(entry: Pick<Entry, 'key' | 'value'>): void {
     const worker = this.#workerOf(entry)
     if (worker !== undefined) this.#known.set(entry.key, worker)
   }
 
   /** A row in a later format is ignored. */
-  #workerOf(entry: Pick<Entry, 'key' | 'value' | 'lease'>): KnownWorker | undefined {
+  #workerOf(entry: Pick<Entry, 'key' | 'value'>): KnownWorker | undefined {
     try {
       const stored = decodeRow(entry) as WorkerRow
       const { capability } = stored
@@ -349,10 +338,8 @@ export class KnownWorkers {
         offersThreads: row.offersThreads ?? false,
         bundles: new Map(Object.entries(row.bundles ?? {})),
         limits: row.limits ?? {},
-        isBlocked: row.isBlocked ?? row.blockedAfter !== undefined,
+        isBlocked: row.isBlocked ?? false,
         wasBlocked: row.wasBlocked ?? false,
-        level,
-        lease: entry.lease,
         isOutdated,
         client:
           this.#known.get(entry.key)?.client ??

@@ -7,18 +7,18 @@ import { type BackgroundOwner, reportAs } from '../../../../base/background-erro
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { oneLine } from '../../../../base/safe-text.ts'
+import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { attempt, isError, messageOf } from '../../../../base/thrown.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel, Clock } from '../../../../platform/clock.ts'
-import type { Revision } from '../../../../base/identifiers.ts'
-import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
+import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { Code, LocalWork } from '../code/code.ts'
 import type { KnownWorkers } from '../code/workers.ts'
 import { failureTextOf, withRootCause } from '../state/failure-text.ts'
-import { encodeRun, type EndedState, runKeyOf, type RunRow, stoppedRun } from '../state/rows.ts'
+import { type EndedState, type RunRow, stoppedRun } from '../state/rows.ts'
 
 /** In each period, a function gets this many lines about failed runs, and one that sums up the rest. */
 const linesMax = 20
@@ -62,10 +62,7 @@ export class FailureReports {
     const [candidate] = this.#parts.workers.candidatesOf(row.module, row.job?.queue)
     if (candidate === undefined || workNameOf(row.module) === undefined || this.#workOf(row) !== undefined)
       return this.onStored(key, row)
-    const told = candidate.worker.client.reportFailure(
-      { key: runKeyOf(key), value: encodeRun(row), revision: 0 as Revision },
-      { timeoutMs: reportMsMax },
-    )
+    const told = candidate.worker.client.reportFailure({ key, row: encodeRow(row) }, { timeoutMs: reportMsMax })
     this.#track(told.catch(() => this.#report(key, row, undefined)))
   }
 

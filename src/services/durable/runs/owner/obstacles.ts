@@ -92,7 +92,7 @@ export async function onIncompatible(record: RunRecord, message: string, code: C
   await setAside(record, { misfits, state })
 }
 
-/** The live code that the run does not fit, including this member's. Earlier releases expect an item per member. */
+/** The live code that the run does not fit, including this member's.  */
 function incompatibilitiesWith({ context: { member, workers }, row }: RunRecord, { version }: Code): readonly string[] {
   const { module, misfits = [] } = row
   const own = incompatibilityOf(module, version, member.address)
@@ -115,5 +115,8 @@ async function setAside(record: RunRecord, release: ReleaseFields): Promise<void
   const { state } = release
   if (reason !== undefined && state.kind === 'stopped')
     await record.settle(outcomeOfCancellation(record.key, reason, `It could not clean up. ${state.message}`))
-  else if (!(await record.write([], release))) await record.release()
+  else if (!(await record.write([], release))) {
+    await record.refreshInbox()
+    await record.release()
+  }
 }

@@ -4,17 +4,15 @@
  * Items wait briefly, so that many share a commit. If journal entries are written sooner, the items are stored before
  * or with them. So a step's events are durable no later than its outcome, and a short step needs no extra commit.
  */
-import { entriesOf } from '../../../../kernel/engine-rows.ts'
-import type { Cancel } from '../../../../platform/clock.ts'
-import type { Engine, Operation } from '../../../../platform/engine.ts'
-import type { Entry } from '../../../../platform/journal.ts'
-import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../../platform/run-output.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Wakeup } from '../../../../base/wakeup.ts'
 import type { Member } from '../../../../kernel/member.ts'
+import type { Cancel } from '../../../../platform/clock.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { Entry } from '../../../../platform/journal.ts'
+import { type EarlierEvents, eventsBytesMax, logBytesMax, type OutputItem } from '../../../../platform/run-output.ts'
+import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { Retry } from '../../../../store/retry.ts'
-import { generationOf, type RunRow } from '../state/rows.ts'
-import { PendingOutput } from './pending-output.ts'
 import {
   type Extent,
   firstHead,
@@ -28,6 +26,9 @@ import {
   streams,
   withItems,
 } from '../state/output-rows.ts'
+import { partsBelow } from '../state/parts.ts'
+import { generationOf, type RunRow } from '../state/rows.ts'
+import { PendingOutput } from './pending-output.ts'
 
 /** An item waits at least `holdMs`. Commits that carry only output are at least `everyMs` apart. */
 const eventPace = { holdMs: 0, everyMs: 25 }
@@ -45,12 +46,12 @@ interface OutputOwner {
   readonly key: string
   readonly row: RunRow
   readonly wakeup: Wakeup
-  commitOutput(writes: readonly Operation[]): Promise<void>
+  commitOutput(writes: readonly PartWrite[]): Promise<void>
 }
 
 /** Output writes that must be committed together with journal entries. */
 interface OutputShare {
-  readonly writes: readonly Operation[]
+  readonly writes: readonly PartWrite[]
   onCommitted(): void
   /** Stores the output by itself. Call this if the shared transaction was refused. */
   storeAlone(): Promise<void>
@@ -102,7 +103,7 @@ export class OutputRecord {
     const parts = this.#takeParts()
     const last = (entries.length > entriesBesideItemsMax ? undefined : parts.pop()) ?? []
     for (const part of parts) await this.#store(part)
-    const { head, writes } = withItems(this.#owner.key, await this.#trimmedHead(), last, entries)
+    const { head, writes } = withItems(await this.#trimmedHead(), last, entries)
     return {
       writes,
       onCommitted: () => {
@@ -126,7 +127,7 @@ export class OutputRecord {
   }
 
   async #store(items: readonly OutputItem[]): Promise<void> {
-    const { head, writes } = withItems(this.#owner.key, await this.#trimmedHead(), items, [])
+    const { head, writes } = withItems(await this.#trimmedHead(), items, [])
     await this.#owner.commitOutput(writes)
     this.#head = head
   }
@@ -150,7 +151,7 @@ export class OutputRecord {
 
   async #measure(stream: Stream): Promise<Extent> {
     let extent = firstHead[stream]
-    for await (const entry of entriesOf(this.#owner.context.engine, streamPrefixOf(this.#owner.key, stream)))
+    for (const entry of await partsBelow(this.#owner.context.engine, this.#owner.key, streamPrefixOf(stream)))
       extent = { last: lastOffsetOf(entry), keptBytes: extent.keptBytes + entry.value.length }
     return extent
   }
@@ -162,17 +163,19 @@ export class OutputRecord {
     let head = await this.#currentHead()
     for (const stream of streams)
       for (let hasMore = head[stream].keptBytes > keptBytesMax[stream] * trimRatio; hasMore; ) {
-        const { entries } = await retry(() => engine.list(streamPrefixOf(key, stream), { entriesMax: deletionsAtOnce }))
-        const deletions: Operation[] = []
+        const entries = await retry(() =>
+          engine.runs.parts(key, { prefix: streamPrefixOf(stream), partsMax: deletionsAtOnce }),
+        )
+        const deletions: PartWrite[] = []
         let { keptBytes } = head[stream]
         for (const entry of entries) {
           if (keptBytes - entry.value.length < keptBytesMax[stream]) break
           keptBytes -= entry.value.length
-          deletions.push({ kind: 'delete', key: entry.key })
+          deletions.push({ name: entry.name })
         }
         if (deletions.length === 0) break
         head = { ...head, [stream]: { ...head[stream], keptBytes } }
-        await this.#owner.commitOutput([...deletions, putHead(key, head)])
+        await this.#owner.commitOutput([...deletions, putHead(head)])
         this.#head = head
         hasMore = deletions.length === deletionsAtOnce
       }

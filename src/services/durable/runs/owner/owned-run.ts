@@ -5,6 +5,7 @@
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import type { Execution, ExecutionEnd, ExecutionRequest, Outcome, Suspension } from '../../../../platform/journal.ts'
+import type { RunPart } from '../../../../platform/run-store.ts'
 import { contentBytesMax } from '../../../contents/interface.ts'
 import { type Code, compareCode, type OfferedCode } from '../code/code.ts'
 import { unpinnableProblemOf } from '../code/pins.ts'
@@ -13,17 +14,8 @@ import { noChange } from '../state/changes.ts'
 import { attemptLimitOf, awaitsAny, hasLostTooOften, memberLossesOf } from '../state/decisions.ts'
 import { claimFreshMs } from '../state/fresh-claims.ts'
 import { unreadOf } from '../state/messages.ts'
-import { settingKeyOf } from '../state/queue-rows.ts'
-import {
-  type EndedState,
-  generationOf,
-  hasEnded,
-  hasRecords,
-  type InboxItem,
-  isUntouched,
-  type StoredRun,
-} from '../state/rows.ts'
-import { bundleOrSetAside, onLost, onIncompatible, postpone, stop } from './obstacles.ts'
+import { type EndedState, generationOf, hasEnded, hasRecords, isUntouched, type StoredRun } from '../state/rows.ts'
+import { bundleOrSetAside, onIncompatible, onLost, postpone, stop } from './obstacles.ts'
 import { Relay } from './relay.ts'
 import { type RunContext, RunRecord } from './run-record.ts'
 import type { Trial } from './trial.ts'
@@ -39,12 +31,13 @@ export interface ClaimedRun {
   /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
   readonly wasUntouched: boolean
   readonly sentAtMs: number
+  /** The parts that came with the claim. Undefined unless they include the whole inbox. */
+  readonly parts: readonly RunPart[] | undefined
 }
 
 export class OwnedRun {
   readonly #record: RunRecord
   #execution: Execution | undefined
-  #relay: Relay | undefined
   readonly #trial: Trial | undefined
   /** Undefined once the run has given up its slot. */
   #freeSlot: (() => void) | undefined
@@ -63,19 +56,19 @@ export class OwnedRun {
     this.#freshUntilMs = claimed.sentAtMs + claimFreshMs
     this.#freeSlot = freeSlot
     this.#trial = trial
-    this.#record = new RunRecord(context, claimed.run)
+    this.#record = new RunRecord(context, claimed.run, claimed.parts)
     if (trial !== undefined) trial.onOver = () => this.#record.wakeup.wake()
   }
 
   /**
    * Resolves when this member has given the run up. The value is the run's outcome, if it has ended.
-   * @param inbox - the items that the run had at its claim, if these are known.
    * @throws CardumenError if this member has lost the run or has ended.
    */
-  async execute(first: OfferedCode, inbox: readonly InboxItem[] | undefined): Promise<EndedState | undefined> {
+  async execute(first: OfferedCode): Promise<EndedState | undefined> {
     const record = this.#record
     try {
-      if (inbox?.length !== 0) await record.readInbox(inbox)
+      if (this.#trial !== undefined) await record.annotate({ isOnTrial: true })
+      await record.openInbox()
       await this.#advance(first)
       while (record.row.state.kind === 'running') await this.#advance(await this.#nextCode())
     } catch (error) {
@@ -95,17 +88,14 @@ export class OwnedRun {
     this.#record.wakeup.wake()
   }
 
+  get hasUnreadNotification(): boolean {
+    return this.#record.isInboxStale
+  }
+
   /** Gives the run up as soon as its running steps have finished. */
   drain(): void {
     this.#isDraining = true
     this.#execution?.drain()
-  }
-
-  /** Gives the run back if no thread has taken it yet. */
-  withdraw(): void {
-    this.#freshUntilMs = -Infinity
-    if (this.#execution?.withdraw() !== true) return
-    this.#relay?.onEnd({ kind: 'lost', failure: { code: 'closed', executed: 'no', message: 'The queue was paused.' } })
   }
 
   /** Aborts the running steps and writes nothing more. */
@@ -118,7 +108,7 @@ export class OwnedRun {
     const { row, context } = this.#record
     const code = await context.offer.codeOf(row.module, row.job?.queue)
     if (code === undefined || context.workers.isUsual(row, code.version)) return code
-    return (await context.retry(() => context.workers.othersFor(row))) === undefined ? code : undefined
+    return (await context.retry(() => context.workers.referralOf(row))) === undefined ? code : undefined
   }
 
   /** Executes the run once. If it is still running afterwards, it needs another execution. */
@@ -143,12 +133,12 @@ export class OwnedRun {
     await context.member.ownership.whenHeld(context.closed)
     const beganAtMs = context.member.clock.now()
     if (this.#execution === undefined && beganAtMs > this.#freshUntilMs) return await this.#lookAgain()
-    this.#relay = new Relay(record)
-    this.#execution = record.owned.isOurs() && !this.#isDraining ? code.execute(request, this.#relay) : undefined
+    const relay = new Relay(record)
+    this.#execution = record.owned.isOurs() && !this.#isDraining ? code.execute(request, relay) : undefined
     if (this.#execution === undefined) return await record.release()
     // Begin at once: no other job may block the event loop between the freshness check and the job's first line.
     if (row.job !== undefined) this.#execution.begin()
-    const end = await this.#relay.run(this.#execution, code, this.#trial)
+    const end = await relay.run(this.#execution, code, this.#trial)
     if (end?.kind === 'done' || end?.kind === 'failed') this.#onReturned(end, beganAtMs)
     if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
     this.#isUntouched = false
@@ -169,13 +159,11 @@ export class OwnedRun {
   /** Looks for a cancellation or a pause that has come since the claim. */
   async #lookAgain(): Promise<void> {
     const record = this.#record
-    const { member, engine, retry } = record.context
-    const queue = record.row.job?.queue
+    const { member } = record.context
     // The period grows with each check. Otherwise no run would begin if the check took longer than `claimFreshMs`.
     this.#freshUntilMs = member.clock.now() + claimFreshMs * ++this.#looks
     await record.refreshInbox()
-    const pause = queue === undefined ? undefined : await retry(() => engine.get(settingKeyOf(queue, 'paused')))
-    if (pause !== undefined && record.cancelReason === undefined) await record.release()
+    if ((await record.isQueuePaused()) && record.cancelReason === undefined) await record.release()
   }
 
   async #requestFor(code: Code, executionId: number): Promise<ExecutionRequest> {

@@ -5,7 +5,6 @@ import type { Address } from '../../../../base/identifiers.ts'
 import { engineOutage } from '../../../../base/temporary-errors.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
-import { livePrefixOf } from '../state/rows.ts'
 
 const recountMs = 100
 /** Short runs come and go in waves, so the load of a worker is its highest count within this time. */
@@ -40,8 +39,8 @@ export class PeerLoads {
 
   async #count(worker: Address, load: Load): Promise<void> {
     const { engine, clock } = this.#member
-    const { entries } = await engine.list(livePrefixOf(worker), { entriesMax: executionsMax / 2 })
+    const [running] = await engine.runs.count({ states: ['running'], owner: worker }, ['owner'], executionsMax / 2)
     const atMs = clock.now()
-    load.counts = [...load.counts.filter((count) => atMs - count.atMs < trustedMs), { runs: entries.length, atMs }]
+    load.counts = [...load.counts.filter((count) => atMs - count.atMs < trustedMs), { runs: running?.count ?? 0, atMs }]
   }
 }

@@ -45,6 +45,13 @@ export class Relay implements ExecutionEvents {
     this.#record.wakeup.wake()
   }
 
+  async #checkBeforeBeginning(execution: Execution): Promise<void> {
+    const [arrivals, isPaused] = await Promise.all([this.#record.readInbox(), this.#record.isQueuePaused()])
+    this.#passOn(arrivals, execution)
+    if (isPaused && execution.withdraw())
+      this.onEnd({ kind: 'lost', failure: { code: 'closed', executed: 'no', message: 'The queue was paused.' } })
+  }
+
   #passOn(arrivals: readonly Arrival[], execution: Execution): void {
     for (const arrival of arrivals) execution.deliver(arrival)
     if (this.#record.isCancelAsked) execution.cancel('cancelled')
@@ -76,9 +83,9 @@ export class Relay implements ExecutionEvents {
           execution.recorded()
         } else if (this.#end !== undefined || isLost) return this.#end
         else if (record.isInboxStale) {
-          // Read the inbox before deleting the notification: a caller that cancels takes the deletion as a promise that
-          // the function will not begin.
-          if (!execution.hasBegun) this.#passOn(await record.readInbox(), execution)
+          // Read the inbox before deleting the notification: a caller that cancels or pauses takes the deletion as a
+          // promise that the function will not begin.
+          if (!execution.hasBegun) await this.#checkBeforeBeginning(execution)
           this.#passOn(await record.refreshInbox(), execution)
         } else if (trial?.isOver === true) {
           await record.annotate({ isOnTrial: undefined })

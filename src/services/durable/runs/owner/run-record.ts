@@ -4,8 +4,12 @@
  * Every write is fenced, and fails with `lease-lost` if the run or the membership is no longer this member's. A write
  * waits while the engine is away or a disk is full, so a finished step is not lost as long as its member lives.
  */
-import { CardumenError } from '../../../../base/cardumen-error.ts'
+import { equalBytes } from '../../../../base/bytes.ts'
+import { CardumenError, type Executed } from '../../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
+import { revision } from '../../../../base/identifiers.ts'
 import type { Signal } from '../../../../base/signal.ts'
+import { Wakeup } from '../../../../base/wakeup.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Owned, Settled } from '../../../../kernel/ownership.ts'
 import type {
@@ -19,21 +23,30 @@ import type {
   Suspension,
 } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
+import type { PartWrite, RunPart, RunWrite } from '../../../../platform/run-store.ts'
+import type { Retry } from '../../../../store/retry.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
-import type { FailureReports } from './failure-reports.ts'
-import { OutputRecord } from './output-record.ts'
+import type { CodeOffer } from '../code/code-offer.ts'
+import { type Code, withRecorder } from '../code/code.ts'
+import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
+import type { ReleaseOrder } from '../code/release-order.ts'
+import { type KnownWorkers, whileWorker, workerKeyOf } from '../code/workers.ts'
+import type { Starts } from '../start/starts.ts'
 import {
   asCutOff,
+  changeOfRun,
   type ClaimRun,
   interruptedState,
   noChange,
   outOfQueue,
   type RunChange,
   together,
-  writesOf,
+  unchanged,
+  writeOf,
 } from '../state/changes.ts'
+import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../state/children.ts'
 import {
   afterExecution,
   appended,
@@ -42,36 +55,33 @@ import {
   commitsOf,
   type ReleaseFields,
 } from '../state/decisions.ts'
-import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../state/children.ts'
-import type { Retry } from '../../../../store/retry.ts'
 import type { RunStores } from '../state/key-reuse.ts'
 import { receiptsBefore } from '../state/messages.ts'
 import {
-  generationOf,
-  notificationPrefixOf,
-  hasEnded,
+  bellPart,
+  generationPartOf,
   holderKeyOf,
-  type InboxItem,
-  inboxPrefixOf,
-  pageKeyOf,
+  inboxAmong,
+  inboxPrefix,
+  pagePartOf,
   readInbox,
   readJournal,
-  runKeyOf,
+} from '../state/parts.ts'
+import {
+  generationOf,
+  hasEnded,
+  type InboxItem,
+  notificationPrefixOf,
   type RunRow,
   type StoredEntry,
   type StoredRun,
 } from '../state/rows.ts'
-import type { WorkerMemory, WarmPosition } from './worker-memory.ts'
-import { workerKeyOf, type KnownWorkers } from '../code/workers.ts'
-import type { Starts } from '../start/starts.ts'
-import { usedTokenKeys } from '../state/tokens.ts'
-import { chunksOf } from '../../../../base/chunks.ts'
-import { Wakeup } from '../../../../base/wakeup.ts'
+import { usedTokenParts } from '../state/tokens.ts'
 import { type Details, enter } from '../state/transitions.ts'
-import { type Code, withRecorder } from '../code/code.ts'
-import { type CodeOffer } from '../code/code-offer.ts'
-import { type ReleaseOrder } from '../code/release-order.ts'
-import { type StuckWarnings } from './stuck-warnings.ts'
+import type { FailureReports } from './failure-reports.ts'
+import { OutputRecord } from './output-record.ts'
+import type { StuckWarnings } from './stuck-warnings.ts'
+import type { WarmPosition, WorkerMemory } from './worker-memory.ts'
 
 const cancellationsAtOnce = 64
 const deletionsAtOnce = 100
@@ -99,7 +109,7 @@ export interface RunContext extends RunStores {
 export class RunRecord {
   readonly context: RunContext
   readonly key: string
-  readonly owned: Owned
+  readonly owned: Pick<Owned, 'isOurs' | 'isOver' | 'whenLost' | 'forget'>
   /** The items that were read and are not consumed yet. */
   readonly inbox = new Map<string, Arrival>()
   isCancelAsked = false
@@ -112,9 +122,15 @@ export class RunRecord {
   /** Ends the owner's wait for something to do. */
   readonly wakeup = new Wakeup()
   #row: RunRow
+  /** The fence. */
+  #version: number
+  /** The parts that came with the claim, until the journal is read. */
+  #knownParts: readonly RunPart[] | undefined
 
-  constructor(context: RunContext, { key, row, revision }: StoredRun) {
-    this.owned = context.member.ownership.adopt(runKeyOf(key), revision)
+  constructor(context: RunContext, { key, row, version }: StoredRun, parts: readonly RunPart[] | undefined) {
+    this.owned = context.member.ownership.adopt(key, revision(version))
+    this.#version = version
+    this.#knownParts = parts
     this.context = context
     this.key = key
     this.#row = row
@@ -136,7 +152,7 @@ export class RunRecord {
 
   get origin(): RunOrigin {
     const { startedAtMs, startId } = this.#row
-    return { systemId: this.context.engine.systemId, startedAtMs, startId, fence: this.owned.revision }
+    return { systemId: this.context.engine.systemId, startedAtMs, startId, fence: this.#version }
   }
 
   /**
@@ -147,7 +163,8 @@ export class RunRecord {
     const { engine, contents } = this.context
     return this.context.retry(async () => {
       const journal: Entry[] = []
-      const stored = await readJournal(engine, this.key, this.#row, after?.pages)
+      const stored = await readJournal(engine, this.key, this.#row, after?.pages, this.#knownParts)
+      this.#knownParts = undefined
       for (const entry of after === undefined ? stored : stored.slice(after.tailLength)) {
         const isInFile = 'value' in entry && !(entry.value instanceof Uint8Array)
         journal.push(isInFile ? { ...entry, value: await contents.load(entry.value) } : (entry as Entry))
@@ -164,9 +181,20 @@ export class RunRecord {
   }
 
   /** Commits writes of the output by themselves, and sets `hasOutput`. */
-  async commitOutput(then: RunChange['then']): Promise<void> {
-    if (this.#row.hasOutput === true) await this.#commit({ conditions: [], then })
-    else await this.update({ hasOutput: true }, { conditions: [], then })
+  async commitOutput(parts: readonly PartWrite[]): Promise<void> {
+    if (this.#row.hasOutput === true) await this.#commit(this.#changeOfParts(parts))
+    else await this.update({ hasOutput: true }, this.#changeOfParts(parts))
+  }
+
+  async isQueuePaused(): Promise<boolean> {
+    const { engine, retry } = this.context
+    const queue = this.#row.job?.queue
+    return queue !== undefined && (await retry(() => engine.runs.queues([queue])))[0]?.pausedUntilMs !== undefined
+  }
+
+  /** Call this first. */
+  async openInbox(): Promise<void> {
+    await this.readInbox(this.#knownParts && inboxAmong(this.key, this.#knownParts))
   }
 
   /** Returns the items that are new. */
@@ -187,7 +215,13 @@ export class RunRecord {
   /** Deletes the notification before it reads, so an item that comes later notifies this member again. */
   async refreshInbox(): Promise<readonly Arrival[]> {
     this.isInboxStale = false
-    await this.#commit({ conditions: [], then: [{ kind: 'delete', key: this.#notificationKey }] })
+    const key = notificationPrefixOf(this.context.member.address) + this.key
+    try {
+      await this.#commit({ ...this.#changeOfParts([{ name: bellPart }]), then: [{ kind: 'delete', key }] })
+    } catch (error) {
+      this.isInboxStale = true
+      throw error
+    }
     return await this.readInbox()
   }
 
@@ -244,7 +278,7 @@ export class RunRecord {
   /** Changes fields of the row while this member keeps the run, unless a condition of `also` fails. */
   async update(fields: Partial<RunRow>, also: RunChange = noChange): Promise<void> {
     const row = { ...this.#row, ...fields }
-    const change = together({ conditions: [], then: writesOf(this.key, this.#row, row) }, also)
+    const change = together(changeOfRun(this.#writeOf(row)), also)
     if (await this.#commit(change)) this.#row = row
   }
 
@@ -261,7 +295,7 @@ export class RunRecord {
     const before = this.#row
     const generation = generationOf(before) + 1
     const holder = holderKeyOf(key, generation)
-    const now = { revision: this.owned.revision, atMs: this.nowMs }
+    const now = { revision: this.#version, atMs: this.nowMs }
     const last = before.continuation?.receipts ?? now
     const forgetsReceipts = now.atMs - last.atMs > Math.max(before.retentionMs, receiptsKeptMsMin)
     const input = await this.#store(value, holder)
@@ -275,23 +309,22 @@ export class RunRecord {
       losses: 0,
       failures: undefined,
       misfits: undefined,
+      referredTo: undefined,
       hasSteps: undefined,
       ...((before.pin ?? before.unpinnedFrom) !== undefined && { pin: undefined, unpinnedFrom: undefined }),
       unfinished: unfinished ?? before.unfinished,
     }
-    await this.update(memory.withStepsFlag(row, code), {
-      conditions: [],
-      then: [{ kind: 'put', key: holder, value: encodeRow([]) }],
-    })
-    const unused = Array.from({ length: before.pages }, (_, page) => pageKeyOf(key, page))
+    const holding = this.#changeOfParts([{ name: generationPartOf(generation), value: encodeRow([]) }])
+    await this.update(memory.withStepsFlag(row, code), holding)
+    const unused = Array.from({ length: before.pages }, (_, page) => pagePartOf(page))
     if (this.#row.hasTokens === true)
-      for (const used of await retry(() => usedTokenKeys(engine, key))) unused.push(used)
-    if (generation > 1) unused.push(holderKeyOf(key, generation - 1))
+      for (const used of await retry(() => usedTokenParts(engine, key))) unused.push(used)
+    if (generation > 1) unused.push(generationPartOf(generation - 1))
     for (const { kind, id } of this.inbox.values())
-      if (kind === 'child' && this.inbox.delete(id)) unused.push(inboxPrefixOf(key) + id)
+      if (kind === 'child' && this.inbox.delete(id)) unused.push(inboxPrefix + id)
     const receipts = forgetsReceipts ? await retry(() => receiptsBefore(engine, key, last.revision)) : []
-    for (const keys of chunksOf(unused.concat(receipts), deletionsAtOnce))
-      await this.#commit({ conditions: [], then: keys.map((each) => ({ kind: 'delete', key: each })) })
+    for (const names of chunksOf(unused.concat(receipts), deletionsAtOnce))
+      await this.#commit(this.#changeOfParts(names.map((name) => ({ name }))))
   }
 
   async #writePart(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
@@ -304,7 +337,7 @@ export class RunRecord {
     // The claim may not have recorded a version, so a run that fails without any entry records it here.
     const failsAtOnce = release?.state.kind === 'failed' && this.#row.versions.length === 0
     const code = isProgress || failsAtOnce ? this.code : undefined
-    const grown = code ? appended(this.key, this.#row, stored, code.version) : { row: this.#row, writes: [] }
+    const grown = code ? appended(this.#row, stored, code.version) : { row: this.#row, parts: [] }
     let row = code !== undefined && entries.length > 0 ? withRecorder(this.#row, grown.row, code) : grown.row
     if (release !== undefined) row = { ...row, ...release }
     // A job that is given up in the middle of its cleanup does not wait in its queue again.
@@ -313,9 +346,13 @@ export class RunRecord {
     // Only a run whose key was chosen can get the message of a start.
     const mayBeginAgain = row.state.kind === 'done' && row.startId !== undefined
     const needsFreshInbox = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
-    const then = writesOf(this.key, this.#row, row)
-    then.push(...grown.writes, ...(output?.writes ?? []))
-    const own: RunChange = { conditions: needsFreshInbox ? [{ kind: 'absent', key: this.#notificationKey }] : [], then }
+    const ownWrite: RunWrite = {
+      ...this.#writeOf(row),
+      ifParts: needsFreshInbox ? [{ name: bellPart, version: 0 }] : undefined,
+      parts: [...grown.parts, ...(output?.writes ?? [])],
+    }
+    const then = 'isMisfit' in row.state ? [noticeOfIncompatible(this.key, this.context.member.ownership.leaseId)] : []
+    const own: RunChange = { conditions: [], then, runs: [ownWrite] }
     const hasFamily = (row.parent !== undefined && hasEnded(row.state)) || entries.some(({ kind }) => kind === 'child')
     let isFirst = true
     const attempt = async (): Promise<boolean> => {
@@ -372,7 +409,7 @@ export class RunRecord {
 
   /** @param claim - set for the first attempt, which also expects the children to be new. */
   async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow, claim?: ClaimRun): Promise<RunChange> {
-    const run = { key: this.key, row, revision: this.owned.revision }
+    const run = { key: this.key, row, version: this.#version }
     const children = childrenOf(entries)
     // Children that start together are left for all workers to claim.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
@@ -390,22 +427,54 @@ export class RunRecord {
     return (await this.#transact(change)).succeeded
   }
 
-  async #transact({ conditions, then }: RunChange): Promise<Settled> {
-    const key = workerKeyOf(this.context.member.address)
-    const result = await this.owned.commit(
-      { conditions: [{ kind: 'present', key }, ...conditions], then },
-      this.context.closed,
+  /**
+   * Commits under the fence. An attempt whose answer was lost is recognised by the details that it has put. A change
+   * that does not put the run must be safe to repeat.
+   */
+  async #transact(change: RunChange): Promise<Settled> {
+    const { member, engine, closed, retry } = this.context
+    if (this.owned.isOver) throw this.#lost('no')
+    const put = change.runs?.find(({ key }) => key === this.key)?.put
+    const fence = put === undefined ? unchanged({ key: this.key, version: this.#version }) : noChange
+    const result = await member.ownership.transact(together(whileWorker(member.address), fence, change), closed)
+    if (result.succeeded) {
+      if (put !== undefined) this.#version = result.version as number
+      return result
+    }
+    const [[entry], worker] = await retry(() =>
+      Promise.all([engine.runs.read([this.key]), engine.get(workerKeyOf(member.address))]),
     )
-    if (result.succeeded || (await this.context.engine.get(key)) !== undefined) return result
-    throw new CardumenError('lease-lost', `This member's lease has ended, so it no longer owns the run "${this.key}".`)
+    if (entry?.version === this.#version) {
+      if (worker !== undefined) return result
+    } else if (
+      result.wasInDoubt &&
+      entry !== undefined &&
+      put !== undefined &&
+      equalBytes(entry.details, put.details)
+    ) {
+      this.#version = entry.version
+      return { ...result, succeeded: true, version: entry.version }
+    }
+    const error = this.#lost(result.wasInDoubt ? 'unknown' : 'no')
+    this.owned.forget(error)
+    throw error
+  }
+
+  #lost(executed: Executed): CardumenError {
+    const message = `This member no longer owns the run "${this.key}"; another may have taken over.`
+    return new CardumenError('lease-lost', message, { executed })
+  }
+
+  #writeOf(row: RunRow): RunWrite {
+    return writeOf({ key: this.key, row: this.#row, version: this.#version }, row)
+  }
+
+  #changeOfParts(parts: readonly PartWrite[]): RunChange {
+    return changeOfRun({ key: this.key, parts })
   }
 
   #store(value: Uint8Array, holder = holderKeyOf(this.key, this.#row.continuation?.generation)): Promise<StoredValue> {
     return this.context.retry(() => this.context.contents.store(value, holder, this.context.closed))
-  }
-
-  get #notificationKey(): string {
-    return notificationPrefixOf(this.context.member.address) + this.key
   }
 }
 

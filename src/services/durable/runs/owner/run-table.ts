@@ -1,39 +1,45 @@
 /**
- * The runs that this member owns or is claiming. The table is bounded; runs that find no room stay in the engine as ready.
+ * The runs that this member owns or is claiming. The table is bounded; runs that find no room stay in the store as ready.
  *
- * Every run enters the table in the same way. It reserves a place and a slot, a compare-and-set on its row makes this
- * member its owner, and only then does its function begin. The claim is either a separate transaction (`commitClaims`)
- * or part of a transaction in which this member would otherwise make the run ready (`withClaims`).
+ * A run has a place and a slot before the write that makes this member its owner, and its function begins only after
+ * that write. The write is a claim of the run store (`claim`), or a transaction in which this member would otherwise
+ * make a run without a queue ready (`withClaims`).
  */
 import { reportAs } from '../../../../base/background-errors.ts'
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { Counters } from '../../../../base/counters.ts'
 import { crc32 } from '../../../../base/crc32.ts'
-import type { Revision } from '../../../../base/identifiers.ts'
 import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import { toUtf8 } from '../../../../base/text.ts'
-import { ownLevel } from '../../../../base/version.ts'
+import { attempt } from '../../../../base/thrown.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import type { Operation, Transaction, TransactionResult } from '../../../../platform/engine.ts'
-import { executionsMax } from '../../../../platform/workers.ts'
-import type { OfferedCode } from '../code/code.ts'
-import { type KnownWorker, type OwnRuns, type ToldOutcome, whileWorker, type Written } from '../code/workers.ts'
-import { type ClaimRun, type RunChange, together, unchanged, updateOf } from '../state/changes.ts'
-import { isSuspect } from '../state/decisions.ts'
-import { sentPrefixOf } from '../state/messages.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import {
-  cancelItem,
+  type Claimed,
+  type Offer,
+  type RunEntry,
+  type RunPart,
+  runsPerClaimMax,
+} from '../../../../platform/run-store.ts'
+import { executionsMax } from '../../../../platform/workers.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import type { OfferedCode } from '../code/code.ts'
+import type { OwnRuns, ToldOutcome, Written } from '../code/workers.ts'
+import { changeOfRun, type ClaimRun, outOfQueue, type RunChange, writeOf } from '../state/changes.ts'
+import { isSuspect } from '../state/decisions.ts'
+import { suspectRouteOf } from '../state/facts.ts'
+import { inboxPrefix, isCancelAsked, partsBelow } from '../state/parts.ts'
+import {
+  asClaimed,
+  foundPages,
   type InboxItem,
-  inboxPrefixOf,
   isUntouched,
-  livePrefixOf,
   notificationPrefixOf,
   readableRunOf,
-  readInbox,
-  readyKeyOf,
-  runKeyOf,
   type RunRow,
-  type StoredRun,
+  writtenRowOf,
 } from '../state/rows.ts'
+import { settingAsideOf } from '../state/set-aside.ts'
 import { enter } from '../state/transitions.ts'
 import { type ClaimedRun, OwnedRun } from './owned-run.ts'
 import { PeerLoads } from './peer-loads.ts'
@@ -43,60 +49,45 @@ import { type Trial, Trials } from './trial.ts'
 
 /** A queue may fill this many places per free place. So one queue takes at most 7/8, and several still leave room. */
 const placesPerFreePlace = 7
-/** Delays before a worker retries a run that it could not claim. */
-const obstacleRetryMs = 200
-const referralRetryMs = 1_000
-const earlyRetryMsMax = 1_000
 
-interface Claimed extends ClaimedRun {
+interface Executable extends ClaimedRun {
   readonly code: OfferedCode
-  /** Undefined if the inbox must still be read. */
-  readonly inbox: readonly InboxItem[] | undefined
 }
 
 /** A place in the table, with a slot of the run's work. */
-export interface Reservation {
+interface Reservation {
+  readonly module: string
   readonly queue: string | undefined
   /** Executes the claimed run, or frees the place if given undefined. Only the first call counts. */
-  fill(this: void, claimed: Claimed | undefined): void
-  slots: Slots | undefined
+  fill(this: void, claimed: Executable | undefined): void
+  readonly slots: Slots | undefined
+  /** The version that the store's claim has given the run. */
+  claimedAs: number | undefined
   trial: Trial | undefined
   run: OwnedRun | undefined
   /** A notification arrived before the reply to the claim. */
   isInboxStale: boolean
-  /** The queue was paused, possibly before the reply to the claim. */
-  wasPaused: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
-/** A claim that is ready to be sent. `row` is what it writes. */
-export interface RunClaim {
-  readonly place: Reservation
-  readonly run: StoredRun
-  readonly row: RunRow
-  readonly code: OfferedCode
+/** The worker has given back a run with this route, and should claim no others like it until `isOver` says so. */
+export interface Refusal {
+  readonly route: string
+  isOver(): boolean
 }
 
-/** After a failure, `runs` has the runs as they are now, and `reads` what the caller's `otherwise` has read. */
-type ClaimResult =
-  | { readonly isClaimed: true; readonly revision: Revision }
-  | {
-      readonly isClaimed: false
-      readonly runs: readonly (StoredRun | undefined)[]
-      readonly reads: TransactionResult['reads']
-    }
-
 export class RunTable implements OwnRuns {
-  /** Called when a slot or a place has become free. */
-  onRoom: (() => void) | undefined
-  /** Called for a ready run that needs this member's code, although other code is newer. */
-  onReferred: ((queue: string | undefined, indexKey: string) => void) | undefined
+  /** Called when a slot or a place has become free, with the module if it was that of a queue's job. */
+  onRoom: ((jobModule?: string) => void) | undefined
   readonly #context: RunContext
   readonly #places = new Map<string, Reservation>()
   /** By queue, the places that its runs fill. */
   readonly #filled = new Counters()
   readonly #trials: Trials
   readonly #peerLoads: PeerLoads
+  /** The claims that the store has not answered, and the places that they may fill. */
+  readonly #openClaims = new Set<Promise<unknown>>()
+  #promisedPlaces = 0
   #isDraining = false
 
   constructor(context: RunContext) {
@@ -105,34 +96,43 @@ export class RunTable implements OwnRuns {
     this.#peerLoads = new PeerLoads(context.member)
   }
 
-  has(key: string): boolean {
-    return this.#places.has(key)
-  }
-
   /** Undefined for a module, whose runs have no slots. */
-  slotsOf(module: string, queue: string | undefined): Slots | undefined {
+  #slotsOf(module: string, queue: string | undefined): Slots | undefined {
     return this.#context.offer.workOf(module, queue)?.slots
   }
 
-  /** @param queue - undefined for a run that is not a job. */
-  hasRoomFor(module: string, queue: string | undefined): boolean {
-    if (this.#isDraining || this.slotsOf(module, queue)?.isAnyFree === false) return false
-    const filled = queue === undefined ? 0 : this.#filled.of(queue)
-    return filled < placesPerFreePlace * (executionsMax - this.#places.size)
+  /** How many runs a claim may take now. @param queue - one of the queues that it takes them from. */
+  roomFor(
+    module: string,
+    queue: string | undefined,
+  ): { readonly runsMax: number; readonly fullQueues: readonly string[] } {
+    const free = this.#isDraining ? 0 : executionsMax - this.#places.size - this.#promisedPlaces
+    // Each job fills a place of its queue, and takes away a free place.
+    const roomBeside = (filled: number): number =>
+      Math.ceil((placesPerFreePlace * free - filled) / (placesPerFreePlace + 1))
+    let runsMax = Math.min(roomBeside(0), runsPerClaimMax, this.#slotsOf(module, queue)?.free ?? Infinity)
+    const fullQueues: string[] = []
+    if (roomBeside(this.#places.size) < runsMax)
+      for (const id of this.#filled.keys()) {
+        const room = roomBeside(this.#filled.of(id))
+        if (room > 0) runsMax = Math.min(runsMax, room)
+        else fullQueues.push(id)
+      }
+    return { runsMax, fullQueues }
   }
 
-  /** The caller must have checked `hasRoomFor` and `has`, and must fill the place. */
-  reserve(key: string, module: string, queue: string | undefined): Reservation {
-    const { promise, resolve: fill } = Promise.withResolvers<Claimed | undefined>()
-    const slots = this.slotsOf(module, queue)
+  /** The caller must have checked that there is room, and must fill the place. */
+  #reserve(key: string, module: string, queue: string | undefined, slots: Slots | undefined): Reservation {
+    const { promise, resolve: fill } = Promise.withResolvers<Executable | undefined>()
     const place: Reservation = {
+      module,
       queue,
       fill,
       slots,
+      claimedAs: undefined,
       trial: undefined,
       run: undefined,
       isInboxStale: false,
-      wasPaused: false,
       outcome: undefined,
     }
     slots?.take()
@@ -142,72 +142,112 @@ export class RunTable implements OwnRuns {
     return place
   }
 
-  /** Returns a function that looks up the code of each module once, since that may cost a read. */
-  codeFinder(queue: string | undefined): (module: string) => Promise<OfferedCode | undefined> {
-    const found = new Map<string, Promise<OfferedCode | undefined>>()
-    return (module) => {
-      const code = found.get(module) ?? this.#context.offer.codeOf(module, queue)
-      found.set(module, code)
-      return code
+  /**
+   * Claims runs and executes them. The offer must be within `roomFor`.
+   * @throws CardumenError what the engine throws. This member then owns no run that it does not execute.
+   */
+  async claim(offer: Offer, queue: string | undefined, onRefused: (refusal: Refusal) => void): Promise<Claimed> {
+    const claiming = this.#claim(offer, queue, onRefused)
+    this.#openClaims.add(claiming)
+    try {
+      return await claiming
+    } catch (error) {
+      if (!isCardumenError(error) || error.executed !== 'no')
+        await this.#context.retry(() => this.#returnUnknownRuns(offer))
+      throw error
+    } finally {
+      this.#openClaims.delete(claiming)
     }
   }
 
-  /** Prepares the claim of a ready run, or says when to ask again. A run that needs other code is referred to its workers. */
-  async claimOf(
-    place: Reservation,
-    run: StoredRun,
-    code: OfferedCode | undefined,
-    keepsSlot: boolean,
-  ): Promise<RunClaim | { readonly retryMs: number }> {
-    const { member, workers } = this.#context
-    if (code === undefined) return { retryMs: obstacleRetryMs }
-    const others = workers.isUsual(run.row, code.version) ? undefined : await workers.othersFor(run.row)
-    if (others !== undefined) {
-      refer(member, run, others).catch(reportAs(member, 'refer a run to other code', anyOutage))
-      return { retryMs: referralRetryMs }
-    }
-    const { state } = run.row
-    const earlyMs = state.kind === 'ready' && state.isTimed === true ? state.sinceMs - member.clock.wallMs() : 0
-    if (earlyMs > 0) return { retryMs: Math.min(earlyMs, earlyRetryMsMax) }
-    if (isSuspect(run.row)) {
-      place.trial = this.#trials.begin(run.row)
-      if (place.trial === undefined) return { retryMs: obstacleRetryMs }
-    }
-    const row = this.#asOwn(run.row, 'claim', code, place)
-    // A job that has left its queue to clean up still keeps its slot.
-    if (row.job === undefined || !(keepsSlot || row.keepsSlot === true)) return { place, run, code, row }
-    // The slot may have been freed while the queue had no `keepSlot`, so the slot's row is written again.
-    const before = keepsSlot ? { ...run, row: { ...run.row, keepsSlot: false } } : run
-    return { place, run: before, code, row: { ...row, keepsSlot } }
-  }
-
-  /** Claims all of the runs or none, and executes them. Retries through an outage, since no claim may stay in doubt. */
-  async commitClaims(claims: readonly RunClaim[], also: Transaction): Promise<ClaimResult> {
-    const { member, engine, retry } = this.#context
-    const { conditions = [], then, otherwise = [] } = also
-    const changes = claims.map(({ run, row }) => updateOf(run, row))
-    const signs = claims.flatMap(({ run }) => [sentPrefixOf(run.key), inboxPrefixOf(run.key) + cancelItem.id])
-    const transaction = {
-      ...together(this.#whileWorker, { conditions, then: [...then, ...signs.map(getOf)] }, ...changes),
-      otherwise: [...claims.map(({ run }) => getOf(runKeyOf(run.key))), ...otherwise],
-    }
+  async #claim(offer: Offer, queue: string | undefined, onRefused: (refusal: Refusal) => void): Promise<Claimed> {
+    const { member, engine } = this.#context
+    const { module, runsMax } = offer
+    const slots = this.#slotsOf(module, queue)
     const sentAtMs = member.clock.now()
-    const { succeeded, revision, reads } = await retry(() => engine.transact(transaction))
-    const runs = claims.map(({ run: { key }, row }, index) => {
-      const entry = reads[index]
-      return succeeded ? { key, row, revision } : entry && readableRunOf(entry)
-    })
-    for (const [index, { place, run: before, code }] of claims.entries()) {
-      const run = runs[index]
-      // After a failure, the run is this member's if an earlier attempt was committed.
-      if (!this.#isOwn(run)) continue
-      const wasUntouched = isUntouched(before.row)
-      // A run that never had a child has an empty inbox, unless it has a message counter or a request to cancel.
-      const hasNoSigns = succeeded && (reads[2 * index] ?? reads[2 * index + 1]) === undefined
-      const inbox = hasNoSigns && wasUntouched && run.row.continuation === undefined ? [] : undefined
-      place.fill({ run, code, wasUntouched, inbox, sentAtMs })
+    slots?.take(runsMax)
+    this.#promisedPlaces += runsMax
+    try {
+      const claimed = await engine.runs.claim(offer)
+      if (claimed.runs.length === 0) return claimed
+      // The code is chosen after the claim, so that it is no older than the files from which these runs were started.
+      const code = this.#context.offer
+        .codeOf(module, queue)
+        .catch(reportAs(member, 'find the code of a run', anyOutage))
+      for (const entry of claimed.runs) {
+        const { key, facts } = entry
+        const earlier = this.#places.get(key)
+        const place = this.#reserve(key, module, facts.isExempt ? undefined : facts.queue || undefined, slots)
+        place.claimedAs = entry.version
+        // This member has just given the run up, or has lost it without noticing.
+        earlier?.run?.abandon()
+        void Promise.all([code, earlier?.outcome])
+          .then(([found]) => this.#admit(entry, place, found, onRefused))
+          .catch(reportAs(member, 'begin a claimed run'))
+          .then((admitted) => place.fill(admitted && { ...admitted, parts: entry.parts, sentAtMs }))
+      }
+      return claimed
+    } finally {
+      slots?.release(runsMax)
+      this.#promisedPlaces -= runsMax
+      this.onRoom?.()
     }
-    return succeeded ? { isClaimed: true, revision } : { isClaimed: false, runs, reads: reads.slice(claims.length) }
+  }
+
+  /** Gives a claimed run back if this member cannot execute it now. A run that needs other code is referred to that. */
+  async #admit(
+    entry: RunEntry,
+    place: Reservation,
+    code: OfferedCode | undefined,
+    onRefused: (refusal: Refusal) => void,
+  ): Promise<Pick<Executable, 'run' | 'code' | 'wasUntouched'> | undefined> {
+    const { workers, retry } = this.#context
+    const { key, version, facts, claim } = entry
+    const before = attempt(() => writtenRowOf(entry))
+    if (before === undefined) return await this.#giveBack(entry)
+    if (code === undefined) {
+      onRefused({ route: facts.route, isOver: () => true })
+      return await this.#giveBack(entry)
+    }
+    const isUsual = workers.isUsual(before, code.version)
+    const referredTo = isUsual ? undefined : await retry(() => workers.referralOf(before))
+    if (referredTo !== undefined) {
+      // The others may know of a worker that this member has yet to hear of, and it would claim the run again at once.
+      if ([referredTo, suspectRouteOf(referredTo)].includes(facts.route))
+        onRefused({ route: facts.route, isOver: () => true })
+      return await this.#giveBack(entry, { referredTo })
+    }
+    if (isSuspect(before)) {
+      place.trial = this.#trials.begin(before)
+      if (place.trial === undefined) {
+        onRefused({ route: facts.route, isOver: () => this.#trials.makeRoomFor(before) })
+        return await this.#giveBack(entry)
+      }
+    }
+    let row = asClaimed(before, facts, { label: code.version, isMarked: claim?.isMarked === true })
+    if (row.referredTo !== undefined && row.misfits === undefined) row = { ...row, referredTo: undefined }
+    return { run: { key, row, version }, code, wasUntouched: isUntouched(before) }
+  }
+
+  /** Undoes a claim. The run keeps its place in its queue. */
+  async #giveBack(entry: RunEntry, fields?: Partial<RunRow>): Promise<undefined> {
+    const { engine, retry } = this.#context
+    await retry(async () => await engine.transact(await returnOf(engine, entry, fields)))
+    return undefined
+  }
+
+  /** After a claim in doubt, gives back the runs that it may have got. */
+  async #returnUnknownRuns(offer: Offer): Promise<void> {
+    const { runs } = this.#context.engine
+    await runs.claim({ ...offer, runsMax: 0 })
+    for await (const entries of foundPages(runs, { states: ['running'], owner: offer.worker })) {
+      // Other claims may have got some of these runs.
+      await Promise.allSettled(this.#openClaims)
+      const unknown = entries.filter(
+        ({ key, version, claim }) => claim !== undefined && this.#places.get(key)?.claimedAs !== version,
+      )
+      await Promise.all(unknown.map((entry) => this.#giveBack(entry)))
+    }
   }
 
   async withClaims<Result extends Written>(write: (claim: ClaimRun) => Promise<Result>): Promise<Result> {
@@ -228,15 +268,17 @@ export class RunTable implements OwnRuns {
     item: InboxItem | undefined,
     written: Promise<Written | undefined>,
   ): Promise<RunRow | undefined> {
-    const { member, workers, offer } = this.#context
+    const { member, workers, offer, memory } = this.#context
     const { module } = before
     // A queued job must wait for earlier jobs, and for the limits of its queue.
     if (before.job !== undefined || isSuspect(before) || !workers.takes(module)) return undefined
     const code = await offer.codeOf(module)
     if (code === undefined || code.kind === 'absent' || !workers.isUsual(before, code.version)) return undefined
-    if (this.has(key) || !this.hasRoomFor(module, undefined) || !this.#mayKeep(key, before, item)) return undefined
-    const place = this.reserve(key, module, undefined)
-    const row = this.#asOwn(before, item === undefined ? 'start' : 'claim', code, place)
+    if (this.#places.has(key) || this.roomFor(module, undefined).runsMax <= 0 || !this.#mayKeep(key, before, item))
+      return undefined
+    const place = this.#reserve(key, module, undefined, this.#slotsOf(module, undefined))
+    const state = enter.running(item === undefined ? 'start' : 'claim', member.address)
+    const row = memory.withStepsFlag({ ...before, state }, code)
     const wasUntouched = isUntouched(before)
     const sentAtMs = member.clock.now()
     void this.#outcomeOfClaim(key, row, item, written)
@@ -263,65 +305,45 @@ export class RunTable implements OwnRuns {
     row: RunRow,
     item: InboxItem | undefined,
     written: Promise<Written | undefined>,
-  ): Promise<Pick<Claimed, 'run' | 'inbox'> | undefined> {
+  ): Promise<Pick<Executable, 'run' | 'parts'> | undefined> {
     const { member, engine, retry } = this.#context
     // The inbox can be read during the commit: an earlier item fails the commit, and a later item sends a notification.
-    const [result, inbox] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
+    const [result, parts] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
     if (result !== undefined && result.wasInDoubt !== true)
-      return result.succeeded ? { run: { key, row, revision: result.revision }, inbox } : undefined
-    // Only another write keeps the write in doubt from committing later. Deleting the notification is harmless, because
-    // the inbox is read next.
-    const settling: Operation = { kind: 'delete', key: notificationPrefixOf(member.address) + key }
-    const { reads } = await retry(() => engine.transact({ then: [settling, getOf(runKeyOf(key))] }))
-    const run = reads[0] && readableRunOf(reads[0])
-    return this.#isOwn(run) ? { run, inbox: undefined } : undefined
-  }
-
-  #asOwn(row: RunRow, by: 'start' | 'claim', code: OfferedCode, { trial }: Reservation): RunRow {
-    const { member, memory } = this.#context
-    const state = enter.running(by, member.address, {
-      ...(row.state.kind === 'ready' && row.state.sinceMs !== row.startedAtMs && { sinceMs: row.state.sinceMs }),
-      ...(trial !== undefined && { isOnTrial: true }),
-    })
-    // A job may work outside of steps and leave no record, so the claim records the version that begins it.
-    const isFirst = row.job !== undefined && code.kind !== 'absent' && row.pin === undefined
-    const versions = isFirst && (row.versions.length === 0 || isUntouched(row)) ? [code.version] : row.versions
-    return memory.withStepsFlag({ ...row, versions, state }, code)
-  }
-
-  #isOwn(run: StoredRun | undefined): run is StoredRun {
-    return run?.row.state.kind === 'running' && run.row.state.owner === this.#context.member.address
-  }
-
-  get #whileWorker(): RunChange {
-    return whileWorker(this.#context.member.address)
+      return result.succeeded ? { run: { key, row, version: result.version as number }, parts } : undefined
+    // Only another write keeps the write in doubt from committing later. No run has the part that this one deletes.
+    await retry(() => engine.transact(changeOfRun({ key, parts: [{ name: inboxPrefix }] })))
+    const [entry] = await retry(() => engine.runs.read([key]))
+    const run = entry?.facts.owner === member.address && entry.claim === undefined ? readableRunOf(entry) : undefined
+    return run && { run, parts: undefined }
   }
 
   async #execute(
     key: string,
     place: Reservation,
-    claiming: Promise<Claimed | undefined>,
+    claiming: Promise<Executable | undefined>,
   ): Promise<ToldOutcome | undefined> {
     const { member, meter } = this.#context
     const claimed = await claiming
+    let hasSlot = true
     const freeSlot = (): void => {
-      place.slots?.release()
-      place.slots = undefined
-      this.onRoom?.()
+      if (hasSlot) place.slots?.release()
+      this.onRoom?.(hasSlot && place.queue !== undefined ? place.module : undefined)
+      hasSlot = false
     }
     try {
       if (claimed === undefined) return undefined
       place.run = new OwnedRun(this.#context, claimed, place.trial, freeSlot)
       if (place.isInboxStale) place.run.notifyInboxChanged()
-      if (place.wasPaused) place.run.withdraw()
       if (this.#isDraining) place.run.drain()
       const { startId } = claimed.run.row
-      const end = await place.run.execute(claimed.code, claimed.inbox)
+      const end = await place.run.execute(claimed.code)
       return startId === undefined ? end : end && { ...end, startId }
     } catch (error) {
       return member.background.report('execute a run', error)
     } finally {
-      this.#places.delete(key)
+      if (this.#places.get(key) === place) this.#places.delete(key)
+      if (place.run?.hasUnreadNotification ?? place.isInboxStale) this.onNotified(key)
       if (place.queue !== undefined) {
         this.#filled.add(place.queue, -1)
         if (claimed !== undefined) meter.onBusy(place.queue, member.clock.now() - claimed.sentAtMs)
@@ -341,37 +363,25 @@ export class RunTable implements OwnRuns {
   }
 
   onNotified(key: string): void {
-    const { member } = this.#context
+    const { member, engine, closed } = this.#context
     const place = this.#places.get(key)
-    if (place?.run !== undefined) place.run.notifyInboxChanged()
-    else if (place !== undefined) place.isInboxStale = true
-    else this.#takeReferral(key).catch(reportAs(member, 'read a run that was referred to it', engineOutage))
-  }
-
-  async #takeReferral(key: string): Promise<void> {
-    const { engine, address } = this.#context.member
-    const { reads } = await engine.transact({
-      conditions: [{ kind: 'absent', key: livePrefixOf(address) + key }],
-      then: [{ kind: 'delete', key: notificationPrefixOf(address) + key }, getOf(runKeyOf(key))],
+    if (place !== undefined) notify(place)
+    // A notification may overtake the answer to a claim.
+    void Promise.allSettled(this.#openClaims).then(async () => {
+      const later = this.#places.get(key)
+      if (later !== undefined && later !== place) notify(later)
+      if ((place ?? later) !== undefined || closed.aborted) return
+      await engine
+        .delete(notificationPrefixOf(member.address) + key)
+        .catch(reportAs(member, 'delete a notification', engineOutage))
     })
-    const run = reads[0] && readableRunOf(reads[0])
-    const indexKey = run && readyKeyOf(run)
-    if (indexKey !== undefined && !this.#isDraining) this.onReferred?.(run?.row.job?.queue, indexKey)
-  }
-
-  /** Gives back the jobs of the queue that still wait for a thread. */
-  onPaused(queue: string): void {
-    for (const place of this.#places.values()) {
-      if (place.queue !== queue) continue
-      place.wasPaused = true
-      place.run?.withdraw()
-    }
   }
 
   /** Takes no more runs, and resolves when all are given up. */
   async drain(): Promise<void> {
     this.#isDraining = true
     for (const { run } of this.#places.values()) run?.drain()
+    await Promise.allSettled(this.#openClaims)
     for (const { outcome } of this.#places.values()) await outcome
   }
 
@@ -382,28 +392,33 @@ export class RunTable implements OwnRuns {
   }
 }
 
-/** Notifies a worker that has the code the run needs, since only workers with the newest code look for ready runs. */
-async function refer({ engine, random }: Member, run: StoredRun, workers: readonly KnownWorker[]): Promise<void> {
-  if (workers.length === 0) return
-  const { address, level, lease, client } = workers[random.below(workers.length)] as KnownWorker
-  // Fallback for level 4: its workers take such a run only from a call.
-  if (level < ownLevel) {
-    await client.takeOver(run.key, { timeoutMs: referralRetryMs })
-    return
-  }
-  const key = notificationPrefixOf(address) + run.key
-  const notification: Operation = { kind: 'put', key, value: new Uint8Array(0), ...(lease && { lease }) }
-  await engine.transact({ conditions: [unchanged(run)], then: [notification] })
+/** The inbox plus an item that may not be stored yet. Undefined if the read fails; the owner then reads again. */
+async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<RunPart[] | undefined> {
+  const own = { name: inboxPrefix + item.id, value: encodeRow(item), version: 0 }
+  const others = (await partsBelow(engine, key, inboxPrefix).catch(() => undefined))?.filter(
+    ({ name }) => name !== own.name,
+  )
+  return others?.toSpliced(others.findLastIndex(({ name }) => name < own.name) + 1, 0, own)
 }
 
-/** The inbox plus an item that may not be stored yet. Undefined if the read fails; the owner then reads again. */
-async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<InboxItem[] | undefined> {
-  const others = (await readInbox(engine, key).catch(() => undefined))?.filter(({ id }) => id !== item.id)
-  return others?.toSpliced(others.findLastIndex(({ id }) => id < item.id) + 1, 0, item)
+/** The change that undoes a claim. A run that cannot be read is set aside. */
+async function returnOf(engine: Engine, entry: RunEntry, fields: Partial<RunRow> | undefined): Promise<RunChange> {
+  const run = readableRunOf(entry)
+  if (run === undefined) return settingAsideOf(entry)
+  const before = writtenRowOf(entry)
+  const details =
+    before.state.kind === 'ready' && before.state.isInterrupted === true ? ({ isInterrupted: true } as const) : {}
+  const state = enter.ready('release', entry.facts.dueMs ?? before.startedAtMs, details)
+  // A job that was cancelled since its claim does not wait in its queue again.
+  const isCancelled = before.job !== undefined && (await isCancelAsked(engine, entry.key))
+  return changeOfRun(
+    writeOf(run, { ...before, input: run.row.input, ...fields, ...(isCancelled && outOfQueue(before)), state }),
+  )
+}
+
+function notify(place: Reservation): void {
+  if (place.run === undefined) place.isInboxStale = true
+  else place.run.notifyInboxChanged()
 }
 
 function fillAgain(): void {}
-
-function getOf(key: string): Operation {
-  return { kind: 'get', key }
-}

@@ -2,23 +2,23 @@
 import { reportAs } from '../../../../base/background-errors.ts'
 import { signalSource } from '../../../../base/signal.ts'
 import { engineOutage } from '../../../../base/temporary-errors.ts'
-import { fromUtf8 } from '../../../../base/text.ts'
-import { followKeys, type Following } from '../../../../kernel/follow.ts'
+import type { Capability } from '../../../../kernel/capabilities/capability.ts'
+import { type Following, followKeys } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
+import { backgroundRetry } from '../../../../store/retry.ts'
+import { decodeRow } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
-import { RunUpkeep } from './upkeep.ts'
+import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
+import type { Starts } from '../start/starts.ts'
 import { WorkerService } from '../state/interface.ts'
+import { notificationPrefixOf, type RunRow } from '../state/rows.ts'
 import type { FailureReports } from './failure-reports.ts'
 import type { RunContext } from './run-record.ts'
-import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
-import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { backgroundRetry } from '../../../../store/retry.ts'
-import { notificationPrefixOf, livePrefix, runOf } from '../state/rows.ts'
 import { RunTable } from './run-table.ts'
+import { RunUpkeep } from './upkeep.ts'
 import { WorkerMemory } from './worker-memory.ts'
-import type { Starts } from '../start/starts.ts'
 
 /** The interval between samples is well within the time after which an idle thread ends. */
 const sampleEveryMs = 2_000
@@ -34,7 +34,7 @@ export interface DurableServerOptions extends OfferOptions {
 export class DurableServer {
   readonly offer: CodeOffer
   readonly table: RunTable
-  readonly #context: RunContext
+  readonly context: RunContext
 
   readonly #upkeep: RunUpkeep
   readonly #closing = signalSource()
@@ -51,9 +51,9 @@ export class DurableServer {
     })
     this.offer = offer
     const { order } = options.versions
-    this.#context = { ...parts, member, engine: member.engine, order, offer, memory: new WorkerMemory() }
-    this.table = new RunTable(this.#context)
-    this.#upkeep = new RunUpkeep(this.#context)
+    this.context = { ...parts, member, engine: member.engine, order, offer, memory: new WorkerMemory() }
+    this.table = new RunTable(this.context)
+    this.#upkeep = new RunUpkeep(this.context)
     options.workers.own = this.table
   }
 
@@ -67,7 +67,7 @@ export class DurableServer {
 
   async #serve(): Promise<Capability> {
     const table = this.table
-    const { member, workers } = this.#context
+    const { member, workers } = this.context
     await workers.start()
     this.#notifications ??= await followKeys(member, notificationPrefixOf(member.address), (key) =>
       table.onNotified(key),
@@ -75,14 +75,9 @@ export class DurableServer {
     const served = await member.serve(
       WorkerService,
       {
-        reportFailure: (entry) => {
-          const { key, row } = runOf(entry)
-          this.#context.reports.onStored(key, row)
+        reportFailure: ({ key, row }) => {
+          this.context.reports.onStored(key, decodeRow({ key, value: row }) as RunRow)
           return true
-        },
-        takeOver: (key) => {
-          table.onNotified(key)
-          return false
         },
       },
       { isAuxiliary: true, onClosing: () => this.#handOver() },
@@ -90,7 +85,7 @@ export class DurableServer {
     // The review that is under way decides which modules this member takes.
     this.offer
       .review()
-      .then(() => standBy(this.#context))
+      .then(() => standBy(this.context))
       .catch(reportAs(member, 'keep modules loaded'))
     return served.capability
   }
@@ -112,8 +107,6 @@ export class DurableServer {
 /**
  * Keeps a module loaded on a thread while other members execute runs of it. Starting a thread and importing the module
  * take several times as long as the rest of a take-over.
- *
- * It samples the index of running runs, because a watch would report every run to every member.
  * @throws CardumenError `cancelled` when the member closes.
  */
 async function standBy({ member, engine, closed, workers, offer }: RunContext): Promise<void> {
@@ -122,11 +115,11 @@ async function standBy({ member, engine, closed, workers, offer }: RunContext): 
   for (;;) {
     const sample =
       offer.hasModules && workers.hasPeers
-        ? await engine
-            .list(livePrefix, { entriesMax: sampleEntries })
+        ? await engine.runs
+            .count({ states: ['running'] }, ['module'], sampleEntries)
             .catch(reportAs(engine, 'sample the running runs', engineOutage))
         : undefined
-    for (const module of new Set(sample?.entries.map(({ value }) => fromUtf8(value) ?? ''))) {
+    for (const { module = '' } of sample ?? []) {
       const code = workers.takes(module) ? await offer.codeOf(module) : undefined
       if (code?.kind !== 'module' || tried.get(module) === code.version) continue
       tried.set(module, code.version)

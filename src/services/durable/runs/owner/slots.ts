@@ -9,15 +9,15 @@ export class Slots {
     this.count = count
   }
 
-  get isAnyFree(): boolean {
-    return this.#taken < this.count
+  get free(): number {
+    return Math.max(0, this.count - this.#taken)
   }
 
-  take(): void {
-    this.#taken++
+  take(count = 1): void {
+    this.#taken += count
   }
 
-  release(): void {
-    this.#taken--
+  release(count = 1): void {
+    this.#taken -= count
   }
 }

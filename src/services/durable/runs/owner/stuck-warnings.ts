@@ -5,23 +5,13 @@
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import { anyOutage, unreadableCodes } from '../../../../base/temporary-errors.ts'
-import { fromUtf8 } from '../../../../base/text.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
-import { storedProblemOf } from '../read/inspect.ts'
-import {
-  hasEnded,
-  livePrefix,
-  readRun,
-  readyPrefix,
-  type RunRow,
-  scoped,
-  timerPrefix,
-  unlessUnreadable,
-} from '../state/rows.ts'
 import type { KnownWorkers } from '../code/workers.ts'
+import { storedProblemOf } from '../read/inspect.ts'
 import { holdupOf } from '../read/stuck-children.ts'
+import { hasEnded, readRun, type RunRow, unlessUnreadable } from '../state/rows.ts'
 
 /** Members that are just starting get this long to take a module. */
 const graceMs = 3_000
@@ -145,12 +135,10 @@ export class StuckWarnings {
   }
 
   async #hasRuns(module: string): Promise<boolean> {
-    const { engine } = this.#member
-    for (const prefix of [readyPrefix, timerPrefix])
-      if ((await engine.list(scoped(prefix, module), { entriesMax: 1 })).entries.length > 0) return true
-    // While there is no worker at all, the runs of a dead member stay in its index.
-    const { entries } = await engine.list(livePrefix, { entriesMax: runsPerLookMax })
-    return entries.some(({ value }) => fromUtf8(value) === module)
+    return (
+      (await this.#member.engine.runs.count({ module, states: ['ready', 'waiting', 'running'] }, ['module'], 1))
+        .length > 0
+    )
   }
 
   #warnOf(module: string): void {

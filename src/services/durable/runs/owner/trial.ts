@@ -34,14 +34,16 @@ export class Trials {
     this.#clock = clock
   }
 
+  /** If the suspect must wait for other trials, this concludes those that have lasted long enough. */
+  makeRoomFor(row: RunRow): boolean {
+    if ([...this.#open.values()].reduce((sum, each) => sum + each.weight, weightOf(row)) <= capacity) return true
+    for (const [trial, { untilMs }] of this.#open) if (untilMs <= this.#clock.now()) conclude(trial)
+    return false
+  }
+
   /** Undefined if the suspect must wait for other trials to end. */
   begin(row: RunRow): Trial | undefined {
-    const nowMs = this.#clock.now()
-    const weight = capacity / narrowing ** (crashesLeftOf(row) - 1)
-    if ([...this.#open.values()].reduce((sum, each) => sum + each.weight, weight) > capacity) {
-      for (const [trial, { untilMs }] of this.#open) if (untilMs <= nowMs) conclude(trial)
-      return undefined
-    }
+    if (!this.makeRoomFor(row)) return undefined
     const cancelTimer = this.#clock.after(trialMsMax, () => conclude(trial), { background: true })
     const end = (): void => {
       trial.isOver = false
@@ -49,8 +51,8 @@ export class Trials {
       this.#open.delete(trial)
     }
     const trial: Trial = { isOver: false, onOver: undefined, end }
-    const untilMs = nowMs + backoffMs(memberLossesOf(row) - crashesOf(row), trialMsMin, trialMsMax)
-    this.#open.set(trial, { weight, untilMs })
+    const untilMs = this.#clock.now() + backoffMs(memberLossesOf(row) - crashesOf(row), trialMsMin, trialMsMax)
+    this.#open.set(trial, { weight: weightOf(row), untilMs })
     return trial
   }
 }
@@ -58,4 +60,8 @@ export class Trials {
 function conclude(trial: Trial): void {
   trial.isOver = true
   trial.onOver?.()
+}
+
+function weightOf(row: RunRow): number {
+  return capacity / narrowing ** (crashesLeftOf(row) - 1)
 }

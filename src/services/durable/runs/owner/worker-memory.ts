@@ -3,7 +3,7 @@ import { BoundedMap } from '../../../../base/bounded-map.ts'
 import type { OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'
 
-const functionsMax = 1_024
+const modulesMax = 1_024
 const warmRunsMax = 4_096
 
 /** The end of a run's journal when its function was suspended and kept in a thread's memory. */
@@ -16,16 +16,24 @@ export interface WarmPosition {
 
 export class WorkerMemory {
   executionCount = 0
-  readonly #withSteps = new BoundedMap<string, true>(functionsMax)
+  /** By version and module, the functions that have reached a step. */
+  readonly #withSteps = new BoundedMap<string, readonly string[]>(modulesMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
 
   onStepReached(row: RunRow, code: OfferedCode): void {
-    this.#withSteps.set(functionIdOf(row, code), true)
+    const known = this.functionsWithSteps(row.module, code.version)
+    const { functionName } = row.continuation ?? row
+    if (!known.includes(functionName)) this.#withSteps.set(`${code.version} ${row.module}`, [...known, functionName])
+  }
+
+  functionsWithSteps(module: string, version: string): readonly string[] {
+    return this.#withSteps.get(`${version} ${module}`) ?? []
   }
 
   /** Sets `hasSteps` in a row that is written anyway, if the function is known to have steps. That saves a commit. */
   withStepsFlag(row: RunRow, code: OfferedCode): RunRow {
-    return row.hasSteps !== true && this.#withSteps.has(functionIdOf(row, code)) ? { ...row, hasSteps: true } : row
+    const isKnown = this.functionsWithSteps(row.module, code.version).includes((row.continuation ?? row).functionName)
+    return row.hasSteps !== true && isKnown ? { ...row, hasSteps: true } : row
   }
 
   onWarm(key: string, row: RunRow, code: OfferedCode, executionId: number): void {
@@ -46,10 +54,6 @@ export class WorkerMemory {
     const fits = position.identity === identityOf(row, code) && (!hasGrown || row.versions.at(-1) === code.version)
     return fits ? position : undefined
   }
-}
-
-function functionIdOf({ module, functionName, continuation }: RunRow, { version }: OfferedCode): string {
-  return `${version} ${continuation?.functionName ?? functionName} ${module}`
 }
 
 function identityOf(row: RunRow, { version }: OfferedCode): string {

@@ -6,22 +6,19 @@
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
-import type { Operation } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { type Recorded, recordsInForce } from '../../replay/recorded-steps.ts'
-import { firstRow, type RunChange, startOf, together, unchanged, writesOf } from '../state/changes.ts'
+import { changeOfRun, firstRow, startOf, together, writeOf } from '../state/changes.ts'
 import { appended } from '../state/decisions.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../state/key-reuse.ts'
 import type { MessageParts } from '../state/messages.ts'
+import { holderKeyOf, pagePartOf, readJournal } from '../state/parts.ts'
 import {
   existingRun,
-  holderKeyOf,
   journalIdOf,
-  pageKeyOf,
-  readJournal,
   readRun,
   runIdOf,
   type RunRow,
@@ -30,8 +27,8 @@ import {
   type StoredRun,
   unknownRun,
 } from '../state/rows.ts'
-import type { Started, StartParts } from './starts.ts'
 import { enter } from '../state/transitions.ts'
+import type { Started, StartParts } from './starts.ts'
 
 /** A page has at most 16 KiB and one inline value. */
 const pagesPerCommit = 8
@@ -157,24 +154,24 @@ async function copy(
   const unfinished: RunRow = {
     ...first,
     state,
+    job: undefined,
     retentionMs: unfinishedCopyKeptMs,
     retentionByOutcome: undefined,
     isBeingRemoved: true,
   }
-  const { succeeded, revision } = await guard.transact(startOf(key, unfinished))
+  const { succeeded, version = 0 } = await guard.transact(startOf(key, unfinished))
   if (!succeeded) return false
 
   const copies: StoredEntry[] = []
   for (const entry of entries) copies.push('value' in entry ? { ...entry, value: await held(entry.value) } : entry)
-  const grown = appended(key, first, copies, '')
-  const pageKeys = new Set(Array.from({ length: grown.row.pages }, (_, page) => pageKeyOf(key, page)))
-  const pages = grown.writes.filter((write) => pageKeys.has(write.key))
-  const change = (then: readonly Operation[]): RunChange => ({ conditions: [unchanged({ key, revision })], then })
+  const grown = appended(first, copies, '')
+  const pageNames = new Set(Array.from({ length: grown.row.pages }, (_, page) => pagePartOf(page)))
+  const pages = grown.parts.filter(({ name }) => pageNames.has(name))
   while (pages.length > 0) {
-    const written = await guard.transact(change(pages.splice(-pagesPerCommit)))
+    const written = await guard.transact(changeOfRun({ key, ifVersion: version, parts: pages.splice(-pagesPerCommit) }))
     if (!written.succeeded) return false
   }
   const row = { ...first, pages: grown.row.pages, tail: grown.row.tail, versions: entries.length > 0 ? versions : [] }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })
-  return (await guard.transact(together(change(writesOf(key, unfinished, row)), note))).succeeded
+  return (await guard.transact(together(changeOfRun(writeOf({ key, row: unfinished, version }, row)), note))).succeeded
 }

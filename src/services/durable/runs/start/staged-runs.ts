@@ -4,15 +4,15 @@
  * A write that is bound to fail is refused before it is staged, so that the program can still roll back. A large value
  * stays in the staged row until the write is applied, so a rollback leaves nothing behind.
  */
-import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import { toHex } from '../../../../base/bytes.ts'
-import { delayMsOf } from '../../../../platform/job-options.ts'
+import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import type { Applier } from '../../../../store/absorber.ts'
 import { type Request, request, WriteGuard } from '../../../../store/request.ts'
 import type { StagedWrite } from '../../../../store/staged-rows.ts'
-import { withStoredKey } from '../read/short-keys.ts'
 import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
 import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import { withStoredKey } from '../read/short-keys.ts'
 import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../state/cancelling.ts'
 import { noChange } from '../state/changes.ts'
 import { type Claim, isFree, isFreedByCancellation, isPending } from '../state/key-reuse.ts'
@@ -22,10 +22,9 @@ import {
   mayBeHeld,
   type Message,
   type MessageParts,
-  sentPrefixOf,
   storeMessage,
+  wasSent,
 } from '../state/messages.ts'
-import { underNameOf } from '../code/module-moves.ts'
 import { existingRun, hasEnded, readRun, runLaneOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
 import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
@@ -64,8 +63,7 @@ export async function stageStart(
       const whole = await starts.templateOf(plan)
       // An earlier staged write may still change the run.
       if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)
-      // Fallback for level 4: a member of that level may apply the write, and knows `delayMs` but not `runAtMs`.
-      const { input: bytes, ...template } = { ...whole, delayMs: delayMsOf(whole, claim.startedAtMs) }
+      const { input: bytes, ...template } = whole
       const write: StagedStart = { kind: 'start', subject: asked.subject, bytes, claim, template, message }
       return [lane, write] as const
     }),
@@ -95,7 +93,7 @@ export async function stageMessage(
     if (!staged.isPending(lane) && !(await isOpen(await readRun(engine, run)))) {
       await staged.catchUp(lane)
       const { state } = (await existingRun(engine, run)).row
-      if (hasEnded(state) && (await engine.get(sentPrefixOf(run) + message.key)) === undefined) throw endedRun(state)
+      if (hasEnded(state) && !(await wasSent(engine, run, message))) throw endedRun(state)
     }
     const subject = `send ${JSON.stringify(message.name)} to run ${JSON.stringify(run)}`
     return [lane, { kind: 'send', subject, run, ...message }]

@@ -6,7 +6,9 @@
  */
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
+import { underNameOf } from '../code/module-moves.ts'
 import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { arrivalOf } from '../state/decisions.ts'
 import { type Claim, isFree, vacate, withInstance } from '../state/key-reuse.ts'
@@ -15,11 +17,10 @@ import {
   type Message,
   messageIdOf,
   type MessageParts,
-  sentPrefixOf,
   storeMessage,
+  wasSent,
 } from '../state/messages.ts'
-import { underNameOf } from '../code/module-moves.ts'
-import { hasEnded, readRun, runIdOf, runKeyOf, type StoredRun } from '../state/rows.ts'
+import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
 import type { RunTemplate, Started, Starts } from './starts.ts'
 
 /** @throws CardumenError `run-exists` for a run of another function; `run-ended` for one that is not to be replaced; `run-cancelling`. */
@@ -37,18 +38,16 @@ export async function startWithMessage(
   for (;;) {
     const run = await readRun(engine, key)
     if (run === undefined) {
-      const spec = starts.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
+      const spec = starts.specOf(template, await contents.store(template.input, rowNameOf(key)), startedAtMs, startId)
       const unreadStarts = fingerprintOf([messageIdOf(0)])
       const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
-      const delivery = await deliveryOfMessage(parts, { key, row, revision: 0 as never }, message, 0)
-      // The run has no revision yet; that it is absent takes the place of that condition.
-      const conditions = delivery.conditions.filter((condition) => condition.key !== runKeyOf(key))
-      if ((await guard.transact(together(startOf(key, row), { ...delivery, conditions }))).succeeded)
+      const delivery = await deliveryOfMessage(parts, { key, row, version: 0 }, message, 0)
+      if ((await guard.transact(together(startOf(key, row), delivery))).succeeded)
         return { isNew: true, runId: startId }
       continue
     }
     const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
-    if ((await engine.get(sentPrefixOf(key) + message.key)) !== undefined) return found
+    if (await wasSent(engine, key, message)) return found
     if (isFree(run, clock.wallMs(), replace)) {
       await vacate({ engine, contents }, run, claim, clock.wallMs())
       continue

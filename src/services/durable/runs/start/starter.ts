@@ -4,14 +4,15 @@
  * The jobs of one queue are sent in the order of their starts, even if the program does not await each start.
  */
 import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
-import type { Operation, TransactionResult } from '../../../../platform/engine.ts'
+import type { TransactionResult } from '../../../../platform/engine.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { type Request, request, type WriteGuard } from '../../../../store/request.ts'
 import { cancelRun } from '../cancel-and-retry.ts'
 import { type KnownWorkers, whileWorker } from '../code/workers.ts'
-import { type RunChange, startOf, together } from '../state/changes.ts'
 import { cancellingRun, retryWhileCancelling } from '../state/cancelling.ts'
+import { type RunChange, startOf, together } from '../state/changes.ts'
 import { enforceDeadline } from '../state/deadlines.ts'
-import { runBehind, runKeyOf, type StoredRun } from '../state/rows.ts'
+import { readRun, type StoredRun } from '../state/rows.ts'
 import {
   type Destination,
   type PlannedStart,
@@ -104,16 +105,15 @@ export class Starter {
   ): Promise<Started> {
     const { member, contents, workers, starts } = this.#parts
     const { key, startId } = plan
-    const otherwise: Operation[] = [{ kind: 'get', key: runKeyOf(key) }]
     const send = (change: RunChange): Promise<TransactionResult> => {
-      const committed = guard.transact({ ...change, otherwise })
+      const committed = guard.transact(change)
       // A start with `replace` holds back the next start until it has finished, so that the last start wins.
       if (plan.replace === undefined) onSent()
       return committed
     }
     let existing: StoredRun | undefined
     for (;;) {
-      const spec = starts.specOf(template, await contents.store(plan.input, runKeyOf(key)), startedAtMs, startId)
+      const spec = starts.specOf(template, await contents.store(plan.input, rowNameOf(key)), startedAtMs, startId)
       const decision = await starts.decide(existing, spec, plan)
       if (decision.kind === 'existing') return decision
       existing = undefined
@@ -124,7 +124,7 @@ export class Starter {
         else await cancelRun(this.#parts, key, false, guard).catch(recoverWith(false, 'run-unknown'))
         throw cancellingRun(key)
       }
-      const { succeeded, reads } = await workers.withClaims(async (claim) => {
+      const { succeeded } = await workers.withClaims(async (claim) => {
         if (decision.kind === 'replace') return await send(decision.change)
         const claimed = decision.row.state.kind === 'ready' ? await claim?.(key, decision.row) : undefined
         return await send(
@@ -132,7 +132,7 @@ export class Starter {
         )
       })
       if (succeeded) return { isNew: true, runId: startId }
-      existing = reads[0] && (await runBehind(member.engine, reads[0]))
+      existing = await readRun(member.engine, key)
     }
   }
 

@@ -6,23 +6,26 @@
  *     change      adds the key and the time
  */
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../../base/cardumen-error.ts'
-import { checkDuration, checkOneOf, warnOnce } from '../../../../base/options.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
+import { checkDuration, checkOneOf, warnOnce } from '../../../../base/options.ts'
 import type { Signal } from '../../../../base/signal.ts'
-import type { Participant } from '../../../../store/participant.ts'
 import { delayMsOf, jobOptionNames, type JobSettings, jobSettingsOf } from '../../../../platform/job-options.ts'
-import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
-import { notStartable, targetKey, workNameOf } from '../../../../platform/work-targets.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { checkedRetention, type Retention } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
+import { notStartable, targetKey, workNameOf } from '../../../../platform/work-targets.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { encodeAs } from '../../../../store/request.ts'
 import type { RemoteTarget } from '../../../compute/client.ts'
 import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { firstRow, isSameCall, noChange, type RunChange, startOf, together } from '../state/changes.ts'
-import { cancellingRun, isBeingCancelled } from '../state/cancelling.ts'
-import { holdJob } from '../state/holds.ts'
+import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
-import { encodeAs } from '../../../../store/request.ts'
+import { movesFeature, underNameOf } from '../code/module-moves.ts'
+import type { Versions } from '../code/versions.ts'
+import { cancellingRun, isBeingCancelled } from '../state/cancelling.ts'
+import { firstRow, isSameCall, noChange, type RunChange, startOf } from '../state/changes.ts'
 import {
   cannotCancel,
   type Claim,
@@ -34,14 +37,8 @@ import {
   vacate,
   withInstance,
 } from '../state/key-reuse.ts'
-import { movesFeature, underNameOf } from '../code/module-moves.ts'
-import { deadlinePrefix, readRun, runIdOf, runKeyOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
-import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
-import type { Versions } from '../code/versions.ts'
-import { unpack } from '../state/segments.ts'
+import { readRun, runIdOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 
-/** A job counts as begun if no hold is granted within this time, which is longer than a dead worker's lease. */
-const holdMsMax = 15_000
 /** These options need a transaction of their own. */
 const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
 const optionNames = [
@@ -222,20 +219,13 @@ export class Starts {
     return templateFor(plan, await this.destinationOf(plan))
   }
 
-  /**
-   * See `changeFor`. Unless it replaces a run that has not begun, the change has at most two operations besides its
-   * tags: the index row of a deadline is written beforehand, since it does no harm without its run.
-   */
-  async changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
-    const change = await this.changeFor(templateFor(plan, destination), plan)
-    const early = change.then.find(({ kind, key }) => kind === 'put' && key.startsWith(deadlinePrefix))
-    if (early === undefined) return change
-    await this.#parts.member.engine.transact({ then: [early] })
-    return { ...change, then: change.then.filter((write) => write !== early) }
+  /** See `changeFor`. */
+  changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
+    return this.changeFor(templateFor(plan, destination), plan)
   }
 
   /**
-   * The change has at most two conditions and three operations, plus one for each tag. It is empty if the key has a run of the
+   * The change is `noChange` if the key has a run of the
    * same call. If a condition fails, call this again. One transaction must not have two changes for one key. Nothing is
    * read if the key was generated.
    * @throws CardumenError `run-exists`, `run-cancelling`, and what the engine throws.
@@ -243,7 +233,7 @@ export class Starts {
   async changeFor(template: RunTemplate, claim: Claim): Promise<RunChange> {
     const { member, contents } = this.#parts
     const { key, startId, startedAtMs, isKeyDrawn = false } = claim
-    const spec = this.specOf(template, await contents.store(template.input, runKeyOf(key)), startedAtMs, startId)
+    const spec = this.specOf(template, await contents.store(template.input, rowNameOf(key)), startedAtMs, startId)
     const decision = await this.decide(isKeyDrawn ? undefined : await readRun(member.engine, key), spec, claim)
     if (decision.kind === 'existing') return noChange
     if (decision.kind === 'end-first') throw cancellingRun(key)
@@ -268,18 +258,8 @@ export class Starts {
       await vacate({ engine, contents }, existing, claim, clock.wallMs())
       return { kind: 'again' }
     }
-    if (replace?.includes('pending') === true && isPending(row)) {
-      if (existing.segment !== undefined) {
-        await unpack(engine, existing.segment)
-        return { kind: 'again' }
-      }
-      const hold = await holdJob(member, existing, { withinMs: holdMsMax })
-      if (hold !== undefined)
-        return {
-          kind: 'replace',
-          change: together(replacementOf(existing, withInstance(spec, claim), clock.wallMs()), hold),
-        }
-    }
+    if (replace?.includes('pending') === true && isPending(row))
+      return { kind: 'replace', change: replacementOf(existing, withInstance(spec, claim), clock.wallMs()) }
     const isCancelling = await isBeingCancelled(engine, existing, clock.wallMs())
     if (isCancelling ? isFreedByCancellation(row, clock.wallMs(), replace) : replace?.includes('any'))
       return { kind: 'end-first', run: existing, isCancelling }

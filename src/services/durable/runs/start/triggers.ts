@@ -11,23 +11,20 @@ import { attempt } from '../../../../base/thrown.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
 import type { Entry } from '../../../../platform/engine.ts'
 import { checkDelay } from '../../../../platform/job-options.ts'
-import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { triggerKeyOfText } from '../../../../platform/run-keys.ts'
+import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { heldConditions } from '../../../contents/interface.ts'
 import type { StartOptions } from '../../types.ts'
-import { delayedState, firstRow, noChange, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
+import { namesOf, readMoves } from '../code/module-moves.ts'
 import { isBeingCancelled } from '../state/cancelling.ts'
-import { holdJob } from '../state/holds.ts'
+import { delayedState, firstRow, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
 import { isPending } from '../state/key-reuse.ts'
 import type { MessageParts } from '../state/messages.ts'
-import { namesOf, readMoves } from '../code/module-moves.ts'
-import { readRun, runKeyOf, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
+import { readRun, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import type { PlannedStart, Starts } from './starts.ts'
-
-/** If a worker does not confirm within this time that the run has not begun, the trigger starts a new run. */
-const holdMsMax = 2_000
 
 export interface Trigger {
   readonly kind: 'debounce' | 'throttle'
@@ -86,14 +83,13 @@ export async function startTriggered(
     const rowKey = entry?.key ?? (rowKeys[0] as string)
     const last = entry && triggerRowOf(entry)
     if (last?.start === plan.key) return last.run
-    if (guard.mayHaveWritten && (await engine.get(runKeyOf(plan.key))) !== undefined) return plan.key
+    if (guard.mayHaveWritten && (await engine.runs.read([plan.key])).length > 0) return plan.key
     const latest = last && (await readRun(engine, last.run).catch(unlessUnreadable))
-    const mayBePending =
+    const isOpen =
       latest !== undefined && isPending(latest.row) && !(await isBeingCancelled(engine, latest, clock.wallMs()))
-    const hold = mayBePending ? await holdJob(member, latest, { withinMs: holdMsMax }) : undefined
-    const pending = hold && latest
+    const pending = isOpen ? latest : undefined
     const run = pending?.key ?? plan.key
-    const input = await contents.store(plan.input, runKeyOf(run))
+    const input = await contents.store(plan.input, rowNameOf(run))
     const nowMs = clock.wallMs()
     const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs)
     const change =
@@ -102,8 +98,7 @@ export async function startTriggered(
         : mergeInto(pending, input, dueAtMs, nowMs, plan.deadlineMs)
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
     const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
-    if ((await guard.transact(together(change, own, hold ?? noChange))).succeeded) return run
-    await hold?.release()
+    if ((await guard.transact(together(change, own))).succeeded) return run
   }
 }
 
@@ -144,7 +139,7 @@ function mergeInto(
     delayMs: dueAtMs - run.row.startedAtMs,
     state: delayedState({ deadlineAtMs }, dueAtMs),
   }
-  const held = { conditions: heldConditions(input, runKeyOf(run.key)), then: [] }
+  const held = { conditions: heldConditions(input, rowNameOf(run.key)), then: [] }
   return together(updateOf(run, { input, deadlineAtMs, ...later }), held)
 }
 
