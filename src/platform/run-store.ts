@@ -232,8 +232,14 @@ export interface Claimed {
 }
 
 /** All given fields must match. */
-export interface RunSelector
-  extends Partial<Pick<RunFacts, 'module' | 'functionName' | 'queue' | 'group' | 'owner' | 'pin' | 'flag'>> {
+export interface RunSelector {
+  readonly module?: string | undefined
+  readonly functionName?: string | undefined
+  readonly queue?: string | undefined
+  readonly group?: string | undefined
+  readonly owner?: string | undefined
+  readonly pin?: string | undefined
+  readonly flag?: RunFacts['flag']
   readonly states?: readonly RunState[] | undefined
   readonly tag?: string | undefined
   /** The beginning of the key. */

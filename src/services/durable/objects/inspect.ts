@@ -4,7 +4,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { memberOf } from '../../../base/identifiers.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
-import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf, partsUnder } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type CallOptions, defineService, type Service } from '../../../kernel/service.ts'
 import type { Engine, Entry } from '../../../platform/engine.ts'
@@ -12,7 +12,6 @@ import { pathOf } from '../../../store/rows.ts'
 import type { Contents } from '../../contents/client.ts'
 import { type Resources, type ResourceTarget, type ResourceUse, readClaim } from '../../naming/resources/client.ts'
 import { flawOf } from '../runs/client.ts'
-import { headsOfParts } from '../runs/read/inspect.ts'
 import type { Objects } from './client.ts'
 import type { ObjectActivity } from './live-object.ts'
 import { alarmPrefix, type Alarms, objectKeyOf, objectOf, objectPrefix, type ObjectRow, readObject } from './rows.ts'
@@ -27,6 +26,7 @@ const longCallMs = 1_000
 const lateAlarmMs = 5_000
 /** How many objects of each service are read. Their rows include their states. */
 const alarmedObjectsMax = 16
+const alarmedServicesMax = 200
 
 interface Parts {
   readonly member: Member
@@ -71,7 +71,12 @@ export async function* readableObjects(engine: Engine): AsyncGenerator<ObjectRow
 
 /** The objects of each service whose alarms are next. An alarm that is overdue or being retried is usually among them. */
 export async function objectsWithNextAlarms(engine: Engine): Promise<ListedObject[]> {
-  const keys = (await headsOfParts(engine, alarmPrefix, alarmedObjectsMax)).flatMap(({ entries }) => entries)
+  const keys: Entry[] = []
+  let services = 0
+  for await (const prefix of partsUnder(engine, alarmPrefix, (key) => key.slice(0, key.lastIndexOf('"/') + 2) || key)) {
+    keys.push(...(await engine.list(prefix, { entriesMax: alarmedObjectsMax })).entries)
+    if (++services === alarmedServicesMax) break
+  }
   const rows = await Promise.all(keys.map(({ key }) => engine.get(objectKeyOf(key.slice(key.lastIndexOf('/') + 1)))))
   return rows.flatMap((entry) => (entry === undefined ? [] : listedObjectOf(entry)))
 }

@@ -1,105 +1,98 @@
 /** Reads queues for tools. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
 import type { Address } from '../../../base/identifiers.ts'
-import { signalSource } from '../../../base/signal.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { settlesWithin } from '../../../kernel/sleep.ts'
-import type { Engine, Entry, Listing } from '../../../platform/engine.ts'
-import { decodeRow, tableById } from '../../../store/rows.ts'
+import { sleep } from '../../../kernel/sleep.ts'
+import type { Engine } from '../../../platform/engine.ts'
+import type { RunCount, RunEntry, RunSelector } from '../../../platform/run-store.ts'
+import { tableById } from '../../../store/rows.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
 import { readWorkerRow } from '../runs/client.ts'
-import { type JobPlacement, queuePrefixOf, readyPrefixOf } from '../runs/state/queue-rows.ts'
-import type { QueueCounts, QueueOptions } from '../types.ts'
+import { totalOf } from '../runs/read/inspect.ts'
+import type { QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
 import { describeQueue, type ListedQueue } from './client.ts'
-import {
-  pagesOfQueues,
-  parseReadyKey,
-  readySinceMs,
-  registryPrefix,
-  runsOfJobKey,
-  settingKeyOf,
-  unfinishedStates,
-} from './rows.ts'
-import { askForTally, countRow, noJobs } from './tally.ts'
-import { beyond } from '../../../kernel/engine-rows.ts'
+import { registryPrefix, unfinishedStates } from './rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
 const readyRunsMax = 2_000
-const groupHeadsMax = 8
+const watchedJobsMax = 32
+const lookEveryMs = 100
 const queuesSampledMax = 200
-/** A queue with more rows is counted by a worker. */
-const levelRowsMax = 500
+/** With more unfinished runs, each queue is counted by itself, so that runs without a queue cost nothing. */
+const countedTogetherMax = 10_000
 
 type Reader = Pick<Member, 'engine' | 'clock'>
 export type StoredQueue = QueueOptions & { readonly path: string; readonly isPaused: boolean }
 
+export interface QueueSurvey extends QueueDescription {
+  readonly id: string
+  /** The counts of these states are lower bounds. */
+  readonly cutStates: readonly (keyof QueueCounts)[]
+  readonly oldestWaitMs: number | undefined
+}
+
 /** Undefined if the queue was destroyed. */
 export async function readQueue(engine: Engine, id: string): Promise<StoredQueue | undefined> {
-  const keys = [registryPrefix + id, settingKeyOf(id, 'limits'), settingKeyOf(id, 'paused')]
-  const [queue, limits, paused] = await Promise.all(keys.map((key) => engine.get(key)))
-  return (
-    queue && { ...(limits && decodeRow(limits)), path: queueTable.read(queue).path, isPaused: paused !== undefined }
-  )
+  const [queue, [settings]] = await Promise.all([engine.get(registryPrefix + id), engine.runs.queues([id])])
+  if (queue === undefined) return undefined
+  return { ...settings?.limits, path: queueTable.read(queue).path, isPaused: settings?.pausedUntilMs !== undefined }
 }
 
-/** The keys of the oldest jobs that are ready in one group of a queue. */
-export async function readyRunsOf(
-  engine: Engine,
-  module: string,
-  job: Omit<JobPlacement, 'order'>,
-): Promise<readonly string[]> {
-  const { entries } = await engine.list(readyPrefixOf(module, job), { entriesMax: readyRunsMax })
-  return (await Promise.all(entries.map(({ key }) => runsOfJobKey(engine, key)))).flat()
+/** Counts the ready jobs of a queue whose keys have a prefix, up to a bound. */
+export async function countReadyJobs(engine: Engine, queue: string, prefix: string): Promise<number> {
+  return totalOf(await engine.runs.count({ queue, prefix, states: ['ready'] }, [], readyRunsMax))
 }
 
-export async function surveyQueue({ engine, clock }: Reader, queue: ListedQueue, entriesMax: number) {
-  const listings = await Promise.all(states.map((state) => engine.list(queuePrefixOf(queue.id, state), { entriesMax })))
-  const ready = listings[states.indexOf('ready')] as Listing
-  const sinceMs = [...ready.entries, ...(await laterHeadsOf(engine, queue.id, ready))].reduce(
-    (oldestMs, { key }) => Math.min(oldestMs, readySinceMs(key)),
-    Infinity,
-  )
+/** Counts up to `jobsMax` jobs of each state. */
+export async function surveyQueue(
+  { engine, clock }: Reader,
+  queue: ListedQueue,
+  jobsMax: number,
+): Promise<QueueSurvey> {
+  const found = await countByState(engine, queue.id, jobsMax + 1)
+  const countOf = (state: keyof QueueCounts): number => totalOf(found.filter((each) => each.state === state))
+  const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
+  for (const state of states) counts[state] = Math.min(jobsMax, countOf(state))
+  const cutStates = states.filter((state) => countOf(state) > jobsMax)
+  const sinceMs = cutStates.includes('ready')
+    ? (await oldestReadyJobs(engine, queue.id, 1))[0]?.facts.dueMs
+    : found.find(({ state }) => state === 'ready')?.firstDueMs
   return {
-    ...(await describeQueue(engine, queue, countsOf(listings))),
+    ...(await describeQueue(engine, queue, counts)),
     id: queue.id,
-    /** The counts of these states are lower bounds. If `ready` is among them, so is `oldestWaitMs`. */
-    cutStates: states.filter((_, index) => listings[index]?.more === true),
-    oldestWaitMs: sinceMs === Infinity ? undefined : Math.max(0, clock.wallMs() - sinceMs),
+    cutStates,
+    oldestWaitMs: sinceMs === undefined ? undefined : Math.max(0, clock.wallMs() - sinceMs),
   }
 }
 
-/** Whether a job runs or ends within `ms`. Returns as soon as the watch shows such a job. */
-export async function startsJobWithin(member: Reader, queue: ListedQueue, ms: number): Promise<boolean> {
-  const ready = queuePrefixOf(queue.id, 'ready')
-  const running = queuePrefixOf(queue.id, 'running')
-  const watching = signalSource()
-  const untilChanged = async (): Promise<boolean> => {
-    for await (const { changes } of member.engine.watch(queuePrefixOf(queue.id), { signal: watching.signal }))
-      if (changes.some(({ kind, key }) => key.startsWith(running) || (kind === 'delete' && key.startsWith(ready))))
-        return true
-    return false
-  }
-  const changed = untilChanged()
-  const isInTime = await settlesWithin(member.clock, ms, changed)
-  watching.abort()
-  // A long job may have started just before the watch.
-  return (isInTime && (await changed)) || (await surveyQueue(member, queue, 1)).running > 0
+/** Most queues are short, and take one query. */
+async function countByState({ runs: store }: Engine, queue: string, jobsMax: number): Promise<readonly RunCount[]> {
+  const together = await store.count({ queue, states }, ['state'], jobsMax)
+  if (totalOf(together) < jobsMax) return together
+  return (await Promise.all(states.map((state) => store.count({ queue, states: [state] }, ['state'], jobsMax)))).flat()
 }
 
-/**
- * Samples the jobs beyond a truncated listing, which may be starving: the first job of each of the next groups, and
- * then the first job of each of the next lanes.
- */
-async function laterHeadsOf(engine: Engine, id: string, { entries, more }: Listing): Promise<Entry[]> {
-  const prefix = queuePrefixOf(id, 'ready')
-  const heads: Entry[] = []
-  let last = more ? entries.at(-1) : undefined
-  while (last !== undefined && heads.length < 2 * groupHeadsMax) {
-    const { groupPrefix, lanePrefix } = parseReadyKey(last.key)
-    const after = beyond(heads.length < groupHeadsMax ? groupPrefix : lanePrefix)
-    last = (await engine.list(prefix, { after, entriesMax: 1 })).entries[0]
-    if (last !== undefined) heads.push(last)
+function oldestReadyJobs(engine: Engine, queue: string, runsMax: number): Promise<readonly RunEntry[]> {
+  return engine.runs.find({ queue, states: ['ready'] }, { by: 'dueMs', runsMax })
+}
+
+/** Whether a job runs within `ms`. One that is over between two looks shows by its end, or by having left the head of the queue. */
+export async function startsJobWithin(
+  { engine, clock }: Reader,
+  { id: queue }: ListedQueue,
+  ms: number,
+): Promise<boolean> {
+  const signs: readonly RunSelector[] = [
+    { states: ['running'] },
+    { states: ['done', 'failed'], sinceMs: clock.wallMs() },
+  ]
+  const oldest = await oldestReadyJobs(engine, queue, watchedJobsMax)
+  for (let waitedMs = 0; waitedMs < ms; waitedMs += lookEveryMs) {
+    await sleep(clock, lookEveryMs)
+    const counts = await Promise.all(signs.map((sign) => engine.runs.count({ ...sign, queue }, [], 1)))
+    if (counts.flat().length > 0) return true
   }
-  return heads
+  const latest = await engine.runs.read(oldest.map(({ key }) => key))
+  return oldest.some(({ version }, at) => latest[at]?.version !== version)
 }
 
 /** The queues that the history covers. */
@@ -111,38 +104,18 @@ export async function sampledQueues(engine: Engine): Promise<{
   return { queues: entries.map((entry) => queueTable.read(entry)), hasMore: more }
 }
 
-export async function readQueueLevels(member: Member): Promise<readonly QueueLevel[]> {
-  const { queues } = await sampledQueues(member.engine)
-  const rows = new Map<string, readonly Entry[]>()
-  const cutIds = new Set<string>()
-  const lastId = queues.at(-1)?.id
-  if (lastId === undefined) return []
-  for await (const { byId, cutId } of pagesOfQueues(member.engine, { last: lastId, count: Infinity })) {
-    for (const [id, entries] of byId) rows.set(id, entries)
-    if (cutId !== undefined) cutIds.add(cutId)
-  }
-  return await Promise.all(
-    queues.map(async ({ id, path }) => {
-      const counts = cutIds.has(id) ? await countJobs(member, id) : countsOf([{ entries: rows.get(id) ?? [] }])
-      return { id, path, ready: counts.ready, unfinished: counts.ready + counts.running + counts.waiting }
-    }),
-  )
-}
-
-/** The counts are lower bounds if the queue is large and no worker answers. */
-async function countJobs(member: Member, id: string): Promise<QueueCounts> {
-  const list = (state?: keyof QueueCounts): Promise<Listing> =>
-    member.engine.list(queuePrefixOf(id, state), { entriesMax: levelRowsMax })
-  const all = await list()
-  const listings = all.more ? await Promise.all(unfinishedStates.map(list)) : [all]
-  const tally = listings.some(({ more }) => more) ? await askForTally(member, id, undefined) : undefined
-  return tally ?? countsOf(listings)
-}
-
-function countsOf(listings: readonly Pick<Listing, 'entries'>[]): QueueCounts {
-  const counts = noJobs()
-  for (const { entries } of listings) for (const { key } of entries) countRow(counts, key)
-  return counts
+export async function readQueueLevels({ engine }: Reader): Promise<readonly QueueLevel[]> {
+  const { queues } = await sampledQueues(engine)
+  if (queues.length === 0) return []
+  const together = await engine.runs.count({ states: unfinishedStates }, ['queue', 'state'], countedTogetherMax)
+  const isComplete = totalOf(together) < countedTogetherMax
+  const levels = queues.map(async ({ id, path }) => {
+    const counts = isComplete
+      ? together.filter(({ queue }) => queue === id)
+      : await engine.runs.count({ queue: id, states: unfinishedStates }, ['state'])
+    return { id, path, ready: totalOf(counts.filter(({ state }) => state === 'ready')), unfinished: totalOf(counts) }
+  })
+  return await Promise.all(levels)
 }
 
 export const queueTable = tableById(registryPrefix)

@@ -9,36 +9,29 @@ import { checkOptionNames } from '../../../base/options.ts'
 import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import { type Engine, operationsPerTransactionMax, type Transaction } from '../../../platform/engine.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
+import { rowNameOf } from '../../../platform/run-store.ts'
 import type { Participant } from '../../../store/participant.ts'
 import { request, type WriteGuard } from '../../../store/request.ts'
 import { holdKey } from '../../contents/interface.ts'
 import type { KeptRun, RunCallOptions, RunDeletion, RunFilter } from '../types.ts'
-import { isInRange, keyOfRun, pagesOfRuns } from './read/listing.ts'
+import { isInRange, pagesOfRuns } from './read/listing.ts'
 import { criteriaOf, matches, needsJournal, readVerdict } from './read/run-filter.ts'
 import { withStoredKey } from './read/short-keys.ts'
-import { readableJournal } from './state/children.ts'
 import { notedForks } from './state/fork-notes.ts'
+import { holderKeyOf, inboxPrefix, readableJournal, readInbox } from './state/parts.ts'
 import { purgeRuns } from './state/retention.ts'
 import {
-  countOfRuns,
   existingRun,
   generationOf,
   hasEnded,
-  holderKeyOf,
-  inboxPrefixOf,
   isUnreadable,
   isUntouched,
-  jobsOf,
-  keysOfJobs,
   readableRunOf,
-  readInbox,
   readRun,
-  runKeyOf,
   type StoredEntry,
   type StoredRun,
   unlessUnreadable,
 } from './state/rows.ts'
-import { unpack } from './state/segments.ts'
 
 const attemptsMax = 4
 const childrenAtOnce = 128
@@ -88,7 +81,7 @@ export class Deletion {
       const runs: StoredRun[] = []
       for (const entry of page) {
         const run = readableRunOf(entry)
-        if (run === undefined) this.#kept.set(keyOfRun(entry), 'unreadable')
+        if (run === undefined) this.#kept.set(entry.key, 'unreadable')
         else if (!needsJournal(criteria, run)) runs.push(run)
         else if ((await readVerdict(this.#engine, criteria, run.key, run)) === 'match')
           this.#kept.set(run.key, 'not-ended')
@@ -102,7 +95,6 @@ export class Deletion {
     const isChosen: RunTest = (run) => isMeant(run) && this.#admit(run, ancestors.length > 0)
     let left = runs.filter(isChosen)
     const { onWouldDelete } = this.#rules
-    // Runs are removed in groups, and a single changed run fails its whole group.
     for (let attempt = 0; left.length > 0 && attempt < attemptsMax; attempt++) {
       const releases = await Promise.all(
         left.map(async (run) => {
@@ -118,7 +110,7 @@ export class Deletion {
         for (const { key } of left) onWouldDelete(key)
         return
       }
-      const isComplete = await this.#remove(left, isChosen)
+      const isComplete = await this.#remove(left)
       // A full etcd refuses these writes. The file collector then releases the values.
       for (const release of releases.flat())
         await this.#engine.transact(release).catch(recoverWith(undefined, 'disk-full'))
@@ -134,20 +126,12 @@ export class Deletion {
     return false
   }
 
-  /**
-   * Returns false if some runs are left. A segment with jobs that must stay is only unpacked. That happens last,
-   * because it needs disk space.
-   */
-  async #remove(runs: readonly StoredRun[], isChosen: RunTest): Promise<boolean> {
-    const segments = await this.#read([...new Set(runs.flatMap(({ segment }) => segment ?? []))])
-    const mixed = segments.filter((segment) => !jobsOf(segment).every(isChosen))
-    const singles = runs.filter(({ segment }) => segment === undefined)
-    const whole = [...singles, ...segments.filter((segment) => !mixed.includes(segment))]
-    const count = await purgeRuns(this.#engine, whole)
+  /** Returns false if some runs have changed, and are left. */
+  async #remove(runs: readonly StoredRun[]): Promise<boolean> {
+    const count = await purgeRuns(this.#engine, runs)
     this.#deleted += count
-    for (const key of whole.flatMap(keysOfJobs)) this.#kept.delete(key)
-    for (const { key } of mixed) await unpack(this.#engine, key)
-    return count === countOfRuns(whole) && singles.length === runs.length
+    for (const { key } of runs) this.#kept.delete(key)
+    return count === runs.length
   }
 
   async #deleteChildren(
@@ -181,7 +165,7 @@ export class Deletion {
   }
 
   async #isOrphan({ row: { parent } }: StoredRun): Promise<boolean> {
-    return parent !== undefined && (await this.#engine.get(runKeyOf(parent.key))) === undefined
+    return parent !== undefined && (await this.#engine.runs.read([parent.key])).length === 0
   }
 
   async #read(keys: readonly string[]): Promise<StoredRun[]> {
@@ -202,20 +186,21 @@ export class Deletion {
 /** The transactions that release a deleted run's large values, which a new run with its key would keep alive. */
 async function releasesOf(
   engine: Engine,
-  { key, row, segment }: StoredRun,
+  { key, row }: StoredRun,
   journal: readonly StoredEntry[],
 ): Promise<Transaction[]> {
-  const inbox = segment === undefined ? await readInbox(engine, key).catch(unlessUnreadable) : undefined
+  const inbox = await readInbox(engine, key).catch(unlessUnreadable)
   const recorded = [row.state, ...journal, ...(inbox ?? [])].map((each) => ('value' in each ? each.value : undefined))
   const holds = new Set<string>()
   for (const value of [row.input, row.continuation?.input, ...recorded]) {
     if (value === undefined || value instanceof Uint8Array) continue
-    holds.add(holdKey(value.digest, runKeyOf(key)))
+    holds.add(holdKey(value.digest, rowNameOf(key)))
     holds.add(holdKey(value.digest, holderKeyOf(key, generationOf(row))))
-    for (const hold of await entriesBelow(engine, holdKey(value.digest, inboxPrefixOf(key)))) holds.add(hold.key)
+    for (const hold of await entriesBelow(engine, holdKey(value.digest, rowNameOf(key, inboxPrefix))))
+      holds.add(hold.key)
   }
   return chunksOf([...holds], operationsPerTransactionMax / 2).map((keys) => ({
-    conditions: [{ kind: 'absent', key: runKeyOf(key) }],
+    runs: [{ key, ifVersion: 0 }],
     then: keys.map((hold) => ({ kind: 'delete', key: hold })),
   }))
 }

@@ -3,7 +3,7 @@ import { entriesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { tableById } from '../../../store/rows.ts'
-import { readQueue, readyRunsOf, type StoredQueue } from '../queues/inspect.ts'
+import { countReadyJobs, readQueue, type StoredQueue } from '../queues/inspect.ts'
 import { isUnreadable, readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
 import { storedProblemOf } from '../runs/read/inspect.ts'
 import { readBacklog, unfinishedAt } from './backlog.ts'
@@ -53,7 +53,7 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
   let backlog = Math.max(0, held.end - held.first - 1)
   const lastRun = lastRunOf(row)
   if (job !== undefined && overlap === 'allow' && lastRun !== undefined && (await unfinishedRun(engine, lastRun)))
-    backlog += (await readyRunsOf(engine, module, job)).filter((key) => key.startsWith(runPrefix)).length
+    backlog += await countReadyJobs(engine, job.queue, runPrefix)
 
   const problems = new Map<string, string>()
   if (problem !== undefined && problem.atMs === nextAtMs)

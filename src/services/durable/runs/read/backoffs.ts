@@ -2,16 +2,11 @@
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RunSummary } from '../../types.ts'
 import { failureTextOf } from '../state/failure-text.ts'
-import {
-  hasRecords,
-  journalParts,
-  readJournal,
-  type RunRow,
-  type StoredEntry,
-  type StoredRun,
-  unlessUnreadable,
-} from '../state/rows.ts'
+import { journalParts, readJournal } from '../state/parts.ts'
+import { hasRecords, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { idOf } from './step-pages.ts'
+
+const recentPagesMax = 32
 
 type Attempt = Extract<StoredEntry, { readonly kind: 'attempt' }>
 
@@ -47,16 +42,27 @@ export function isDelayed(row: RunRow): boolean {
   return untilMs !== undefined && state.wakeAtMs === Math.ceil(Math.min(untilMs, deadlineAtMs))
 }
 
-/** Reads at most the last page of the journal. Of several steps, it returns the one that has failed most often. */
-export async function retryingOf(engine: Engine, { key, row }: StoredRun): Promise<RunSummary['retrying']> {
-  const { pages, failures } = row
+/** Whether `runNow` may have an effect. A long journal is not read, and counts as if a step waited for an attempt. */
+export async function mayRunNow(engine: Engine, run: StoredRun): Promise<boolean> {
+  const { state, pages } = run.row
+  if (state.kind !== 'waiting' || state.wakeAtMs === undefined) return false
+  return isDelayed(run.row) || pages > recentPagesMax || openAttemptsOf(await recentEntriesOf(engine, run)).length > 0
+}
+
+async function recentEntriesOf(engine: Engine, { key, row }: StoredRun): Promise<readonly StoredEntry[]> {
+  return (await readJournal(engine, key, row, Math.max(0, row.pages - recentPagesMax)).catch(unlessUnreadable)) ?? []
+}
+
+/** Reads only the end of the journal. Of several steps, it returns the one that has failed most often. */
+export async function retryingOf(engine: Engine, run: StoredRun): Promise<RunSummary['retrying']> {
+  const { row } = run
   if (!mayBeRetrying(row)) return undefined
-  const journal = (await readJournal(engine, key, row, Math.max(0, pages - 1)).catch(unlessUnreadable)) ?? []
+  const journal = await recentEntriesOf(engine, run)
   const [step] = openAttemptsOf(journal)
     .filter(({ isPostponed }) => isPostponed !== true)
     .sort((left, right) => right.attempt - left.attempt)
   if (step !== undefined) return { step: step.name, failures: step.attempt, failure: failureTextOf(step.value) }
-  const last = failures?.latest?.at(-1)
+  const last = row.failures?.latest?.at(-1)
   const hasMovedOn = !isDelayed(row) && journal.some(({ atMs }) => atMs > (last?.atMs ?? 0))
   return last === undefined || hasMovedOn ? undefined : { failures: last.attempt, failure: last.failure }
 }

@@ -1,33 +1,29 @@
 /** Finds the rows of durable work that cannot be read, and removes those that are damaged. A row of a later format stays. */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
+import { attempt } from '../../../../base/thrown.ts'
 import { asRead, newerRow } from '../../../../kernel/engine-rows.ts'
 import type { Member } from '../../../../kernel/member.ts'
-import { type Engine, type Entry, operationsPerTransactionMax } from '../../../../platform/engine.ts'
-import { decodeRow } from '../../../../store/rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { parseRowName, rowNameOf, type RunEntry } from '../../../../platform/run-store.ts'
+import { decodeRow, type Row } from '../../../../store/rows.ts'
 import { Scanner } from '../../../../store/scanner.ts'
 import type { Values } from '../../../contents/client.ts'
-import { noChange, type RunChange, together, unchanged } from '../state/changes.ts'
+import { changeOfRun, noChange, partUnchanged, type RunChange, together } from '../state/changes.ts'
 import { outcomeFor } from '../state/children.ts'
-import { asideMarkOf, repairIndexRows } from '../state/index-repair.ts'
 import { recountOf } from '../state/messages.ts'
-import { queuePrefixOf, runOfJobKey } from '../state/queue-rows.ts'
-import { partKeysOf } from '../state/retention.ts'
+import { inboxItemOf, inboxPrefix, journalPageOf, readPart, rowOfPart } from '../state/parts.ts'
 import {
   flawOf,
+  foundPages,
   hasEnded,
-  inboxItemOf,
-  journalPageOf,
-  pointerOf,
+  outcomeIdOf,
   readRun,
-  runKeyOf,
   runOf,
-  runPrefix,
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
 import { awaitedKeysOf } from './stuck-children.ts'
-import { unpackedRun } from '../state/segments.ts'
 import { enter } from '../state/transitions.ts'
 
 interface Parts {
@@ -43,14 +39,22 @@ export interface UnreadableRow {
   readonly code: 'state-damaged' | 'state-newer'
 }
 
-/** Rows that are empty, or that are replaced without an operator, are not listed. */
-const tables: readonly (readonly [prefix: string, holds: string, read: (entry: Entry) => unknown])[] = [
-  [runPrefix, 'a run', (entry) => pointerOf(entry) ?? runOf(entry)],
+type Table = readonly [prefix: string, holds: string, read: (row: Row) => unknown]
+
+const partsPerPage = 128
+
+/** By `rowNameOf`. Rows that are empty, or that are replaced without an operator, are not listed. */
+const partTables: readonly Table[] = [
   ['durable/journal/', 'steps of a run', journalPageOf],
   ['durable/inbox/', 'a message or outcome for a run', inboxItemOf],
-  ['durable/sent/', "the count of a run's messages", (entry) => entry.key.endsWith('"/') && decodeRow(entry)],
+  [
+    'durable/sent/',
+    "the count of a run's messages",
+    (row) => parseRowName(row.key)?.part === 'sent/' && decodeRow(row),
+  ],
+]
+const keyTables: readonly Table[] = [
   ['queues/', 'the path of a queue', decodeRow],
-  ['queue/', 'the limits of a queue', (entry) => isLimits(entry.key) && decodeRow(entry)],
   ['schedule/row/', 'a schedule', decodeRow],
   ['object/row/', 'the state of an object', decodeRow],
 ]
@@ -58,7 +62,18 @@ const tables: readonly (readonly [prefix: string, holds: string, read: (entry: E
 /** Reads all rows of runs, queues, schedules and objects. */
 export async function* unreadableRows(member: Parts['member']): AsyncGenerator<UnreadableRow> {
   const scanner = new Scanner(member)
-  for (const [prefix] of tables)
+  const store = member.engine.runs
+  for await (const entries of foundPages(store, {})) {
+    yield* entries.flatMap((entry) => judgedRun(entry) ?? [])
+    await scanner.pause()
+  }
+  let parts = await store.allParts(undefined, partsPerPage)
+  while (parts.length > 0) {
+    yield* parts.flatMap((part) => judged(rowOfPart(part.key, part)) ?? [])
+    await scanner.pause()
+    parts = await store.allParts(parts.at(-1), partsPerPage)
+  }
+  for (const [prefix] of keyTables)
     for await (const entries of scanner.pages(prefix)) yield* entries.flatMap((entry) => judged(entry) ?? [])
 }
 
@@ -68,12 +83,25 @@ export async function* unreadableRows(member: Parts['member']): AsyncGenerator<U
  */
 export async function removeDamagedRow(parts: Parts, row: string): Promise<boolean> {
   const { engine } = parts.member
-  if (row.startsWith(runPrefix)) return await removeDamagedRun(parts, row.slice(runPrefix.length), engine)
-  for (let entry = await damagedAt(engine, row); entry !== undefined; entry = await damagedAt(engine, row)) {
-    const change = (await mendingOf(parts, row)) ?? { conditions: [], then: [{ kind: 'delete', key: row }] }
-    if ((await engine.transact(together({ conditions: [asRead(row, entry)], then: [] }, change))).succeeded) return true
+  const { key, part } = attempt(() => parseRowName(row)) ?? {}
+  if (key !== undefined)
+    return await (part === undefined ? removeDamagedRun(parts, key, engine) : removeDamagedPart(parts, key, part))
+  for (;;) {
+    const entry = await engine.get(row)
+    if (entry === undefined || !isDamage(judged(entry))) return false
+    const removal: RunChange = { conditions: [asRead(row, entry)], then: [{ kind: 'delete', key: row }] }
+    if ((await engine.transact(removal)).succeeded) return true
   }
-  return false
+}
+
+async function removeDamagedPart(parts: Parts, key: string, name: string): Promise<boolean> {
+  const { engine } = parts.member
+  for (;;) {
+    const part = await readPart(engine, key, name)
+    if (part === undefined || !isDamage(judged(rowOfPart(key, part)))) return false
+    const change = (await repairOf(parts, key, name)) ?? changeOfRun({ key, parts: [{ name }] })
+    if ((await engine.transact(together(partUnchanged(key, name, part), change))).succeeded) return true
+  }
 }
 
 /**
@@ -85,36 +113,28 @@ export async function removeDamagedRun(parts: Parts, key: string, writer: Pick<E
   const message = `The run ${JSON.stringify(key)} was removed, since its row was damaged.`
   const error = new CardumenError('cancelled', message, { executed: 'unknown' })
   for (;;) {
-    const entry = await damagedAt(engine, runKeyOf(key))
-    if (entry === undefined) return false
-    const conditions = [unchanged({ key, revision: entry.revision })]
-    const deletions = (await partKeysOf(engine, key)).map((each) => ({ kind: 'delete', key: each }) as const)
-    while (deletions.length > 0)
-      await writer.transact({ conditions, then: deletions.splice(-operationsPerTransactionMax) })
+    const [entry] = await engine.runs.read([key])
+    if (entry === undefined || !isDamage(judgedRun(entry))) return false
     const parent = await awaiterOf(engine, key)
     const end = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value: encode(error) })
     const report = parent === undefined ? noChange : await outcomeFor({ engine, ...parts }, parent, key, end)
-    // The mark wakes callers that wait for the run.
-    const removal: RunChange = { conditions, then: [{ kind: 'delete', key: entry.key }, asideMarkOf(key)] }
-    if ((await writer.transact(together(removal, report))).succeeded) break
+    const removal = changeOfRun({ key, ifVersion: entry.version, removes: true })
+    if ((await writer.transact(together(removal, report))).succeeded) return true
   }
-  // Its index rows are unknown. Those of a queue are searched for, since they are counted; others go when they come up.
-  for await (const entries of new Scanner(parts.member).pages('queue/'))
-    for (const { key: row } of entries)
-      if (/^queue\/[^/]+\/(ready|waiting|running|failed)\//.test(row) && runOfJobKey(row) === key)
-        await repairIndexRows(engine, [key], [row])
-  return true
 }
 
-/** The change that writes a damaged row again, if other rows tell what it should hold. */
-async function mendingOf({ member: { engine }, contents }: Parts, row: string): Promise<RunChange | undefined> {
-  const [, kind, quoted = '""', id = ''] = /^durable\/(inbox|sent)\/("(?:[^"\\]|\\.)*")\/(.*)$/s.exec(row) ?? []
-  const run =
-    kind === undefined ? undefined : await readRun(engine, JSON.parse(quoted) as string).catch(unlessUnreadable)
+/** The change that writes a damaged part again, if other rows tell what it should hold. */
+async function repairOf(
+  { member: { engine }, contents }: Parts,
+  key: string,
+  name: string,
+): Promise<RunChange | undefined> {
+  const run = await readRun(engine, key).catch(unlessUnreadable)
   if (run === undefined) return undefined
-  if (kind === 'sent') return await recountOf(engine, await unpackedRun(engine, run.key))
-  if (!id.startsWith('child/')) return undefined
-  const child = await readRun(engine, id.slice('child/'.length)).catch(unlessUnreadable)
+  if (name === 'sent/') return await recountOf(engine, run)
+  const outcomePrefix = inboxPrefix + outcomeIdOf('')
+  if (!name.startsWith(outcomePrefix)) return undefined
+  const child = await readRun(engine, name.slice(outcomePrefix.length)).catch(unlessUnreadable)
   if (child === undefined || !hasEnded(child.row.state)) return undefined
   return await outcomeFor({ engine, contents }, run, child.key, child.row.state)
 }
@@ -129,19 +149,22 @@ async function awaiterOf(engine: Engine, key: string): Promise<StoredRun | undef
   return undefined
 }
 
-async function damagedAt(engine: Engine, row: string): Promise<Entry | undefined> {
-  const entry = await engine.get(row)
-  const flaw = entry && judged(entry)
-  if (flaw?.code === 'state-newer') throw newerRow(row)
-  return flaw && entry
+/** @throws CardumenError `state-newer`. */
+function isDamage(flaw: UnreadableRow | undefined): boolean {
+  if (flaw?.code === 'state-newer') throw newerRow(flaw.row)
+  return flaw !== undefined
 }
 
-function judged(entry: Entry): UnreadableRow | undefined {
-  const [, holds = '', read] = tables.find(([prefix]) => entry.key.startsWith(prefix)) ?? []
-  const code = flawOf(() => read?.(entry))?.code
-  return code === 'state-damaged' || code === 'state-newer' ? { row: entry.key, holds, code } : undefined
+function judgedRun(entry: RunEntry): UnreadableRow | undefined {
+  return unreadableBy(rowNameOf(entry.key), 'a run', () => runOf(entry))
 }
 
-function isLimits(key: string): boolean {
-  return key === `${queuePrefixOf(key.split('/', 2)[1] ?? '')}limits`
+function judged(row: Row): UnreadableRow | undefined {
+  const [, holds = '', read] = [...partTables, ...keyTables].find(([prefix]) => row.key.startsWith(prefix)) ?? []
+  return unreadableBy(row.key, holds, () => read?.(row))
+}
+
+function unreadableBy(row: string, holds: string, read: () => unknown): UnreadableRow | undefined {
+  const code = flawOf(read)?.code
+  return code === 'state-damaged' || code === 'state-newer' ? { row, holds, code } : undefined
 }

@@ -14,17 +14,15 @@ import { checkEventsChoice } from '../../../../platform/run-output.ts'
 import { request } from '../../../../store/request.ts'
 import { keyBelow } from '../../replay/step-requests.ts'
 import type { EventsOptions, RunEvent } from '../../types.ts'
-import { headKeyOf } from '../state/output-rows.ts'
+import { readJournal } from '../state/parts.ts'
 import {
   firstGenerationOf,
   generationOf,
   hasEnded,
   journalIdOf,
-  readableRunOf,
-  readJournal,
+  readableRunsOf,
   readRun,
   runIdOf,
-  runKeyOf,
   stoppedRun,
   type StoredRun,
 } from '../state/rows.ts'
@@ -176,7 +174,7 @@ class FamilyReader {
       this.#watches.get(key)?.()
       this.#watches.delete(key)
     } else if (this.#follows && !this.#watches.has(key) && !this.#signal.aborted) {
-      const watch = new OutputWatch(this.#source.member, this.#source.endings, key, [headKeyOf(key), runKeyOf(key)])
+      const watch = new OutputWatch(this.#source.member, this.#source.endings, key, 'run')
       const onChange = (): void => {
         this.#changed.add(key)
         this.#wakeup.wake()
@@ -205,7 +203,7 @@ async function calledSince(engine: Engine, run: StoredRun, known: StoredRun | un
   const passed = generationOf(run.row) - first
   if (passed > 0)
     for await (const page of pagesOfRuns(engine, { prefix: keyBelow(run.key, passed === 1 ? first : 0, '') }))
-      for (const { key, row } of page.flatMap((entry) => readableRunOf(entry) ?? []))
+      for (const { key, row } of readableRunsOf(page))
         if (
           row.parent?.key === run.key &&
           row.parent.awaits &&

@@ -1,65 +1,52 @@
 /** Reads and purges runs for tools. It needs no member, so it works even when the engine is too full to join. */
 import { type Address, memberOf } from '../../../../base/identifiers.ts'
-import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import { objectOf, optional, text } from '../../../../kernel/schemas.ts'
 import { type Engine, type Entry, keyBytesMax } from '../../../../platform/engine.ts'
 import type { Entry as JournalEntry, RunHistory } from '../../../../platform/journal.ts'
 import { continuedCountOf } from '../../../../platform/run-output.ts'
-import { type RowTable, valueOf } from '../../../../store/rows.ts'
+import { rowNameOf, type RunEntry } from '../../../../platform/run-store.ts'
+import { valueOf } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
-import { candidatesOf } from './indexes.ts'
+import { inboxItemOf, inboxPrefix, journalParts, partsBelow, readJournal, rowOfPart } from '../state/parts.ts'
 import { priorityOf } from '../../../../platform/job-options.ts'
-import { isDelayed, openAttemptsOf, retryingOf } from './backoffs.ts'
+import { mayRunNow, retryingOf } from './backoffs.ts'
 import { failureTextOf } from '../state/failure-text.ts'
 import { readHead } from '../state/output-rows.ts'
 import { modulePrefix } from '../state/interface.ts'
 import { unreadOf } from '../state/messages.ts'
 import {
-  countOfRuns,
   existingRun,
   flawOf,
   hasEnded,
   type InboxItem,
-  inboxItemOf,
-  inboxPrefixOf,
   isUntouched,
-  jobsOf,
   journalIdOf,
-  journalParts,
-  livePrefix,
-  pointerOf,
   readableRunOf,
-  readJournal,
   readRun,
-  readRunEntries,
-  type RunEntry,
   runOf,
-  runPrefix,
   type RunRow,
   type StoredEntry,
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
-import { type Criteria, criteriaOf, needsJournal, readVerdict, type Verdict, verdictOf } from './run-filter.ts'
-import { keyOfRun, pagesOfRuns } from './listing.ts'
+import { type Criteria, criteriaOf, readVerdict, type Verdict } from './run-filter.ts'
+import { pagesOfRuns } from './listing.ts'
 import { searchPages } from './search.ts'
 import { readSteps, shown, type StepRange } from './step-pages.ts'
 import { type Holdup, holdupOf, type ProblemOf, type Situation } from './stuck-children.ts'
 import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunSummary } from '../../types.ts'
-import { drawnKeysOf, isSegmentKey } from '../state/segment-keys.ts'
 import { enter } from '../state/transitions.ts'
 
 export { Deletion, type DeletionRules } from '../deletion.ts'
-export { candidatesOf, countOfRuns, drawnKeysOf, existingRun, isSegmentKey, readRunEntries, runPrefix, unreadOf }
-export { criteriaOf, keyOfRun }
-export { type PageReader, pageOfRuns, readerOf, runEntriesOf } from './listing.ts'
-export { recentPages } from './search.ts'
-export type { Criteria, StoredRun, Verdict }
+export { criteriaOf, existingRun, unreadOf }
+export { newestFirst, type PageReader, pageOfRuns, pagesOfRuns, readerOf } from './listing.ts'
+export { isCountable, selectorOf } from './run-filter.ts'
+export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { Versions } from '../code/versions.ts'
 export { decideChild, reportOf, retentionOfChild } from '../state/children.ts'
 export { isOver } from '../state/key-reuse.ts'
-export { type EndedState, stoppedRun } from '../state/rows.ts'
+export { type EndedState, foundPages, stoppedRun } from '../state/rows.ts'
 export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../state/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
@@ -75,7 +62,7 @@ export {
   recordMove,
   runsOfModule,
 } from '../code/module-moves.ts'
-export { countRuns, failedRuns, failingRuns, headsOfParts, type RunCounts, stuckRuns } from './indexes.ts'
+export { countRuns, failedRuns, failingRuns, type RunCounts, stuckRuns, totalOf } from './survey.ts'
 export { isDelayed } from './backoffs.ts'
 export { wholeValueOf } from './whole-values.ts'
 export { holdupBy } from './stuck-children.ts'
@@ -173,8 +160,8 @@ async function problemFieldsOf(
 
 async function readableInbox(engine: Engine, key: string): Promise<{ items: InboxItem[]; problem?: string }> {
   const inbox: { items: InboxItem[]; problem?: string } = { items: [] }
-  for await (const entry of entriesOf(engine, inboxPrefixOf(key))) {
-    const flaw = flawOf(() => inbox.items.push(inboxItemOf(entry)))
+  for (const part of await partsBelow(engine, key, inboxPrefix)) {
+    const flaw = flawOf(() => inbox.items.push(inboxItemOf(rowOfPart(key, part))))
     if (flaw !== undefined) inbox.problem ??= flaw.message
   }
   return inbox
@@ -183,12 +170,12 @@ async function readableInbox(engine: Engine, key: string): Promise<{ items: Inbo
 /** A run that cannot be read counts as stopped, and has no function. */
 export async function summariesOf(
   engine: Engine,
-  entries: readonly Entry[],
+  entries: readonly RunEntry[],
   filter: Criteria,
   problemOf: ProblemOf,
 ): Promise<RunSummary[]> {
   const runs = entries.map((entry) => ({ entry, run: readableRunOf(entry) }))
-  const verdicts = await Promise.all(runs.map(({ entry, run }) => readVerdict(engine, filter, keyOfRun(entry), run)))
+  const verdicts = await Promise.all(runs.map(({ entry, run }) => readVerdict(engine, filter, entry.key, run)))
   return await Promise.all(
     runs
       .filter((_, at) => verdicts[at] === 'match')
@@ -200,26 +187,19 @@ export async function summariesOf(
   )
 }
 
-/** Undefined if the run's row alone cannot tell; `verdictByJournal` then can. */
-export function verdictByRow(criteria: Criteria, entry: Entry): Verdict | undefined {
-  const run = readableRunOf(entry)
-  const verdict = verdictOf(criteria, keyOfRun(entry), run?.row)
-  return verdict !== 'match' && run !== undefined && needsJournal(criteria, run) ? undefined : verdict
-}
-
-export function verdictByJournal(engine: Engine, criteria: Criteria, entry: Entry): Promise<Verdict> {
-  return readVerdict(engine, criteria, keyOfRun(entry), readableRunOf(entry))
-}
-
-function summaryOfUnreadable(entry: Entry): RunSummary & { readonly problem: string } {
+function summaryOfUnreadable(entry: RunEntry): RunSummary & { readonly problem: string } {
   const problem = flawOf(() => runOf(entry))?.message ?? ''
-  return { key: keyOfRun(entry), module: '', functionName: '', state: 'stopped', startedAtMs: 0, problem }
+  return { key: entry.key, module: '', functionName: '', state: 'stopped', startedAtMs: 0, problem }
 }
 
-export async function* listRuns(engine: Engine, filter: RunFilter): AsyncGenerator<RunSummary> {
+export async function* listRuns(
+  engine: Engine,
+  filter: RunFilter & Pick<Criteria, 'isUnfinished'>,
+  problemOf: ProblemOf = storedProblemOf,
+): AsyncGenerator<RunSummary> {
   const criteria = await criteriaOf(engine, filter)
   for await (const entries of pagesOfRuns(engine, criteria))
-    yield* await summariesOf(engine, entries, criteria, storedProblemOf)
+    yield* await summariesOf(engine, entries, criteria, problemOf)
 }
 
 export async function* searchRuns(
@@ -231,60 +211,62 @@ export async function* searchRuns(
     yield { runs: await summariesOf(engine, entries, {}, problemOf), ...progress }
 }
 
-export interface IndexedRun {
+/** A run as the console lists it. It holds no arguments or results. */
+export interface ListedRun {
   readonly summary: RunSummary
   /** The time of the run's end, or else of its start. */
   readonly atMs: number
-  /** The revision at which the run was created, or has ended. */
-  readonly since: number
-  readonly segment?: string | undefined
-  /** False if the row shows that `runNow` would have no effect. The pages of a long journal are not read. */
+  readonly version: number
+  /** Whether the run waits for a delay or for its next attempt, as far as the end of its journal tells. */
   readonly mayRunNow?: boolean
-  /** The id of the run's queue. */
-  readonly queue?: string | undefined
   /** The key of the run's parent, if the parent awaits the outcome. */
   readonly awaiter?: string | undefined
-  /** The last members that were seen to work on the run, in order. */
+  /** The last members that have worked on the run, in order. */
   readonly members: readonly string[]
   /** Undefined once the run has ended. Runs with the same `id` have the same problem, or none. */
   readonly situation: (Situation & { readonly id: string }) | undefined
 }
 
-export function indexedRunOf(entry: RunEntry, before?: IndexedRun): IndexedRun {
+/**
+ * The run if it matches, and otherwise the verdict.
+ * @param before - an earlier answer for the same key and criteria, which saves the work if the run has not changed.
+ */
+export async function listedRunOf(
+  engine: Engine,
+  criteria: Criteria,
+  entry: RunEntry,
+  before?: ListedRun,
+): Promise<ListedRun | Exclude<Verdict, 'match'>> {
+  const { key, version, facts } = entry
+  if (before?.version === version && before.summary.state === facts.state) return before
   const run = readableRunOf(entry)
+  const verdict = await readVerdict(engine, criteria, key, run)
+  if (verdict !== 'match') return verdict
   if (run === undefined) {
     const summary = summaryOfUnreadable(entry)
-    const situation = { state: enter.stopped(0, summary.problem), module: '', id: entry.key }
-    return { summary, atMs: 0, since: entry.createdRevision, members: [], situation }
+    const situation = { state: enter.stopped(0, summary.problem), module: '', id: rowNameOf(key) }
+    return { summary, atMs: 0, version, members: [], situation }
   }
-  const { state, module, tail, job, formerJob, parent, startedAtMs, pin } = run.row
-  const isEnded = hasEnded(state)
+  const { state, module, job, parent, pin } = run.row
   const owner = state.kind === 'running' ? state.owner : undefined
   const cause = storedProblemOf(run.row) ?? owner
-  const createdRevision = before?.situation === undefined ? entry.createdRevision : before.since
-  const recorders = before?.members.length ? [...before.members, tail.at(-1)?.member] : tail.map(({ member }) => member)
-  const members = [...recorders, owner && memberOf(owner)].filter((member) => member !== undefined)
+  const members = [...recordersOf(run.row), ...(owner === undefined ? [] : [memberOf(owner)])]
   return {
     summary: summaryOf(run),
-    atMs: isEnded ? state.atMs : startedAtMs,
-    since: isEnded ? entry.revision : createdRevision,
-    mayRunNow: state.kind === 'waiting' && (isDelayed(run.row) || run.row.pages > 0 || openAttemptsOf(tail).length > 0),
-    segment: run.segment,
-    queue: (job ?? formerJob)?.queue,
+    atMs: facts.atMs,
+    version,
+    mayRunNow: await mayRunNow(engine, run),
     awaiter: parent?.awaits === true ? parent.key : undefined,
     members: members.filter((member, at) => members.indexOf(member, at + 1) < 0).slice(-membersPerRunMax),
-    situation: isEnded
+    situation: hasEnded(state)
       ? undefined
       : { state, module, job, pin, id: `${state.kind} ${module} ${job?.queue} ${pin?.version} ${cause}` },
   }
 }
 
-export const runningTable: RowTable<{ readonly key: string; readonly owner: Address }> = {
-  prefix: livePrefix,
-  read({ key }) {
-    const end = key.indexOf('/', livePrefix.length)
-    return { key: key.slice(end + 1), owner: key.slice(livePrefix.length, end) as Address }
-  },
+/** A converted run names its members only in its journal. */
+function recordersOf({ recorded, tail }: RunRow): readonly string[] {
+  return recorded?.members ?? tail.flatMap(({ member }) => member ?? [])
 }
 
 /** Undefined if there is no such run. `recorder` is the member that recorded its last step. */
@@ -294,9 +276,9 @@ export async function progressOf(
 ): Promise<{ owner: Address | undefined; recorder: string | undefined; isEnded: boolean } | undefined> {
   const row = (await readRun(engine, key).catch(unlessUnreadable))?.row
   if (row === undefined) return undefined
-  const { state, tail } = row
+  const { state } = row
   const owner = state.kind === 'running' ? state.owner : undefined
-  return { owner, recorder: tail.at(-1)?.member, isEnded: hasEnded(state) }
+  return { owner, recorder: recordersOf(row).at(-1), isEnded: hasEnded(state) }
 }
 
 const moduleRow = objectOf({ digest: text(keyBytesMax), host: optional(text(keyBytesMax)) })
@@ -344,14 +326,13 @@ export interface SavedRun
   readonly functionName: string
 }
 
-/** Yields the runs that have not ended, in the order of their rows. For an unreadable row, yields only the run's key. */
+/** Yields the runs that have not ended, in the order of their keys. For an unreadable row, yields only the run's key. */
 export async function* liveRuns(engine: Engine): AsyncGenerator<StoredRun | string> {
-  for await (const entry of entriesOf(engine, runPrefix)) {
-    if (pointerOf(entry) !== undefined) continue
-    const run = readableRunOf(entry)
-    if (run === undefined) yield keyOfRun(entry)
-    else if (!hasEnded(run.row.state)) yield* jobsOf(run)
-  }
+  for await (const entries of pagesOfRuns(engine, { isUnfinished: true }))
+    for (const entry of entries) {
+      const run = readableRunOf(entry)
+      if (run === undefined || !hasEnded(run.row.state)) yield run ?? entry.key
+    }
 }
 
 /**

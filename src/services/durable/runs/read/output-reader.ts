@@ -12,28 +12,30 @@ import { safeText } from '../../../../base/safe-text.ts'
 import { linkedSignal, type Signal } from '../../../../base/signal.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { Wakeup } from '../../../../base/wakeup.ts'
+import { rowNameOf, type RunPart } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import type { Engine, Entry } from '../../../../platform/engine.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { isOfStep, type LineItem, shownTagOf } from '../../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../../platform/running-job.ts'
 import { request } from '../../../../store/request.ts'
 import { SharedReads } from '../../../../store/shared-reads.ts'
+import { readPart, rowOfPart } from '../state/parts.ts'
 import type { Endings } from './endings.ts'
 import { OutputWatch } from './output-watch.ts'
-import { existingRun, hasEnded, missingRow, runIdOf, type StoredRun, unknownRun } from '../state/rows.ts'
+import { existingRun, isFinished, missingRow, runIdOf, type StoredRun, unknownRun } from '../state/rows.ts'
 import type { EventsOptions, LogLine, LogsOptions } from '../../types.ts'
 import {
-  chunkKeyOf,
+  chunkPartOf,
   type Head,
-  headKeyOf,
   headOf,
+  headPart,
   itemsOf,
   lastOffsetOf,
   type Stream,
   streamPrefixOf,
 } from '../state/output-rows.ts'
 
-const rowsPerPage = 32
+const chunksPerPage = 32
 
 export interface OutputSource {
   readonly member: Participant
@@ -50,6 +52,8 @@ interface Page<Item> {
   readonly head: Head | undefined
   /** The run that is being read. Other runs may have had the same key. */
   readonly run: StoredRun
+  /** A part with at most this version belongs to that run, and not to a later one with its key. */
+  readonly ownVersion: number
   readonly hasMore: boolean
   readonly sizeBytes: number
 }
@@ -120,11 +124,15 @@ export async function* pagesOf<Item>(
     const after = last === undefined ? from : last.after + last.items.length
     return pages.read(reader, `${after} ${last && runIdOf(last.run.row)}`, async () => {
       const { counts } = watch
-      const run = last?.run ?? (await find())
-      // A run that had ended may have been retried since, which matters only for the last page.
-      const needsState = (isLast: boolean): boolean =>
-        last !== undefined && (last.counts.ends !== counts.ends || (isLast && follow && isFinal(run)))
-      return { ...(await readPage(member.engine, stream, run, after, needsState)), counts }
+      const { engine } = member
+      if (last?.counts.ends === counts.ends) {
+        const page = await readPage(engine, stream, last, after)
+        // A run that had ended may have been retried since, which matters only for the last page.
+        if (page.hasMore || !follow || !isFinal(page.run)) return { ...page, counts }
+      }
+      const run = await (last === undefined ? find() : existingRun(engine, key))
+      const restart = restartWith(run, last?.run ?? run, after)
+      return { ...(restart ?? (await readPage(engine, stream, { run, ownVersion: run.version }, after))), counts }
     })
   }
   // Readers that begin together all join before the first of them reads.
@@ -150,72 +158,74 @@ export async function* pagesOf<Item>(
   }
 }
 
-export function isFinal({ row: { state } }: StoredRun): boolean {
-  return hasEnded(state) || state.kind === 'stopped'
+export function isFinal({ row }: StoredRun): boolean {
+  return isFinished(row.state)
+}
+
+/** An empty page if another run has taken the key before the reader got anything. @throws CardumenError `run-unknown`. */
+function restartWith(latest: StoredRun, known: StoredRun, offset: number): Page<never> | undefined {
+  if (latest.row.isBeingRemoved === true) throw unknownRun()
+  if (runIdOf(latest.row) === runIdOf(known.row)) return undefined
+  if (offset !== 0 && offset !== known.row.instance)
+    throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
+  return { items: [], after: 0, head: undefined, run: latest, ownVersion: latest.version, hasMore: true, sizeBytes: 0 }
 }
 
 /**
- * The head is deleted with its run. So if the head still exists after the rows were read, and is no newer than the
- * known run, the rows belong to that run. Otherwise the run is read again. If it has ended by then, the head is final.
+ * The run was read before the head, so the head is final if the run has ended. The chunks are read last, beginning with
+ * the one that the reader has finished. If that is still the run's own, so is all the rest. Otherwise the run is read again.
  */
 async function readPage(
   engine: Engine,
   stream: Stream,
-  known: StoredRun,
+  known: Pick<Page<unknown>, 'run' | 'ownVersion'>,
   offset: number,
-  needsState: (isLastPage: boolean) => boolean,
 ): Promise<Page<unknown>> {
-  const { key } = known
-  const runId = runIdOf(known.row)
-  const base = known.row.instance ?? 0
-  const after = offset === 0 ? 0 : offset - base
-  const range = { after: chunkKeyOf(key, stream, after), entriesMax: rowsPerPage }
-  const listing = await engine.list(streamPrefixOf(key, stream), range)
-  const sizeBytes = listing.entries.reduce((sum, { value }) => sum + value.length, 0)
-  const mayTrust = !needsState(!listing.more)
-  let run = known
-  let headRow = mayTrust ? await engine.get(headKeyOf(key)) : undefined
-  const isKnown =
-    known.row.hasOutput === true
-      ? headRow !== undefined && headRow.createdRevision <= known.revision
-      : mayTrust && headRow === undefined && listing.entries.length === 0
-  if (!isKnown) {
-    run = await existingRun(engine, key)
-    headRow = run.row.hasOutput === true ? await engine.get(headKeyOf(key)) : undefined
+  const { run } = known
+  const { key, row } = run
+  const base = row.instance ?? 0
+  const asked = offset === 0 ? 0 : offset - base
+  const storedHead = await readPart(engine, key, headPart)
+  const head = storedHead && attempt(() => headOf(rowOfPart(key, storedHead)))
+  const last = head?.[stream].last ?? (row.hasOutput === true || storedHead !== undefined ? undefined : 0)
+  const after = stream === 'events' && asked >= 0 ? Math.max(asked, head?.gapAt ?? 0) : asked
+  const range = {
+    prefix: streamPrefixOf(stream),
+    after: chunkPartOf(stream, Math.max(0, after - 1)),
+    partsMax: chunksPerPage,
   }
-  const { row } = run
-  if (row.isBeingRemoved === true) throw unknownRun()
-  // The run may have been removed since it was read.
-  const latest = row.hasOutput === true && headRow === undefined ? await existingRun(engine, key) : run
-  if (runIdOf(latest.row) !== runId) {
-    if (after !== 0) throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
-    return { items: [], after, head: undefined, run: latest, hasMore: true, sizeBytes }
+  const chunks = last === 0 ? [] : await engine.runs.parts(key, range)
+  const isEmpty = last === 0 && after === 0
+  if (!isEmpty && (chunks[0]?.version ?? Infinity) > known.ownVersion) {
+    const restart = restartWith(await existingRun(engine, key), run, offset)
+    if (restart !== undefined) return restart
   }
-  const head = headRow && attempt(() => headOf(headRow))
-  if (stream === 'events' && head?.gapAt !== undefined && after >= 0 && after < head.gapAt)
-    return await readPage(engine, stream, run, base + head.gapAt, needsState)
-  const page = consecutive(listing.entries, after)
+  const unread = chunks.filter((chunk) => lastOffsetOf(chunk) > after)
+  const page = consecutive(key, unread, after)
   const end = page.after + page.items.length
-  const last = head?.[stream].last ?? (row.hasOutput === true ? undefined : 0)
   if (after < 0 || after > (last ?? Infinity)) {
-    const range = last === 0 || base === 0 ? `at most ${last}` : `from ${base + 1} to ${base + (last ?? end)}`
-    throw invalidOption('after', offset, `an offset of the run that has this key now: ${range}`)
+    const valid = last === 0 || base === 0 ? `at most ${last}` : `from ${base + 1} to ${base + (last ?? end)}`
+    throw invalidOption('after', offset, `an offset of the run that has this key now: ${valid}`)
   }
   const isBehind = last === undefined ? page.items.length > 0 : end < last
-  const isMissing = isBehind && page.items.length === 0 && (headRow?.revision ?? 0) <= listing.revision
-  // Rows also disappear while the run is being removed, which only the run's row shows.
-  if (isKnown && (isMissing || page.after > after)) return await readPage(engine, stream, known, offset, () => true)
-  if (isMissing) throw missingRow(chunkKeyOf(key, stream, last ?? 0))
-  return { items: page.items, after: base + page.after, head, run, hasMore: isBehind, sizeBytes }
+  if (isBehind && page.items.length === 0) throw missingRow(rowNameOf(key, chunkPartOf(stream, last ?? 0)))
+  const ownVersion = Math.max(known.ownVersion, chunks.at(-1)?.version ?? 0)
+  const sizeBytes = unread.reduce((sum, { value }) => sum + value.length, 0)
+  return { items: page.items, after: base + page.after, head, run, ownVersion, hasMore: isBehind, sizeBytes }
 }
 
 /** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */
-function consecutive<Item>(rows: readonly Entry[], after: number): Pick<Page<Item>, 'items' | 'after'> {
+function consecutive<Item>(
+  key: string,
+  chunks: readonly RunPart[],
+  after: number,
+): Pick<Page<Item>, 'items' | 'after'> {
   const page = { items: [] as Item[], after }
-  for (const row of rows) {
+  for (const chunk of chunks) {
+    const row = rowOfPart(key, chunk)
     const isFirst = page.items.length === 0
     const items = isFirst ? itemsOf<Item>(row) : attempt(() => itemsOf<Item>(row))
-    const before = lastOffsetOf(row) - (items?.length ?? 0)
+    const before = lastOffsetOf(chunk) - (items?.length ?? 0)
     if (isFirst) page.after = Math.max(after, before)
     else if (before !== page.after + page.items.length) break
     page.items.push(...(items ?? []).slice(Math.max(0, after - before)))

@@ -2,10 +2,9 @@
 import { reportAs } from '../../../../base/background-errors.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { engineOutage } from '../../../../base/temporary-errors.ts'
-import { watchFromNow } from '../../../../kernel/follow.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import { headKeyOf } from '../state/output-rows.ts'
+import { headPart } from '../state/output-rows.ts'
 import type { Endings } from './endings.ts'
 
 const retryDelayMs = 200
@@ -16,15 +15,16 @@ export class OutputWatch {
   readonly #member: Participant
   readonly #endings: Endings
   readonly #key: string
-  readonly #rowKeys: readonly string[]
+  readonly #parts: readonly (string | undefined)[]
   readonly #listeners = new Set<() => void>()
   #active: { readonly stopper: SignalSource; readonly awaited: Set<string> } | undefined
 
-  constructor(member: Participant, endings: Endings, key: string, rowKeys = [headKeyOf(key)]) {
+  /** @param extent - with `run`, every change of the run's own row counts too. */
+  constructor(member: Participant, endings: Endings, key: string, extent: 'output' | 'run' = 'output') {
     this.#member = member
     this.#endings = endings
     this.#key = key
-    this.#rowKeys = rowKeys
+    this.#parts = extent === 'run' ? [headPart, undefined] : [headPart]
   }
 
   /** Call this before each wait. It keeps the process alive, and leaves its errors to the read that follows. */
@@ -32,7 +32,7 @@ export class OutputWatch {
     this.#listeners.add(listener)
     if (this.#active === undefined) {
       this.#active = { stopper: signalSource(), awaited: new Set() }
-      for (const rowKey of this.#rowKeys) void this.#watchRow(rowKey, this.#active.stopper.signal)
+      for (const part of this.#parts) void this.#watch(part, this.#active.stopper.signal)
     }
     const { stopper, awaited } = this.#active
     if (!awaited.has(runId)) void this.#awaitEnd(runId, awaited, stopper.signal)
@@ -54,19 +54,25 @@ export class OutputWatch {
     this.#tell(this.counts.ends + 1)
   }
 
-  async #watchRow(rowKey: string, signal: Signal): Promise<void> {
+  async #watch(part: string | undefined, signal: Signal): Promise<void> {
     const member = this.#member
-    const tell = (): void => this.#tell(this.counts.ends)
-    const onChange = ({ key }: { readonly key: string }): void => {
-      if (key === rowKey) tell()
-    }
     while (!signal.aborted && member.endError === undefined) {
-      const follower = { onListing: tell, onChange }
-      await watchFromNow(member.engine, rowKey, signal, follower).catch(
-        reportAs(member, 'watch the output of a run', engineOutage),
-      )
-      tell()
+      await this.#follow(part, signal).catch(reportAs(member, 'watch the output of a run', engineOutage))
+      this.#tell(this.counts.ends)
       await sleep(member.clock, retryDelayMs, signal, { background: true }).catch(() => undefined)
+    }
+  }
+
+  async #follow(part: string | undefined, signal: Signal): Promise<void> {
+    const store = this.#member.engine.runs
+    const key = this.#key
+    let told: number | undefined
+    while (!signal.aborted && this.#member.endError === undefined) {
+      const [stored] = await (part === undefined ? store.read([key]) : store.parts(key, { names: [part] }))
+      const version = stored?.version ?? 0
+      if (version !== told) this.#tell(this.counts.ends)
+      told = version
+      await store.until({ kind: 'change', key, part, version }, signal)
     }
   }
 

@@ -1,12 +1,13 @@
 /** Which versions of each module are alive, and which unfinished runs have them or need them. */
 import { memberOf } from '../../../../base/identifiers.ts'
-import { entriesBelow, entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow, entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
 import { hasTried } from '../code/routing.ts'
-import { hasEnded, isUntouched, readableRunOf, runPrefix, type RunRow } from '../state/rows.ts'
+import { hasEnded, isUntouched, readableRunsOf, type RunRow } from '../state/rows.ts'
 import type { LiveCandidate, KnownWorkers } from '../code/workers.ts'
+import { pagesOfRuns } from './listing.ts'
 
 /** A listing names this many of the runs that need a version. */
 const keysNamedMax = 100
@@ -76,8 +77,8 @@ export async function versionsInUse(
   for (const bundle of (await entriesBelow(engine, bundlePrefix)).map(bundleOf))
     if (bundle?.state === 'stored') useOf(bundle.module, bundle.version).hasBundle = true
   let count = 0
-  for await (const { entries } of pagesOf(engine, runPrefix)) {
-    for (const { key, row } of entries.flatMap((entry) => readableRunOf(entry) ?? [])) {
+  for await (const entries of pagesOfRuns(engine, { isUnfinished: true })) {
+    for (const { key, row } of readableRunsOf(entries)) {
       const version = row.pin?.version ?? (isUntouched(row) ? undefined : row.versions.at(-1))
       if (version === undefined || hasEnded(row.state)) continue
       const use = useOf(row.module, version)

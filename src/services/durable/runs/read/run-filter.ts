@@ -8,15 +8,17 @@ import { attempt } from '../../../../base/thrown.ts'
 import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
+import { type RunSelector, type RunState, runStates } from '../../../../platform/run-store.ts'
 import { pathOf } from '../../../../store/rows.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { RunFilter } from '../../types.ts'
-import { queueOf } from '../state/end-marks.ts'
 import { failureTextOf } from '../state/failure-text.ts'
-import { hasEnded, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
+import { hasEnded, queueOf, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { mayBeRetrying, openAttemptsOf, readOpenAttempts } from './backoffs.ts'
 
-const queueTablePrefix = 'queues/'
+/** The states of a run that has not ended. */
+export const liveStates: readonly RunState[] = ['ready', 'running', 'waiting', 'stopped']
+export const queueTablePrefix = 'queues/'
 const usuallyHidden = new HiddenFields()
 
 /** A filter whose names are resolved. */
@@ -43,12 +45,43 @@ export async function criteriaOf(engine: Engine, filter: RunFilter): Promise<Cri
   })
 }
 
+/** What the store can check of a filter. Undefined if no run can match. */
+export function selectorOf(criteria: Criteria): RunSelector | undefined {
+  const { functionName, tag, prefix, queueId: queue, sinceMs, untilMs } = criteria
+  const states = runStates.filter((state) => mayMatchIn(state, criteria))
+  const isStorable = (text: unknown = ''): boolean => typeof text === 'string' && text.isWellFormed()
+  if (states.length === 0 || queue === '' || ![functionName, tag, prefix, queue].every(isStorable)) return undefined
+  return {
+    states: states.length === runStates.length ? undefined : states,
+    functionName: functionName || undefined,
+    prefix: prefix || undefined,
+    tag,
+    queue,
+    sinceMs,
+    untilMs,
+  }
+}
+
+/** Whether the runs of `selectorOf` all match, so that the store can count them. */
+export function isCountable({ state, functionName, release, error, awaits, text, after }: Criteria): boolean {
+  return state !== 'stopped' && functionName !== '' && (release ?? error ?? awaits ?? text ?? after) === undefined
+}
+
+function mayMatchIn(stored: RunState, { state, functionName, isUnfinished, awaits, error }: Criteria): boolean {
+  if (isUnfinished === true && !liveStates.includes(stored)) return false
+  if (awaits !== undefined && stored !== 'waiting') return false
+  if (error !== undefined && (stored === 'done' || stored === 'cancelled')) return false
+  // A damaged run counts as stopped, but the store learns that only when a worker sets the run aside.
+  if (state === 'stopped' && !functionName) return liveStates.includes(stored)
+  return state === undefined || state === stored
+}
+
 /** The time of a run's end, or else of its start. */
-export function timeOf({ state, startedAtMs }: RunRow): number {
+function timeOf({ state, startedAtMs }: RunRow): number {
   return hasEnded(state) ? state.atMs : startedAtMs
 }
 
-export function isInPeriod({ sinceMs = -Infinity, untilMs = Infinity }: Criteria, atMs: number): boolean {
+function isInPeriod({ sinceMs = -Infinity, untilMs = Infinity }: Criteria, atMs: number): boolean {
   return atMs >= sinceMs && atMs < untilMs
 }
 
@@ -74,12 +107,7 @@ export async function readVerdict(
   return attempts === undefined ? 'unreadable' : verdictOf(criteria, key, run.row, attempts)
 }
 
-export function verdictOf(
-  criteria: Criteria,
-  key: string,
-  row: RunRow | undefined,
-  journal = row?.tail ?? [],
-): Verdict {
+function verdictOf(criteria: Criteria, key: string, row: RunRow | undefined, journal = row?.tail ?? []): Verdict {
   if (matches(criteria, key, row, journal)) return 'match'
   const { text, error, prefix = '' } = criteria
   if (text === undefined && error === undefined) return 'mismatch'

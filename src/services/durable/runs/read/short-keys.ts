@@ -8,7 +8,7 @@ import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { keyBelow } from '../../replay/step-requests.ts'
-import { firstGenerationOf, readRun, runKeyOf, unlessUnreadable } from '../state/rows.ts'
+import { firstGenerationOf, readRun, unlessUnreadable } from '../state/rows.ts'
 
 /** The parent's key, the number of its generation if it has continued, and the step. */
 const shortKeyPattern = /^(.+?)(?:\/@([1-9]\d{0,14}))?\/([^/@][^/]*)$/
@@ -56,11 +56,11 @@ async function candidatesFor(engine: Engine, shortKey: string): Promise<string[]
 
 /** The instances in the keys of a run's children. It reads one row for each. */
 async function instancesBelow(engine: Engine, parentKey: string): Promise<number[]> {
-  const prefix = runKeyOf(`${encodeURI(parentKey)}/@`)
+  const prefix = `${encodeURI(parentKey)}/@`
   const instances: number[] = []
   let after = prefix
   for (let reads = 0; reads <= removedParentsMax; reads++) {
-    const [entry] = (await engine.list(prefix, { after, entriesMax: 1 })).entries
+    const [entry] = await engine.runs.find({ prefix }, { by: 'key', after: { key: after }, runsMax: 1 })
     if (entry === undefined) return instances
     const [number = ''] = entry.key.slice(prefix.length).split('/')
     if (/^\d{16}$/.test(number)) instances.push(Number(number) - 1)

@@ -12,7 +12,8 @@ import { attempt } from '../../../../base/thrown.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { StepIdentity } from '../../../../platform/journal.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { isUnreadable, journalParts, type StoredEntry, type StoredRun } from '../state/rows.ts'
+import { journalParts } from '../state/parts.ts'
+import { isUnreadable, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import type { DescribeOptions, StepDescription } from '../../types.ts'
 
 /** Where more steps are open, a cursor points to an earlier page of the journal, and the next read takes longer. */

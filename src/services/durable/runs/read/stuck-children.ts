@@ -4,17 +4,15 @@
  * Nothing about this is stored in the parent. So it cannot be out of date, and it covers problems that no row records, such
  * as missing code. The parent continues like any other when the outcome of its child arrives.
  */
-import { entriesAt } from '../../../../kernel/engine-rows.ts'
-import { type Engine, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { idOf } from '../../replay/recorded-steps.ts'
+import { journalPageOf, pagePartOf, rowOfPart } from '../state/parts.ts'
 import {
   flawOf,
   hasEnded,
-  journalPageOf,
   missingRow,
-  pageKeyOf,
   readableRunOf,
-  runKeyOf,
   runOf,
   type RunRow,
   type StoredRun,
@@ -22,7 +20,8 @@ import {
 } from '../state/rows.ts'
 import type { RunSummary } from '../../types.ts'
 
-const pagesPerRead = 16
+const pagesPerRead = 64
+const childrenPerRead = 128
 
 /** The fields that decide whether a run is stuck. */
 export type Situation = Pick<RunRow, 'state' | 'module' | 'job' | 'pin'>
@@ -40,15 +39,15 @@ export async function holdupOf(engine: Engine, run: StoredRun, problemOf: Proble
   if (state.kind !== 'waiting' || state.children === 0) return undefined
   const keys = (await awaitedKeysOf(engine, run, state.children).catch(unlessUnreadable)) ?? []
   while (keys.length > 0) {
-    const some = keys.splice(-operationsPerTransactionMax).reverse()
-    const entries = new Map((await entriesAt(engine, some.map(runKeyOf))).map((entry) => [entry.key, entry]))
+    const some = keys.splice(-childrenPerRead).reverse()
+    const entries = new Map((await engine.runs.read(some)).map((entry) => [entry.key, entry]))
     for (const key of some) {
-      const entry = entries.get(runKeyOf(key))
+      const entry = entries.get(key)
       const child = entry && readableRunOf(entry)
       if (child === undefined) {
         // A child that has ended and was removed has changed its parent first.
-        if (entry === undefined && (await engine.get(runKeyOf(run.key)))?.revision !== run.revision) return undefined
-        return holdupBy(key, ((entry && flawOf(() => runOf(entry))) ?? missingRow(runKeyOf(key))).message)
+        if (entry === undefined && (await engine.runs.read([run.key]))[0]?.version !== run.version) return undefined
+        return holdupBy(key, ((entry && flawOf(() => runOf(entry))) ?? missingRow(rowNameOf(key))).message)
       }
       if (hasEnded(child.row.state) || child.row.parent?.key !== run.key) continue
       const cause = await problemOf(child.row)
@@ -71,8 +70,8 @@ export async function awaitedKeysOf(engine: Engine, { key, row }: StoredRun, cou
     }
     if (keys.length >= count || end === 0) return keys
     const from = Math.max(0, end - pagesPerRead)
-    const pageKeys = Array.from({ length: end - from }, (_, index) => pageKeyOf(key, from + index))
-    entries = (await entriesAt(engine, pageKeys)).flatMap(journalPageOf)
+    const names = Array.from({ length: end - from }, (_, index) => pagePartOf(from + index))
+    entries = (await engine.runs.parts(key, { names })).flatMap((part) => journalPageOf(rowOfPart(key, part)))
     end = from
   }
 }

@@ -7,11 +7,13 @@
 import type { Engine } from '../../../../platform/engine.ts'
 import { continuedCountOf, stepTagOf } from '../../../../platform/run-output.ts'
 import type { StepDescription } from '../../types.ts'
-import { isUnreadable, journalIdOf, journalParts, type StoredEntry, type StoredRun } from '../state/rows.ts'
+import { journalParts } from '../state/parts.ts'
+import { isUnreadable, journalIdOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { idOf, shown, type StepRecord, stepsOfJournal } from './step-pages.ts'
 
 const recordsPerStepMax = 20
 const ordersMax = 100
+const pagesPerPause = 32
 
 /** A stretch of time in the life of a step. Each end is on the clock of the member that recorded it. */
 export interface Span {
@@ -98,7 +100,7 @@ export class Timeline {
     return this.#journalId === journalIdOf(run)
   }
 
-  /** @param pause - is awaited after each page, so that a long journal need not block the thread. */
+  /** @param pause - is awaited now and then, so that a long journal need not block the thread. */
   async read(run: StoredRun, choice: StepChoice, pause: () => Promise<unknown>): Promise<TimelinePage> {
     let problem: string | undefined
     const onError = (error: unknown): void => {
@@ -133,7 +135,7 @@ export class Timeline {
       for (const entry of entries.slice(this.#length - start)) this.#add(entry, this.#length++)
       if (page++ === row.pages) return
       this.#pageStarts.push(start + entries.length)
-      await pause()
+      if (page % pagesPerPause === 0) await pause()
     }
   }
 
@@ -156,13 +158,15 @@ export class Timeline {
 
   async #load({ key, row }: StoredRun, positions: Set<number>, into: Map<number, StoredEntry>): Promise<void> {
     const pageOf = (position: number): number => this.#pageStarts.findLastIndex((start) => start <= position)
-    for (const page of new Set(Array.from(positions, pageOf))) {
-      const first = this.#pageStarts[page] as number
-      const upToPage = { ...row, pages: Math.min(row.pages, page + 1) }
-      for await (const entries of journalParts(this.#engine, key, upToPage, page)) {
-        for (const [at, entry] of entries.entries()) if (positions.has(first + at)) into.set(first + at, entry)
-        break
-      }
+    const pages = new Set(Array.from(positions, pageOf))
+    // Consecutive pages are read together.
+    for (const from of [...pages].filter((page) => !pages.has(page - 1))) {
+      let end = from
+      while (pages.has(end)) end++
+      const stretch = end > row.pages ? row : { ...row, pages: end, tail: [] }
+      let position = this.#pageStarts[from] as number
+      for await (const entries of journalParts(this.#engine, key, stretch, from))
+        for (const entry of entries) into.set(position++, entry)
     }
   }
 

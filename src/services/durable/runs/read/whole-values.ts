@@ -4,7 +4,8 @@ import type { Engine } from '../../../../platform/engine.ts'
 import type { Contents } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import { readHead } from '../state/output-rows.ts'
-import { existingRun, hasEnded, journalParts, readInbox, type StoredRun } from '../state/rows.ts'
+import { journalParts, readInbox } from '../state/parts.ts'
+import { existingRun, hasEnded, type StoredRun } from '../state/rows.ts'
 import { shown } from './step-pages.ts'
 
 interface ValueChoice {
