@@ -1,4 +1,4 @@
-/** Segments under faults. SEEDS=5000 runs that many seeds; `npm run mutants` plants the bugs that they must find. */
+/** Bursts of jobs under faults. SEEDS=5000 runs that many seeds; `npm run mutants` plants the bugs that they must find. */
 import { it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
 import { assertHolds } from '../fixtures/swarm.ts'

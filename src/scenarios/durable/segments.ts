@@ -1,8 +1,8 @@
 /**
- * The scenario `segments`: bursts of jobs share rows, as 0.2.1 stores them, while some of them take steps, fail or are
+ * The scenario `segments`: jobs are added in bursts, while some of them take steps, fail or are
  * cancelled, and members and the engine fail.
  *
- * Afterwards, without faults, the director cancels a job while the workers unpack its segment. No job may then run twice,
+ * Afterwards, without faults, the director cancels a job while the workers claim its burst. No job may then run twice,
  * and the limit must hold.
  */
 import { assert } from '../../base/assert.ts'
@@ -12,7 +12,6 @@ import type { StartOptions } from '../../services/durable/runs/client.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { persistently, scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
-import { addSegment } from './segment-writer.ts'
 
 const queues = { '/queues/free': {}, '/queues/limited': { concurrency: 20 } } as const
 const shapes = ['step', 'slow', 'failing once'] as const
@@ -31,8 +30,7 @@ interface Job {
 
 export const segmentsScenario = scenarioFactory(() => SegmentsRun, {
   name: 'segments',
-  about:
-    'jobs that share a row each keep their key, their result and their cancellation, and run once while all is well',
+  about: 'the jobs of a burst each keep their key, their result and their cancellation, and run once while all is well',
   members: 3,
   durationMs: 6_000,
 })
@@ -91,11 +89,11 @@ class SegmentsRun extends SystemRun {
       const { work } = system.import<{ work: Work }>('file:///simulated/jobs.ts')
       const queue = system.queue(path, queues[path])
       const labels = jobShapes.map(() => `job-${++this.#labels}`)
-      const plans = labels.map((label, index) => {
+      const starts = labels.map(async (label, index): Promise<Job> => {
         const own = work.with({ queue, attempts: 2, ...options, ...(hasKeys && { key: label }) })
-        return system.internals.runs.starts.plan(own, [label, jobShapes[index]])
+        return { label, key: (await own.start(label, jobShapes[index] as Shape)).key }
       })
-      return (await addSegment(system, plans)).map((key, index): Job => ({ label: labels[index] as string, key }))
+      return await Promise.all(starts)
     })
     this.#jobs.push(...jobs)
     return jobs
