@@ -69,8 +69,7 @@ export async function runProblems(system: System, nowMs: number): Promise<Proble
         ...facts,
         subject: isUnreadable ? 'an unknown function' : functionName,
         why: cause,
-        // A key that ends in "/" names a segment, not a run.
-        example: key.endsWith('/') ? undefined : key,
+        example: key,
         commands: isUnreadable ? ['cardumen work damaged'] : [all, `${all} --retry`],
       })
     }),

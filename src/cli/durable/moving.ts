@@ -10,7 +10,6 @@ import { oneLine } from '../../base/safe-text.ts'
 import { attempt } from '../../base/thrown.ts'
 import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
 import {
-  countOfRuns,
   forgetMove,
   knownModules,
   laterNamesOf,
@@ -65,10 +64,10 @@ export async function move(system: System, source: string, target: string, optio
       if (interruption.signal.aborted) break
       for (const run of page) {
         const { functionName } = run.row.continuation ?? run.row
-        functions.set(functionName, (functions.get(functionName) ?? 0) + countOfRuns([run]))
+        functions.set(functionName, (functions.get(functionName) ?? 0) + 1)
       }
-      runs += countOfRuns(page)
-      if (!dryRun) unrenamed += countOfRuns(page) - (await moveRuns(member, page, to))
+      runs += page.length
+      if (!dryRun) unrenamed += page.length - (await moveRuns(member, page, to))
     }
   }
   if (options.json === true)
@@ -94,7 +93,7 @@ export async function forget(system: System, source: string, { json }: MoveOptio
   const to = (await readMoves(engine)).get(from)
   if (to === undefined) throw new CardumenError('name-unknown', `${from} has not moved.`)
   let left = (await moveSchedules(engine, from, undefined)).length
-  for await (const page of runsOfModule(engine, from)) left += countOfRuns(page)
+  for await (const page of runsOfModule(engine, from)) left += page.length
   if (left > 0)
     throw new CardumenError('state-in-use', `Runs or schedules still have the name ${from}: ${left}.`, {
       hint: `Rename them first: cardumen work move ${from} ${to}`,

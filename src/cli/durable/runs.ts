@@ -154,7 +154,7 @@ export const runsCommand = defineCommand({
     }
     await using system = await joinUnlessFull(options)
     if (system === undefined) return await readWhileFull(options, key)
-    if (key === undefined) return await list(system.runs, options)
+    if (key === undefined) return await list(finderOf(system, options), options)
     await show((range) => system.runs.get(key).describe(range), options)
   },
 })
@@ -164,6 +164,11 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
   await using system = await joinExisting(options)
   const run = await system.runs.get(key).fork(step, { key: options.newKey, occurrence: options.occurrence })
   print(options.json === true ? JSON.stringify({ key: run.key, forkedFrom: key, isNew: run.isNew }) : run.key)
+}
+
+function finderOf({ runs, internals }: System, { stuck }: Options): Finder {
+  if (!stuck) return runs
+  return { list: (filter) => internals.runs.listUnfinished(filter), search: (search) => runs.search(search) }
 }
 
 async function readWhileFull(options: Options, key: string | undefined): Promise<void> {
@@ -333,7 +338,7 @@ async function* pagesToRetry(
   leftOut: UnchangedRun[],
 ): AsyncGenerator<readonly RunSummary[]> {
   const unless = exclusionsFor(options.include, options.state)
-  for await (const page of pagesOf(system.runs, options, rowsPerPage)) {
+  for await (const page of pagesOf(finderOf(system, options), options, rowsPerPage)) {
     const candidates = page.filter((run) => run.state === 'failed' || run.state === 'cancelled' || isStuck(run))
     const excluded = new Set<string>()
     for (const some of chunksOf(candidates, changesAtOnce)) {
@@ -350,7 +355,9 @@ async function* pagesToRetry(
 /** Finds all runs first, so that those which match later, also because of the change, are left alone. */
 async function changeAll(system: System, options: Options): Promise<number | void> {
   const unchanged: UnchangedRun[] = []
-  const pages = options.retry ? pagesToRetry(system, options, unchanged) : pagesOf(system.runs, options, rowsPerPage)
+  const pages = options.retry
+    ? pagesToRetry(system, options, unchanged)
+    : pagesOf(finderOf(system, options), options, rowsPerPage)
   if (options.dryRun) {
     await printRuns(pages, options)
     return noteLeftOut(unchanged)

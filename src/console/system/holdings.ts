@@ -7,7 +7,7 @@ import { type Address, memberOf } from '../../base/identifiers.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { ListedQueue } from '../../services/coordination/locks/inspect.ts'
 import { readObject } from '../../services/durable/objects/inspect.ts'
-import { progressOf, runningTable } from '../../services/durable/runs/read/inspect.ts'
+import { progressOf } from '../../services/durable/runs/read/inspect.ts'
 import { claimTable, readClaim } from '../../services/naming/resources/inspect.ts'
 import { scanLocks } from '../work/locks.ts'
 
@@ -29,23 +29,20 @@ export interface Whereabouts {
 
 export async function readHoldings(engine: Engine): Promise<{ holdings: readonly Holding[]; isCut: boolean }> {
   const [runs, objects, queues] = await Promise.all([
-    engine.list(runningTable.prefix, { entriesMax: holdingsMax }),
+    engine.runs.find({ states: ['running'] }, { by: 'key', runsMax: holdingsMax }),
     engine.list(claimTable.prefix, { entriesMax: holdingsMax }),
     scanLocks(engine),
   ])
   const locks = queues.rows.flatMap(holdersOf)
   const holdings = [
-    ...runs.entries.map((entry): Holding => {
-      const { key, owner } = runningTable.read(entry)
-      return { kind: 'run', id: key, holder: owner }
-    }),
+    ...runs.map(({ key, facts }): Holding => ({ kind: 'run', id: key, holder: facts.owner as Address })),
     ...objects.entries.map((entry): Holding => {
       const { id, owner } = claimTable.read(entry)
       return { kind: 'object', id, holder: owner }
     }),
     ...locks.slice(0, holdingsMax),
   ]
-  return { holdings, isCut: runs.more || objects.more || queues.isCut || locks.length > holdingsMax }
+  return { holdings, isCut: runs.length === holdingsMax || objects.more || queues.isCut || locks.length > holdingsMax }
 }
 
 /** What people call it: a key or a path. Undefined if it no longer exists. */

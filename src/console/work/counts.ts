@@ -8,6 +8,8 @@ import { CostlyAnswer, scan, type Scanned } from './listing.ts'
 import { scanLocks } from './locks.ts'
 import type { Finders } from './search.ts'
 
+const runsWaitMsMax = 500
+
 export interface Count {
   readonly count: number
   /** There may be more. */
@@ -27,15 +29,18 @@ export function countOperations({ system }: ConsoleContext, { resources, runs }:
   })
   return {
     workCounts: query(objectOf({}), async () => {
-      const [stored, { rows, isCut }, index] = await Promise.all([
+      const [stored, { rows, isCut }, found] = await Promise.all([
         kept.to('', read, (counts) => Object.values(counts).reduce((sum, { count }) => sum + count, 0)),
         resources.all(),
-        runs.index(0),
+        runs.newest.find({}, runsWaitMsMax),
       ])
       return {
         ...stored,
         objects: countOf({ rows: rows.filter(({ kind }) => kind === 'object'), isCut }),
-        runs: countOf({ rows: index.all(), isCut: index.progress !== undefined || index.cutStates.length > 0 }),
+        runs: {
+          count: found.older.reduce((sum, { count }) => sum + count, found.runs.length),
+          isCut: found.progress !== undefined || found.older.some((older) => older.isCut),
+        },
       }
     }),
   }

@@ -25,7 +25,7 @@ export interface Page<Row> extends Scanned<Row> {
 }
 
 /** SQLite answers synchronously, so this lets the event loop run between two pages. */
-export async function* pagesYielding(engine: Engine, prefix: string): AsyncGenerator<Listing> {
+async function* pagesYielding(engine: Engine, prefix: string): AsyncGenerator<Listing> {
   for await (const page of pagesOf(engine, prefix)) {
     yield page
     if (page.more) await nextTurn()

@@ -1,11 +1,18 @@
 /** Runs for the view Work: the list with what needs attention first, and changes of one run or of many. */
-import { setTimeout as delay } from 'node:timers/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { exclusionsFor } from '../../admin/run-changes.ts'
 import { listOf, objectOf, oneOf, optional, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { holdupBy, type IndexedRun, type Criteria, criteriaOf } from '../../services/durable/runs/read/inspect.ts'
+import {
+  type Criteria,
+  criteriaOf,
+  holdupBy,
+  type ListedRun,
+  listedRunOf,
+  pagesOfRuns,
+} from '../../services/durable/runs/read/inspect.ts'
 import { type Exclusion, exclusions, runStates, type RunSummary } from '../../services/durable/types.ts'
 import { refusedWrites } from '../../store/staged-rows.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
@@ -13,20 +20,15 @@ import { changeWithProgress, recentChanges } from './change-progress.ts'
 import { failureGroupsOf, patternOf } from './failure-groups.ts'
 import { pageOf } from './listing.ts'
 import { changeMany, countUnchanged, type Outcome } from './many-changes.ts'
+import { type FoundRuns, NewestRuns } from './newest-runs.ts'
 import { idText } from './resources.ts'
 import { actionFields, actorOf, type RunAction } from './run-actions.ts'
-import { RunIndex, runsPerStateMax } from './run-index.ts'
 import { problemText } from './value-text.ts'
 
 /** In the order of the list. A run is stuck if it has a problem, whatever its state. */
 const groups = ['stuck', 'running', 'failed', 'ready', 'waiting', 'ended'] as const
 const actions = ['retry', 'cancel', 'send', 'fork', 'runNow'] as const
-const idleMs = 15_000
-const firstAnswerMs = 100
-const rereadMsMin = 30_000
-/** Typing starts a search for each letter, so an unfinished search is dropped after this time without a request. */
-const searchIdleMs = 4_000
-const indexesMax = 16
+const answerMsMax = 500
 const keysMax = 200
 const failureGroupsMax = 20
 const refusedShownMax = 5
@@ -55,11 +57,11 @@ const filterSchema = objectOf({
 
 export type RunFilter = NonNullable<(typeof filterSchema)['~standard']['types']>['output']
 
-interface Match extends IndexedRun {
+interface Match extends ListedRun {
   readonly problem: string | undefined
   /** The problem belongs to a child, so a change of all stuck runs skips this run. */
   readonly isHeldUp?: boolean
-  /** Why a bulk retry would leave it out, as far as the indexes tell. The retry itself checks the stored rows too. */
+  /** Why a bulk retry would leave it out, as far as the listed runs tell. The retry itself checks the stored rows too. */
   readonly exclusions?: readonly Exclusion[]
 }
 
@@ -70,8 +72,13 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
     workRuns: query(
       objectOf({ filter: filterSchema, include: includeSchema, page: optional(wholeNumber()) }),
       async ({ filter, include, page }) => {
-        const { runs, cutStates, progress, revision, skipped } = await finder.find(filter)
+        const { engine, clock } = system.internals.member
+        const listedAtMs = Math.floor(clock.wallMs())
+        const { runs, older, progress, skipped } = await finder.find(filter)
+        const revision = await engine.runs.latestVersion()
+        const cutStates = older.map(({ state }) => state)
         const counts: Partial<Record<NonNullable<RunFilter['state']>, number>> = {}
+        for (const { state, count } of older) counts[state] = count
         for (const { summary, problem } of runs)
           for (const name of problem === undefined ? [summary.state] : ([summary.state, 'stuck'] as const))
             counts[name] = (counts[name] ?? 0) + 1
@@ -109,9 +116,10 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
             .filter(({ count }) => count > 0),
           skipped,
           failureCount: failures.length,
-          changes: await recentChanges(system.internals.member.engine),
-          refused: await refusedOf(system.internals.member.engine),
+          changes: await recentChanges(engine),
+          refused: await refusedOf(engine),
           cutStates,
+          uncountedStates: older.filter(({ isCut }) => isCut).map(({ state }) => state),
           changeable: {
             retry: retried.length,
             cancel: allowing('cancel'),
@@ -121,6 +129,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           },
           progress,
           revision,
+          listedAtMs,
           nowMs: Date.now(),
         }
       },
@@ -139,26 +148,30 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
     ),
 
     /**
-     * `count` and `revision` come from the list that the user has confirmed, so that later runs are left alone. A
-     * truncated list has no count.
+     * `count`, `revision` and `listedAtMs` come from the list that the user has confirmed, so that runs which have
+     * started or ended since are left alone. A truncated list has no count.
      */
     workChangeRuns: change(
       objectOf({
         filter: filterSchema,
         count: optional(wholeNumber()),
         revision: wholeNumber(),
+        listedAtMs: optional(wholeNumber()),
         include: includeSchema,
         ...actionFields,
       }),
-      async ({ filter, count, revision, include, ...given }, signal, onContinued) => {
+      async ({ filter, count, revision, listedAtMs = 0, include, ...given }, signal, onContinued) => {
         if (!Object.values(filter).some(Boolean))
           throw new CardumenError('input-refused', 'Say which runs to change: give a filter, such as a state.')
         const unless = given.action === 'retry' ? exclusionsFor(include, filter.state) : []
         const act = actorOf(system.runs, given, unless)
+        // Every step changes the version of a run that has not ended.
+        const wasListed = ({ version, summary }: Match): boolean =>
+          version <= revision || (!isEnd(summary.state) && summary.startedAtMs < listedAtMs)
         const find = async (outcome: Outcome): Promise<string[]> => {
           const keys: string[] = []
           for (const run of await finder.findAll(filter)) {
-            if (!isInState(run, filter) || run.since > revision || !allows(run, given.action, filter)) continue
+            if (!isInState(run, filter) || !wasListed(run) || !allows(run, given.action, filter)) continue
             const exclusion = exclusionOf(run, unless)
             if (exclusion === undefined) keys.push(run.summary.key)
             else countUnchanged(outcome, 'leftOut', exclusion)
@@ -176,58 +189,45 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
   }
 }
 
-/** Owns the index of all runs and those of filters. Each exists only while pages ask for it. */
+/** Finds the runs of a filter, with their problems. */
 export class RunFinder {
+  readonly newest: NewestRuns
   readonly #context: ConsoleContext
-  /** The indexes by their criteria, the least recently used first. */
-  readonly #indexes = new Map<string, { readonly index: RunIndex; readonly sinceMs: number; idle?: NodeJS.Timeout }>()
 
   constructor(context: ConsoleContext) {
     this.#context = context
-    context.signal.addEventListener('abort', () => {
-      for (const id of this.#indexes.keys()) this.#stop(id)
-    })
-  }
-
-  /** Returns the index for the criteria, after waiting at most `waitMsMax` for it to read all runs. */
-  async index(waitMsMax: number, criteria?: Criteria): Promise<RunIndex> {
-    const endMs = performance.now() + waitMsMax
-    for (;;) {
-      const index = this.#use(criteria)
-      await Promise.race([index.whenRead, delay(firstAnswerMs, undefined, { ref: false })])
-      if (index.failure !== undefined) throw index.failure.error
-      if (index.progress === undefined || performance.now() >= endMs) return index
-    }
+    this.newest = new NewestRuns(context.system.internals.member.engine, context.signal)
   }
 
   /** Applies all of the filter but its state. */
-  async find(filter: RunFilter) {
+  async find(filter: RunFilter): Promise<Omit<FoundRuns, 'runs'> & { readonly runs: readonly Match[] }> {
     const criteria = await this.#criteriaOf(filter)
-    const [whole, index] = await Promise.all([this.index(firstAnswerMs), this.index(firstAnswerMs, criteria)])
-    if (index.progress === undefined) await index.decide()
-    const { cutStates, revision, skipped } = index
-    const progress = index.progress ?? (filter.state === 'stuck' ? whole.progress : undefined)
-    return { runs: await this.#matches(index, whole, filter), cutStates, progress, revision, skipped }
+    const [whole, found = whole] = await Promise.all([
+      this.newest.find({}, answerMsMax),
+      criteria && this.newest.find(criteria, answerMsMax),
+    ])
+    const isCounted = (filter.member ?? filter.pattern) === undefined
+    return {
+      runs: await this.#matches(found.runs, whole.runs, filter),
+      older: isCounted ? found.older : found.older.map(({ state }) => ({ state, count: 0, isCut: true })),
+      progress: found.progress ?? (filter.state === 'stuck' ? whole.progress : undefined),
+      skipped: found.skipped,
+    }
   }
 
   /** Reads the matches again and without a limit, since the list may be cut, or have come from another replica. */
   async findAll(filter: RunFilter): Promise<Match[]> {
     const { system, signal } = this.#context
+    const { engine } = system.internals.member
     const state = filter.state === 'stuck' ? undefined : filter.state
     const criteria = { ...(await this.#criteriaOf(filter)), state, isUnfinished: filter.state === 'stuck' }
-    const index = new RunIndex(system.internals.member.engine, Infinity, criteria)
-    const close = (): void => index.close()
-    signal.addEventListener('abort', close)
-    await index.whenRead
-    signal.removeEventListener('abort', close)
-    const { failure } = index
-    close()
-    if (failure !== undefined) throw failure.error
-    return await this.#matches(
-      index,
-      await this.index(filter.state === 'stuck' || filter.member !== undefined ? Infinity : 0),
-      filter,
-    )
+    const runs: ListedRun[] = []
+    for await (const entries of pagesOfRuns(engine, criteria)) {
+      const answers = await Promise.all(entries.map((entry) => listedRunOf(engine, criteria, entry)))
+      runs.push(...answers.filter((answer) => typeof answer === 'object'))
+      await nextTurn(undefined, { signal })
+    }
+    return await this.#matches(runs, (await this.newest.find({}, Infinity)).runs, filter)
   }
 
   async #criteriaOf({
@@ -243,20 +243,19 @@ export class RunFinder {
     return { ...others, queueId: named?.queueId ?? queue, hidden: hiddenFields() }
   }
 
-  /**
-   * @param whole - the index of all runs. It has the children that block a match, and knows more of the members that
-   * have worked on it.
-   */
-  async #matches(index: RunIndex, whole: RunIndex, { member, pattern }: RunFilter): Promise<Match[]> {
+  /** @param whole - the newest of all runs. They have the children that block a match, and its forks. */
+  async #matches(
+    own: readonly ListedRun[],
+    whole: readonly ListedRun[],
+    { member, pattern }: RunFilter,
+  ): Promise<Match[]> {
     const problems = new Map<string, string | undefined>()
     const all = new Map<string, Match>()
-    const own = index.all()
-    for (const run of index === whole ? own : whole.all().concat(own)) {
+    for (const run of own === whole ? own : whole.concat(own)) {
       const { summary, situation } = run
       if (situation !== undefined && !problems.has(situation.id))
         problems.set(situation.id, await this.#context.system.internals.runs.problemOf(situation))
-      const { members } = all.get(summary.key) ?? run
-      all.set(summary.key, { problem: situation && problems.get(situation.id), ...run, members })
+      all.set(summary.key, { problem: situation && problems.get(situation.id), ...run })
     }
     markHeldUp(all)
     markExclusions(all)
@@ -267,34 +266,6 @@ export class RunFinder {
           (pattern === undefined || patternOf(run.summary) === pattern) &&
           (member === undefined || run.members.includes(member)),
       )
-  }
-
-  #use(criteria: Criteria | undefined): RunIndex {
-    this.#context.signal.throwIfAborted()
-    const id = JSON.stringify(criteria ?? null)
-    const old = this.#indexes.get(id)
-    const isWornOut = old?.index.isDepleted === true && performance.now() - old.sinceMs > rereadMsMin
-    if (isWornOut || old?.index.failure !== undefined) this.#stop(id)
-    const { engine } = this.#context.system.internals.member
-    const used = this.#indexes.get(id) ?? {
-      index: new RunIndex(engine, runsPerStateMax, criteria),
-      sinceMs: performance.now(),
-    }
-    clearTimeout(old?.idle)
-    const isSearching = criteria !== undefined && used.index.progress !== undefined
-    this.#indexes.delete(id)
-    this.#indexes.set(id, {
-      ...used,
-      idle: setTimeout(() => this.#stop(id), isSearching ? searchIdleMs : idleMs).unref(),
-    })
-    for (const oldest of [...this.#indexes.keys()].slice(0, -indexesMax)) this.#stop(oldest)
-    return used.index
-  }
-
-  #stop(id: string): void {
-    this.#indexes.get(id)?.index.close()
-    clearTimeout(this.#indexes.get(id)?.idle)
-    this.#indexes.delete(id)
   }
 }
 

@@ -2,14 +2,14 @@
 import { hiddenFields } from '../../admin/hiding.ts'
 import { lastName } from '../../admin/path-text.ts'
 import { redacted } from '../../base/safe-text.ts'
-import { keyOfRun, pageOfRuns } from '../../services/durable/runs/read/inspect.ts'
+import { pageOfRuns } from '../../services/durable/runs/read/inspect.ts'
 import type { Resource } from '../../services/naming/resources/interface.ts'
 import type { ConsoleContext } from '../operation.ts'
 import { failedWith, failureGroupsOf } from './failure-groups.ts'
 import { findFiles } from './file-search.ts'
 import { rowsPerPage, type Scanned } from './listing.ts'
+import type { FoundRuns } from './newest-runs.ts'
 import type { ResourceFinder } from './resources.ts'
-import type { RunIndex } from './run-index.ts'
 import type { RunFinder } from './runs.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
 
@@ -18,14 +18,14 @@ type KindWithPage = Exclude<Resource['kind'], (typeof kindsWithoutPage)[number]>
 
 /** A run's key or tag is shorter, and the engine refuses a prefix that is much longer. */
 const keyCharactersMax = 256
-const indexWaitMsMax = 1_000
+const runsWaitMsMax = 1_000
 const errorsMax = 10
 
 export interface Found {
   readonly kind: 'run' | 'member' | 'file' | 'function' | 'tag' | 'error' | KindWithPage
   /** For an error, the pattern of its group. */
   readonly id: string
-  /** The number of runs with this function, tag or error, among the runs that the console has indexed. */
+  /** The number of runs with this function, tag or error, among the newest runs. */
   readonly count?: number
 }
 
@@ -57,23 +57,23 @@ export async function search(
   ])
   if (resource !== undefined && hasPage(resource.kind))
     return { rows: [{ kind: resource.kind, id: text }], isCut: false }
-  const keys = (listing?.entries ?? []).map(keyOfRun)
+  const keys = (listing ?? []).map(({ key }) => key)
   if (keys.includes(text)) return { rows: [{ kind: 'run', id: text }], isCut: false }
   const derived = text && keyOfText(text)
-  if (derived !== text && (await pageOfRuns(engine, { prefix: derived })).entries.map(keyOfRun).includes(derived))
+  if (derived !== text && (await engine.runs.read([derived])).length > 0)
     return { rows: [{ kind: 'run', id: derived }], isCut: false }
-  const [named, files, index, tagged] = await Promise.all([
+  const [named, files, newest, tagged] = await Promise.all([
     resources.all(),
     findFiles(context, text, signal),
-    runs.index(indexWaitMsMax),
+    runs.newest.find({}, runsWaitMsMax),
     mayBeKey ? pageOfRuns(engine, { tag: text }) : undefined,
   ])
-  const summaries = index.all().map(({ summary }) => summary)
+  const summaries = newest.runs.map(({ summary }) => summary)
   const tags = counted(
     'tag',
     summaries.flatMap((run) => run.tags ?? []),
   )
-  if (tagged?.entries.length && !tags.some(({ id }) => id === text)) tags.push({ kind: 'tag', id: text })
+  if (tagged?.length && !tags.some(({ id }) => id === text)) tags.push({ kind: 'tag', id: text })
   const begun: Found[] = [
     ...system.members().map(({ id }) => ({ kind: 'member', id }) as const),
     ...counted(
@@ -90,29 +90,28 @@ export async function search(
   const errors = groups
     .slice(0, errorsMax)
     .map(({ pattern, count }) => ({ kind: 'error', id: pattern, count }) as const)
-  const isIndexCut = index.progress !== undefined || index.cutStates.length > 0
+  const hasOlder = newest.progress !== undefined || newest.older.length > 0
   const isPartial = whole.length === 0
-  // The index of all runs keeps only the newest. An index for the text also finds older matches.
-  const needsScan = isPartial && isIndexCut && mayBeKey && text !== ''
-  const keyIndex = needsScan ? await runs.index(indexWaitMsMax, { text, hidden: hiddenFields() }) : index
-  const containing = runsContaining(keyIndex, text).filter(({ id }) => !keys.includes(id))
+  // A query for the text also finds older matches.
+  const needsScan = isPartial && hasOlder && mayBeKey && text !== ''
+  const withText = needsScan ? await runs.newest.find({ text, hidden: hiddenFields() }, runsWaitMsMax) : newest
+  const containing = runsContaining(withText, text).filter(({ id }) => !keys.includes(id))
   const rows = isPartial ? [...errors, ...found, ...containing] : [...whole, ...errors]
   const isOmitted = {
-    unread: isPartial && (index.progress ?? keyIndex.progress) !== undefined,
-    older: isPartial && index.cutStates.length > 0,
+    unread: isPartial && (newest.progress ?? withText.progress) !== undefined,
+    older: isPartial && newest.older.length > 0,
     names: isPartial && named.isCut,
     files: isPartial && files.isCut,
-    matches: rows.length > rowsPerPage || groups.length > errorsMax || (needsScan && keyIndex.cutStates.length > 0),
+    matches: rows.length > rowsPerPage || groups.length > errorsMax || (needsScan && withText.older.length > 0),
   }
   const skipped = omissions.filter((each) => isOmitted[each])
   return { rows: rows.slice(0, rowsPerPage), isCut: skipped.length > 0, skipped }
 }
 
 /** The shortest keys come first, so a run comes before its children. */
-function runsContaining(index: RunIndex, text: string): Found[] {
+function runsContaining({ runs }: FoundRuns, text: string): Found[] {
   const wanted = text.toLowerCase()
-  return index
-    .all()
+  return runs
     .map(({ summary }) => summary.key)
     .filter((key) => redacted(key).toLowerCase().includes(wanted))
     .sort((left, right) => left.length - right.length)

@@ -52,6 +52,7 @@ export function FailureGroups(props: {
           filter: { ...filter, state: 'failed', pattern },
           count: isCut ? undefined : count,
           revision: runs.revision,
+          listedAtMs: runs.listedAtMs,
           include: includedIn(runs),
         } as const
         return outcomeText(await ask('workChangeRuns', { ...chosen, ...action }))

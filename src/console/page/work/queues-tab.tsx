@@ -70,8 +70,7 @@ const facts: readonly Column<Queue>[] = [
   {
     title: t.oldest,
     isNumber: true,
-    cell: ({ oldestWaitMs, cutStates }) =>
-      oldestWaitMs === undefined ? '–' : `${cutStates.includes('ready') ? '≥ ' : ''}${duration(oldestWaitMs)}`,
+    cell: ({ oldestWaitMs }) => (oldestWaitMs === undefined ? '–' : duration(oldestWaitMs)),
   },
 ]
 

@@ -51,7 +51,7 @@ const t = {
       showAll: 'show all',
       note: 'Note',
       reading: (count: string) => `Still reading the runs (${count} so far); some are missing here.`,
-      cut: 'Only the newest runs of the states marked “+” are listed and counted. Narrow the filter to reach older ones.',
+      cut: 'Only the newest runs of each state are listed. Narrow the filter to reach older ones.',
       refused:
         'Writes were refused after their transaction was committed. “cardumen work staged” lists them all. The oldest:',
       skipped: {
@@ -88,7 +88,7 @@ const t = {
       showAll: 'ver todas',
       note: 'Nota',
       reading: (count: string) => `Aún se están leyendo las ejecuciones (van ${count}); faltan algunas.`,
-      cut: 'De los estados marcados con «+» solo se listan y cuentan las ejecuciones más recientes. Acote el filtro para llegar a las anteriores.',
+      cut: 'De cada estado solo se listan las ejecuciones más recientes. Acote el filtro para llegar a las anteriores.',
       refused:
         'Se rechazaron escrituras después de confirmarse su transacción. «cardumen work staged» las lista todas. Las más antiguas:',
       skipped: {
@@ -257,7 +257,7 @@ function StateCounts(props: {
   readonly current: ShownState | undefined
 }): JSX.Element {
   const { runs, current } = props
-  const cutStates: readonly string[] = runs?.cutStates ?? []
+  const uncounted: readonly string[] = runs?.uncountedStates ?? []
   const countOf = (state: ShownState): number => runs?.counts[state] ?? 0
   const total = states.reduce((sum, state) => sum + (state === 'stuck' ? 0 : countOf(state)), 0)
   const link = (state: ShownState | undefined, count: string): JSX.Element => (
@@ -276,10 +276,10 @@ function StateCounts(props: {
   )
   return (
     <nav class="work-counts" aria-label={t.byState}>
-      {link(undefined, atLeast(total, cutStates.length > 0))}
+      {link(undefined, atLeast(total, uncounted.length > 0))}
       {states
         .filter((state) => state !== 'stopped' || state === current)
-        .map((state) => link(state, atLeast(countOf(state), cutStates.includes(state))))}
+        .map((state) => link(state, atLeast(countOf(state), uncounted.includes(state))))}
     </nav>
   )
 }
@@ -358,6 +358,7 @@ function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs
             filter,
             count: runs.isCut ? undefined : count,
             revision: runs.revision,
+            listedAtMs: runs.listedAtMs,
             include: includedIn(runs),
             ...given,
           }),

@@ -13,6 +13,8 @@ import { describeQueue, type ListedQueue } from './client.ts'
 import { registryPrefix, unfinishedStates } from './rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
+/** A queue counts its stopped jobs as failed. */
+const storedStates = [...states, 'stopped'] as const
 const readyRunsMax = 2_000
 const watchedJobsMax = 32
 const lookEveryMs = 100
@@ -49,7 +51,8 @@ export async function surveyQueue(
   jobsMax: number,
 ): Promise<QueueSurvey> {
   const found = await countByState(engine, queue.id, jobsMax + 1)
-  const countOf = (state: keyof QueueCounts): number => totalOf(found.filter((each) => each.state === state))
+  const countOf = (state: keyof QueueCounts): number =>
+    totalOf(found.filter((each) => (each.state === 'stopped' ? 'failed' : each.state) === state))
   const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
   for (const state of states) counts[state] = Math.min(jobsMax, countOf(state))
   const cutStates = states.filter((state) => countOf(state) > jobsMax)
@@ -66,9 +69,10 @@ export async function surveyQueue(
 
 /** Most queues are short, and take one query. */
 async function countByState({ runs: store }: Engine, queue: string, jobsMax: number): Promise<readonly RunCount[]> {
-  const together = await store.count({ queue, states }, ['state'], jobsMax)
+  const together = await store.count({ queue, states: storedStates }, ['state'], jobsMax)
   if (totalOf(together) < jobsMax) return together
-  return (await Promise.all(states.map((state) => store.count({ queue, states: [state] }, ['state'], jobsMax)))).flat()
+  const counts = storedStates.map((state) => store.count({ queue, states: [state] }, ['state'], jobsMax))
+  return (await Promise.all(counts)).flat()
 }
 
 function oldestReadyJobs(engine: Engine, queue: string, runsMax: number): Promise<readonly RunEntry[]> {
@@ -87,7 +91,7 @@ export async function startsJobWithin(
   ]
   const oldest = await oldestReadyJobs(engine, queue, watchedJobsMax)
   for (let waitedMs = 0; waitedMs < ms; waitedMs += lookEveryMs) {
-    await sleep(clock, lookEveryMs)
+    await sleep(clock, lookEveryMs, undefined)
     const counts = await Promise.all(signs.map((sign) => engine.runs.count({ ...sign, queue }, [], 1)))
     if (counts.flat().length > 0) return true
   }

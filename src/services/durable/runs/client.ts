@@ -268,14 +268,26 @@ export class DurableClient implements Runs {
     )
   }
 
-  async *list(filter: RunFilter = {}): AsyncGenerator<RunSummary> {
+  list(filter: RunFilter = {}): AsyncGenerator<RunSummary> {
+    return this.#list(filter, false)
+  }
+
+  /** Like `list`, but reads no run that has ended. */
+  listUnfinished(filter: RunFilter = {}): AsyncGenerator<RunSummary> {
+    return this.#list(filter, true)
+  }
+
+  async *#list(filter: RunFilter, isUnfinished: boolean): AsyncGenerator<RunSummary> {
     const { member } = this.#parts
     warnOfUnknownOptions('runs.list', filter, [...filterNames, 'after'])
     checkFilter(filter)
     const criteria = await request(member, { ...filter, subject: 'list of runs' }, () =>
       criteriaOf(member.engine, filter),
     )
-    for (let next: PageReader | undefined = readerOf(member.engine, criteria); next !== undefined; ) {
+    for (
+      let next: PageReader | undefined = readerOf(member.engine, { ...criteria, isUnfinished });
+      next !== undefined;
+    ) {
       const read: PageReader = next
       const page = await request(member, { ...filter, subject: 'list of runs' }, async () => {
         const listed = await read()

@@ -192,14 +192,10 @@ function summaryOfUnreadable(entry: RunEntry): RunSummary & { readonly problem: 
   return { key: entry.key, module: '', functionName: '', state: 'stopped', startedAtMs: 0, problem }
 }
 
-export async function* listRuns(
-  engine: Engine,
-  filter: RunFilter & Pick<Criteria, 'isUnfinished'>,
-  problemOf: ProblemOf = storedProblemOf,
-): AsyncGenerator<RunSummary> {
+export async function* listRuns(engine: Engine, filter: RunFilter): AsyncGenerator<RunSummary> {
   const criteria = await criteriaOf(engine, filter)
   for await (const entries of pagesOfRuns(engine, criteria))
-    yield* await summariesOf(engine, entries, criteria, problemOf)
+    yield* await summariesOf(engine, entries, criteria, storedProblemOf)
 }
 
 export async function* searchRuns(

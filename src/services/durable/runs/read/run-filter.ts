@@ -63,8 +63,8 @@ export function selectorOf(criteria: Criteria): RunSelector | undefined {
 }
 
 /** Whether the runs of `selectorOf` all match, so that the store can count them. */
-export function isCountable({ state, functionName, release, error, awaits, text, after }: Criteria): boolean {
-  return state !== 'stopped' && functionName !== '' && (release ?? error ?? awaits ?? text ?? after) === undefined
+export function isCountable({ functionName, release, error, awaits, text }: Criteria): boolean {
+  return functionName !== '' && (release ?? error ?? awaits ?? text) === undefined
 }
 
 function mayMatchIn(stored: RunState, { state, functionName, isUnfinished, awaits, error }: Criteria): boolean {

@@ -13,7 +13,6 @@ import { idOf, shown, type StepRecord, stepsOfJournal } from './step-pages.ts'
 
 const recordsPerStepMax = 20
 const ordersMax = 100
-const pagesPerPause = 32
 
 /** A stretch of time in the life of a step. Each end is on the clock of the member that recorded it. */
 export interface Span {
@@ -100,7 +99,7 @@ export class Timeline {
     return this.#journalId === journalIdOf(run)
   }
 
-  /** @param pause - is awaited now and then, so that a long journal need not block the thread. */
+  /** @param pause - is awaited after each page, so that a long journal need not block the thread. */
   async read(run: StoredRun, choice: StepChoice, pause: () => Promise<unknown>): Promise<TimelinePage> {
     let problem: string | undefined
     const onError = (error: unknown): void => {
@@ -135,7 +134,7 @@ export class Timeline {
       for (const entry of entries.slice(this.#length - start)) this.#add(entry, this.#length++)
       if (page++ === row.pages) return
       this.#pageStarts.push(start + entries.length)
-      if (page % pagesPerPause === 0) await pause()
+      await pause()
     }
   }
 
