@@ -12,7 +12,6 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'src/services/durable/runs': ['standing-still'],
   'src/services/durable/runs/owner': ['bad-neighbours', 'server'],
   'src/services/durable/runs/read': ['endings', 'listing'],
-  'src/services/durable/runs/state': ['segments'],
   'src/services/durable/schedules': ['backlog'],
   'src/services/files/access': ['handle'],
   'src/services/naming/directory': ['structure'],

@@ -45,7 +45,8 @@ async function inThisProcess(play: Play, optionsOf: (isFar: boolean) => Paramete
 }
 
 async function onSqlite(play: Play): Promise<void> {
-  const home = temporaryFolder()
+  using folder = temporaryFolder()
+  const home = folder.path
   await inThisProcess(play, () => ({ home }))
 }
 
@@ -56,7 +57,8 @@ async function onPostgres(play: Play, hasPooler: boolean): Promise<void> {
   proxy.delayMs = 20
   const near = server.newSystem(port)
   const far = near.replace(`:${port}/`, `:${proxy.port}/`)
-  const home = temporaryFolder()
+  using folder = temporaryFolder()
+  const home = folder.path
   await inThisProcess(play, (isFar) => ({ home, engine: isFar ? far : near }))
 }
 

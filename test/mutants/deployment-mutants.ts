@@ -6,8 +6,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'deployments-oldest-first',
     breaks: 'Runs go to the oldest live release.',
     file: 'src/services/durable/runs/code/routing.ts',
-    find: 'Math.max(...loading',
-    replace: 'Math.min(...loading',
+    find: 'Math.max(...able',
+    replace: 'Math.min(...able',
   },
   {
     name: 'deployments-misfit-stays',

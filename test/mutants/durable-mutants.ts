@@ -12,9 +12,10 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-start-overwrites',
     breaks: 'A second start under a key begins the run again.',
-    file: 'src/services/durable/runs/state/changes.ts',
-    find: "{ kind: 'absent', key: runKey }, ",
-    replace: '',
+    file: 'src/services/durable/runs/start/starts.ts',
+    find: "if (existing === undefined) return { kind: 'create'",
+    replace:
+      "if (existing !== undefined) await vacate({ ...this.#parts, engine: this.#parts.member.engine }, { ...existing, row: { ...existing.row, state: { kind: 'done', atMs: 0, value: new Uint8Array(0) } } }, {}, 0)\n    return { kind: 'create'",
   },
   {
     name: 'durable-claim-unconditional',
@@ -27,22 +28,23 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-claim-in-doubt-dropped',
     breaks: 'A member owns a run without knowing it, because the answer to its claim was lost.',
     file: 'src/services/durable/runs/owner/run-table.ts',
-    find: 'if (!this.#isOwn(run)) continue',
-    replace: 'if (!succeeded) continue',
+    find: "error.executed !== 'no'",
+    replace: 'false',
   },
   {
     name: 'durable-taken-from-the-living',
     breaks: 'A run is taken from an owner whose lease has not ended.',
     file: 'src/services/durable/runs/owner/upkeep.ts',
-    find: 'workers.known(owner) !== undefined || (await engine.get(workerKeyOf(owner))) !== undefined',
-    replace: 'owner === this.#context.member.address',
+    find: 'workers.known(owner) === undefined && (await engine.get(workerKeyOf(owner))) === undefined',
+    replace: 'owner !== this.#context.member.address',
   },
   {
     name: 'durable-write-unfenced',
     breaks: 'A former owner can still write to a run.',
     file: 'src/services/durable/runs/owner/run-record.ts',
-    find: "this.owned.commit(\n      { conditions: [{ kind: 'present', key }, ...conditions]",
-    replace: 'this.context.member.ownership.transact(\n      { conditions',
+    find: 'together(whileWorker(member.address), fence, change)',
+    replace:
+      '{ ...change, runs: await Promise.all(change.runs.map(async (write) => ({ ...write, ifVersion: (await engine.runs.read([write.key]))[0]?.version ?? 0 }))) }',
   },
   {
     name: 'durable-orphans-sought-once',
@@ -98,8 +100,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-bell-ignored',
     breaks: 'A run is suspended although a message has just come.',
     file: 'src/services/durable/runs/owner/run-record.ts',
-    find: "needsFreshInbox ? [{ kind: 'absent', key: this.#notificationKey }] : []",
-    replace: '[]',
+    find: 'needsFreshInbox ? [{ name: bellPart, version: 0 }] : undefined',
+    replace: 'undefined',
   },
   {
     name: 'durable-inbox-ignored',
@@ -112,14 +114,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-message-kept',
     breaks: 'A received message stays in the inbox.',
     file: 'src/services/durable/runs/state/decisions.ts',
-    find: "writes.push({ kind: 'delete', key: inboxPrefixOf(key) + arrival })",
+    find: 'arrivals.add(arrival)',
     replace: '',
   },
   {
     name: 'durable-message-stored-twice',
     breaks: 'A message that is sent again with its key is stored again.',
     file: 'src/services/durable/runs/state/messages.ts',
-    find: "{ kind: 'absent', key: receiptKey },",
+    find: 'if (receipt !== undefined) return',
     replace: '',
   },
   {

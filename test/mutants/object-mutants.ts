@@ -43,8 +43,8 @@ const ofObjects: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'objects-commit-unfenced',
     breaks: 'A former owner can commit.',
     file: 'src/services/durable/objects/object-record.ts',
-    find: 'owned.commit({ conditions, then, otherwise',
-    replace: 'member.ownership.transact({ then, otherwise',
+    find: 'owned.commit({\n      conditions,\n      then,',
+    replace: 'member.ownership.transact({\n      then,',
   },
   {
     name: 'objects-key-ignored',
@@ -137,8 +137,8 @@ const ofTransactions: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'transactions-committed-in-part',
     breaks: 'The first object of a transaction is left out of its commit.',
     file: 'src/services/durable/objects/transaction-attempt.ts',
-    find: 'await Promise.all(changes)',
-    replace: '(await Promise.all(changes)).slice(1)',
+    find: 'together(...changes)',
+    replace: 'together(...changes.slice(1))',
   },
   {
     name: 'transactions-deadlock',
