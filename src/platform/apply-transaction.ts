@@ -19,6 +19,8 @@ export interface TransactionTable {
   put(key: string, value: Uint8Array, lease: LeaseId | undefined): void
   /** False if the key was absent. */
   delete(key: string): boolean
+  /** For a table below the store on ordered keys. False if no key had the prefix. */
+  deleteBelow?(prefix: string): boolean
   /** Ends a transaction that wrote, and returns its revision. */
   advance(): Revision
 }
@@ -37,6 +39,21 @@ export interface Done {
 export interface LeaseLost {
   readonly kind: 'failed'
   readonly failure: { readonly code: 'lease-lost'; readonly message: string; readonly executed: 'no' }
+}
+
+/** Deletes all keys that begin with `key`. Only the store on ordered keys sends it, so `Engine.transact` does not take it. */
+interface PrefixDeletion {
+  readonly kind: 'delete'
+  readonly key: string
+  readonly isPrefix: true
+}
+
+export function prefixDeletion(prefix: string): PrefixDeletion {
+  return { kind: 'delete', key: prefix, isPrefix: true }
+}
+
+export function isPrefixDeletion(operation: Operation): boolean {
+  return 'isPrefix' in operation
 }
 
 export function applyTransaction(
@@ -103,7 +120,7 @@ function operate(operation: Operation, table: TransactionTable, reads: (Entry | 
       table.put(operation.key, operation.value, operation.lease)
       return true
     case 'delete':
-      return table.delete(operation.key)
+      return isPrefixDeletion(operation) ? table.deleteBelow?.(operation.key) === true : table.delete(operation.key)
     case 'get':
       reads.push(table.get(operation.key))
       return false
@@ -118,6 +135,8 @@ export class SharedRevision {
   readonly #written = new Set<string>()
   readonly #isWritten = ({ key }: { readonly key: string }): boolean => this.#written.has(key)
   readonly #note = ({ kind, key }: Operation): void => void (kind !== 'get' && this.#written.add(key))
+  /** A transaction that deletes a prefix has its revision to itself. */
+  #isExclusive = false
 
   get mayWrite(): boolean {
     return this.#written.size > 0
@@ -127,6 +146,9 @@ export class SharedRevision {
   admit({ conditions, then, otherwise }: Transaction): boolean {
     if (conditions?.some(this.#isWritten) || then.some(this.#isWritten) || otherwise?.some(this.#isWritten))
       return false
+    const isExclusive = then.some(isPrefixDeletion)
+    if (this.#isExclusive || (isExclusive && this.mayWrite)) return false
+    this.#isExclusive = isExclusive
     then.forEach(this.#note)
     otherwise?.forEach(this.#note)
     return true

@@ -8,7 +8,8 @@
  * Runs are written by `Engine.transact` (`Transaction.runs`), so one commit can hold runs and keys. Claims and
  * transactions with runs of one engine object are executed in the order of the calls, and those that wait together share
  * a commit. Errors and durability are the engine's: nothing is acknowledged or read before it is durable, and a write in
- * doubt is never committed after a later one.
+ * doubt is never committed after a later one. On ordered keys, a claim reads before it writes, so a later transaction
+ * or a claim for another module may overtake it.
  *
  * Every store passes `test/conformance/run-store.ts`. Texts are any well-formed Unicode, and sort by their code points.
  */

@@ -8,11 +8,11 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { reportAs } from '../../base/background-errors.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
-import type { Done } from '../../platform/apply-transaction.ts'
+import { type Done, isPrefixDeletion } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
 import type {
   Change,
@@ -21,9 +21,13 @@ import type {
   LeaseId,
   Listing,
   ListOptions,
+  Operation,
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
+import { KeyedRunStore } from '../../platform/keyed-runs/keyed-run-store.ts'
+import { get, sized } from '../../platform/keyed-runs/keys.ts'
+import { hostClock } from '../../os/clock.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { EngineThread } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
@@ -100,6 +104,7 @@ function makeFolder(folder: string): void {
 
 export class EtcdEngine extends ThreadedEngine implements Engine {
   readonly isRemote = true
+  readonly runs: KeyedRunStore
   readonly #system: StoredSystem
   readonly #writes: WriteQueue
   readonly #checker: NodeJS.Timeout
@@ -111,6 +116,16 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
     super(record.systemId, thread)
     this.#system = new StoredSystem(client, record, timeoutMs, (error) => this.fail(error))
     this.#writes = new WriteQueue(this.#system)
+    this.runs = new KeyedRunStore({
+      clock: hostClock,
+      background: this.background,
+      checkOpen: () => this.checkOpen(),
+      read: (keys) => this.#read(keys),
+      list: (prefix, options) => this.list(prefix, options),
+      watch: (prefix, options) => this.watch(prefix, options),
+      commit: async (checked) => this.#writes.add(checked, (done) => done),
+      deleteWhileFull: (deletion) => this.#deleteWhileFull(deletion),
+    })
     this.#checker = setInterval(
       () => void this.#system.check().catch(reportAs(this, 'check that the system still exists', engineOutage)),
       checkMs,
@@ -146,7 +161,7 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
   async deleteWhileFull(key: string): Promise<void> {
     this.checkOpen()
     checkKey(key)
-    await this.#system.call('KV/DeleteRange', { 1: this.#system.keyOf(key) })
+    await this.#deleteWhileFull({ kind: 'delete', key })
   }
 
   watch(prefix: string, { from, isExact = false, signal }: WatchOptions = {}): AsyncIterable<WatchBatch> {
@@ -175,7 +190,9 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
   }
 
   protected commit<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result> {
-    return this.#writes.add(copied(checked), resultOf)
+    const { writes } = this.runs
+    const isPlain = checked.transaction.runs === undefined && writes.waiting === undefined
+    return isPlain ? this.#writes.add(copied(checked), resultOf) : writes.commit(copied(checked)).then(resultOf)
   }
 
   /** Chosen here instead of by etcd, so that a grant can be sent twice. */
@@ -185,6 +202,7 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
 
   /** Earlier writes may need the lease. */
   protected override async revoke(id: LeaseId): Promise<void> {
+    await this.runs.writes.waiting
     await this.#writes.settled()
     await super.revoke(id)
   }
@@ -192,7 +210,7 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
   /** If etcd is away, waiting requests fail with `closed`, and the leases are left to expire. */
   protected async finish(): Promise<void> {
     this.#stopWatching()
-    const isReachable = await this.#system.client.closeAfter(this.#writes.close())
+    const isReachable = await this.#system.client.closeAfter(this.#closeWrites())
     if (isReachable || this.failure !== undefined) await this.thread.close()
     else await this.thread.abandon(new CardumenError('closed', 'the engine was closed', { executed: 'unknown' }))
   }
@@ -201,6 +219,26 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
     this.#stopWatching()
     this.#system.client.close(error)
     void this.thread.close()
+  }
+
+  async #closeWrites(): Promise<void> {
+    await this.runs.writes.waiting
+    await this.#writes.close()
+  }
+
+  async #read(keys: readonly string[]): Promise<readonly (Entry | undefined)[]> {
+    this.checkOpen()
+    return this.#writes
+      .add(sized({ then: keys.map(get) }), ({ reads = [] }) => reads)
+      .catch((error: unknown) => {
+        // The read may have shared its request with a write in doubt.
+        throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
+      })
+  }
+
+  async #deleteWhileFull(deletion: Operation): Promise<void> {
+    const key = this.#system.keyOf(deletion.key)
+    await this.#system.call('KV/DeleteRange', { 1: key, 2: isPrefixDeletion(deletion) ? prefixEnd(key) : undefined })
   }
 
   #addWatch(signal: Signal | undefined): { readonly ended: AbortSignal; readonly end: () => void } {
@@ -218,6 +256,7 @@ export class EtcdEngine extends ThreadedEngine implements Engine {
 
   #stopWatching(): void {
     clearInterval(this.#checker)
+    this.runs.close()
     for (const end of this.#watches) end()
   }
 

@@ -6,18 +6,24 @@
  * into nested chunks, and only a transaction with about a hundred conditions needs `--max-txn-ops`.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { applyTransaction, type Done, type TransactionTable } from '../../platform/apply-transaction.ts'
+import {
+  applyTransaction,
+  type Done,
+  isPrefixDeletion,
+  type TransactionTable,
+} from '../../platform/apply-transaction.ts'
 import type { Condition, Entry, Operation, Transaction } from '../../platform/engine.ts'
-import { compare, operation, txn, type TxnAnswer } from './kv.ts'
+import { compare, operation, prefixEnd, txn, type TxnAnswer } from './kv.ts'
 import { leaseNumberOf } from './layout.ts'
 import type { Message } from './protobuf.ts'
 import type { StoredSystem } from './stored-system.ts'
 
-/** With these four bounds, a group is at most 61 wide and each transaction in it at most 64. */
+/** With these five bounds, a group is at most 61 wide and each transaction in it at most 64. */
 const flatLengthMax = 60
 const chunkLength = 32
 export const groupLengthMax = 512
 export const groupedConditionsMax = 32
+export const groupedOperationsMax = 1_024
 /** Leaves room for the writer's mark. */
 const flatPutsMax = 127
 
@@ -133,6 +139,7 @@ function locationOf(answer: TxnAnswer, index: number, length: number): readonly 
 
 function operationOf(system: StoredSystem, given: Operation): Message {
   const key = system.keyOf(given.key)
+  if (isPrefixDeletion(given)) return operation.delete(key, prefixEnd(key))
   if (given.kind !== 'put') return operation[given.kind](key)
   return operation.put(key, given.value, given.lease === undefined ? undefined : leaseNumberOf(given.lease))
 }

@@ -17,6 +17,7 @@ import { range, revisionOf, txn, TxnAnswer } from './kv.ts'
 import type { StoredSystem } from './stored-system.ts'
 import {
   groupedConditionsMax,
+  groupedOperationsMax,
   groupLengthMax,
   groupRequest,
   groupResults,
@@ -47,7 +48,10 @@ export class WriteQueue {
   add<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result, mustBeAlone = false): Promise<Result> {
     const { sizeBytes } = checked
     const transaction = withoutOverwritten(checked.transaction)
-    const isAlone = mustBeAlone || (transaction.conditions?.length ?? 0) > groupedConditionsMax
+    const isAlone =
+      mustBeAlone ||
+      (transaction.conditions?.length ?? 0) > groupedConditionsMax ||
+      transaction.then.length > groupedOperationsMax
     return this.#waiting.add({ transaction, sizeBytes, isAlone }, resultOf)
   }
 

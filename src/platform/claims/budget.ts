@@ -19,7 +19,8 @@ export class Budget {
     this.rate = group === wholeQueue ? limits.rate : (own?.rate ?? limits.ratePerGroup)
     this.concurrency = (group === wholeQueue ? limits.concurrency : (own?.concurrency ?? limits.perGroup)) ?? Infinity
     this.#keepsSlots = limits.keepSlot === true
-    this.#holders = this.concurrency < Infinity ? { ...queue.holdersOf(group) } : { running: 0, interrupted: 0, kept: 0 }
+    this.#holders =
+      this.concurrency < Infinity ? { ...queue.holdersOf(group) } : { running: 0, interrupted: 0, kept: 0 }
     this.#starts = this.rate === undefined ? [] : queue.startsOf(group)
     this.#clockMs = clockMs
   }

@@ -5,7 +5,14 @@
  * of a lane with one group, priority and state, by age. If its *head* cannot begin, no run behind it can.
  */
 import { compareCodePoints } from '../../base/text.ts'
-import { type Among, finishedStates, type FinishedState, type RunFacts, type RunState, type Scope } from '../run-store.ts'
+import {
+  type Among,
+  finishedStates,
+  type FinishedState,
+  type RunFacts,
+  type RunState,
+  type Scope,
+} from '../run-store.ts'
 
 export interface Candidate {
   readonly key: string

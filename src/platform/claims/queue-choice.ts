@@ -2,7 +2,18 @@
 import type { Offer, Rate, RunFacts } from '../run-store.ts'
 import { Budget } from './budget.ts'
 import { type Cursor, LineOrder } from './line-order.ts'
-import { ageOf, ancestorsOf, type Candidate, compareRuns, isInScope, type Lane, type Line, type LineName, lineOf, type Turn } from './lines.ts'
+import {
+  ageOf,
+  ancestorsOf,
+  type Candidate,
+  compareRuns,
+  isInScope,
+  type Lane,
+  type Line,
+  type LineName,
+  lineOf,
+  type Turn,
+} from './lines.ts'
 import { OtherWorkers, sumOf } from './other-workers.ts'
 import { type ClaimSource, earlierOf, never, type QueueSource, type Wake, wholeQueue } from './source.ts'
 
@@ -148,7 +159,8 @@ export class QueueChoice<Run extends Candidate> {
     this.#keepers.set(run.key, keepsSlot)
     const facts = claimedFacts(run.facts, this.#offer.worker, keepsSlot)
     yield { run, line, facts, turn, queueRate: ofQueue.rate, groupRate: ofGroup?.rate }
-    if (keepsSlot && !run.facts.keepsSlot) yield* this.#runsWithSlot(this.queue.descendantsOf(run.key).toSorted(compareRuns))
+    if (keepsSlot && !run.facts.keepsSlot)
+      yield* this.#runsWithSlot(this.queue.descendantsOf(run.key).toSorted(compareRuns))
   }
 
   /** Leaves a run to other workers. False if it takes no place under the queue's limits. */

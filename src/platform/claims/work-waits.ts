@@ -27,7 +27,10 @@ export interface Rival extends Scope {
 
 export interface Prospects {
   /** What a claim would get now. Undefined if only a claim can tell. */
-  preview(offer: Offer, runsMax: number): { readonly runs: readonly Chosen<Candidate>[]; readonly wake: Wake } | undefined
+  preview(
+    offer: Offer,
+    runsMax: number,
+  ): { readonly runs: readonly Chosen<Candidate>[]; readonly wake: Wake } | undefined
   /** The workers of the module that have waited longer. */
   rivalsOf(offer: Offer): readonly Rival[]
 }
@@ -123,6 +126,8 @@ export class WorkWaits {
       wait.end()
     }
     wait.leftKey = run.key
-    wait.cancelTimer = this.#clock.after(Math.min(graceMsMax, graceMs * rivals.length), onUnclaimed, { background: true })
+    wait.cancelTimer = this.#clock.after(Math.min(graceMsMax, graceMs * rivals.length), onUnclaimed, {
+      background: true,
+    })
   }
 }

@@ -93,7 +93,9 @@ export class ClaimIndex {
     return {
       clockMs: this.#keys.clock.now(),
       version: this.revision,
-      queues: () => queues.values().map((queue) => queue.sourceAt(offer.nowMs)),
+      *queues() {
+        for (const queue of queues) yield queue.sourceAt(offer.nowMs)
+      },
       runningOf: (module) => this.#runningOf(module),
     }
   }

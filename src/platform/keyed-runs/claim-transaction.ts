@@ -28,13 +28,22 @@ export interface ClaimTransaction {
  * A run must be as the index has it. Under a limit, the claim also moves the queue's fence, and so succeeds only if its
  * index has seen all earlier claims. Other writes of runs only make room, or count as having come later.
  */
-export function claimTransactionOf(offer: Offer, choice: Choice<IndexedRun>, index: ClaimIndex, clock: Keys['clock']): ClaimTransaction {
+export function claimTransactionOf(
+  offer: Offer,
+  choice: Choice<IndexedRun>,
+  index: ClaimIndex,
+  clock: Keys['clock'],
+): ClaimTransaction {
   const runs = fitting(choice.runs)
   const conditions: Condition[] = []
   const writes = [...turnWritesOf(runs, index), ...startWritesOf(runs, index, clock)]
   const rows: RunRow[] = []
   for (const { run, facts } of runs) {
-    const row = { key: run.key, facts, claim: { label: offer.label, isMarked: offer.marked.includes(facts.functionName) } }
+    const row = {
+      key: run.key,
+      facts,
+      claim: { label: offer.label, isMarked: offer.marked.includes(facts.functionName) },
+    }
     rows.push(row)
     conditions.push({ kind: 'value', key: prefixes.run + run.key, equals: run.value })
     writes.push(...rowWritesOf(row, run.facts))

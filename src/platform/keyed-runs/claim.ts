@@ -119,7 +119,9 @@ export class Claim {
   /** A run's row changes only together with its copies, unless it was damaged. Returns whether any was. */
   #ignoreDamaged({ runs }: ClaimTransaction, { reads = [] }: Done): boolean {
     const damaged = runs.filter(({ run }, index) => {
-      const [isOwnSame, isCopySame] = reads.slice(2 * index, 2 * index + 2).map((row) => row !== undefined && equalBytes(row.value, run.value))
+      const [isOwnSame, isCopySame] = reads
+        .slice(2 * index, 2 * index + 2)
+        .map((row) => row !== undefined && equalBytes(row.value, run.value))
       return isCopySame && !isOwnSame
     })
     for (const { run } of damaged) this.#follower.index.ignore(run)
@@ -149,6 +151,11 @@ export class Claim {
   #putWorker(state: Pick<WorkerRow, 'isWaiting' | 'insists'>): Operation {
     const { module, queues, routes } = this.#offer
     const value = encodeRow({ module, queues, routes, ...state } satisfies WorkerRow)
-    return { kind: 'put', key: workerKeyOf(this.#offer), value, ...(this.#lease !== undefined && { lease: this.#lease }) }
+    return {
+      kind: 'put',
+      key: workerKeyOf(this.#offer),
+      value,
+      ...(this.#lease !== undefined && { lease: this.#lease }),
+    }
   }
 }

@@ -99,7 +99,7 @@ export class Claims {
   #sweep(): void {
     const nowMs = this.#keys.clock.now()
     if (nowMs - this.#sweptMs < sweepEveryMs) return
-    const removals = [...(this.#index?.leftovers().take(sweptRowsMax) ?? [])]
+    const removals = [...(this.#index?.leftovers() ?? [])].slice(0, sweptRowsMax)
     this.#sweptMs = removals.length < sweptRowsMax ? nowMs : nowMs - sweepEveryMs + sweepAgainMs
     for (const removal of removals)
       this.#writes.transact(removal).catch(reportAs(this.#keys, 'remove unused rows of a queue', engineOutage))

@@ -36,7 +36,8 @@ export class Endings {
     try {
       for await (const batch of this.#watch(queue, cursor, stop.signal)) {
         endings.push(...endingsIn(batch))
-        if (batch.revision >= end.revision || endings.length >= endingsPerPage) return { endings, cursor: batch.revision }
+        if (batch.revision >= end.revision || endings.length >= endingsPerPage)
+          return { endings, cursor: batch.revision }
       }
     } finally {
       cancel()

@@ -1,7 +1,19 @@
 /** One queue of the `ClaimIndex`: its settings, its holders, and the first runs of each of its lines. */
 import { firstNotBefore } from '../../base/binary-search.ts'
 import { compareCodePoints } from '../../base/text.ts'
-import { ageOf, ancestorsOf, type Candidate, compareLines, compareRuns, isInLine, type Lane, type Line, type LineName, lineOf, type Turn } from '../claims/lines.ts'
+import {
+  ageOf,
+  ancestorsOf,
+  type Candidate,
+  compareLines,
+  compareRuns,
+  isInLine,
+  type Lane,
+  type Line,
+  type LineName,
+  lineOf,
+  type Turn,
+} from '../claims/lines.ts'
 import { type QueueState, unchangedQueue } from '../claims/queue-state.ts'
 import { type Holders, type QueueSource, wholeQueue } from '../claims/source.ts'
 import { type GroupLimits, type RecentStarts, type RunFacts, runsPerClaimMax } from '../run-store.ts'
@@ -63,7 +75,7 @@ export class IndexedQueue {
   }
 
   hasLane(isWanted: (lane: Lane) => boolean): boolean {
-    return this.#orders.values().some(([first]) => first !== undefined && isWanted(first))
+    return [...this.#orders.values()].some(([first]) => first !== undefined && isWanted(first))
   }
 
   /** With `keepSlot`, a run anywhere in a line may have its ancestor's slot. */

@@ -6,7 +6,23 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import type { Signal } from '../../base/signal.ts'
 import { factsAt } from '../claims/lines.ts'
-import type { Claimed, CountedFact, Offer, PartName, PartRange, QueueChange, QueueSettings, RunCount, RunEntry, RunPage, RunPart, RunSelector, RunStore, RunWrite, Subject } from '../run-store.ts'
+import type {
+  Claimed,
+  CountedFact,
+  Offer,
+  PartName,
+  PartRange,
+  QueueChange,
+  QueueSettings,
+  RunCount,
+  RunEntry,
+  RunPage,
+  RunPart,
+  RunSelector,
+  RunStore,
+  RunWrite,
+  Subject,
+} from '../run-store.ts'
 import { Claims } from './claims.ts'
 import { Endings } from './endings.ts'
 import { type Keys, latestRevision } from './keys.ts'

@@ -6,6 +6,8 @@ import type { Condition, Engine, Entry, Operation, Transaction } from '../engine
 
 export interface Keys extends Pick<Engine, 'list' | 'watch' | 'background'> {
   readonly clock: Omit<Clock, 'soon'>
+  /** @throws CardumenError `closed`, or the engine's failure. */
+  checkOpen(): void
   /** One item for each key, from one moment. */
   read(keys: readonly string[]): Promise<readonly (Entry | undefined)[]>
   /** Executes transactions in the order of the calls. They are not copied, and may have a `PrefixDeletion`. */

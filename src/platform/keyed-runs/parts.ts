@@ -7,16 +7,27 @@ import { partKeyOf, partNameOf, prefixes } from './layout.ts'
 
 export async function readParts(keys: Keys, key: string, range: PartRange): Promise<RunPart[]> {
   const prefix = partKeyOf(key, '')
-  const partOf = (row: Entry): RunPart => ({ name: row.key.slice(prefix.length), value: row.value, version: row.revision })
+  const partOf = (row: Entry): RunPart => ({
+    name: row.key.slice(prefix.length),
+    value: row.value,
+    version: row.revision,
+  })
   if ('names' in range) {
     const rows = await keys.read([...new Set(range.names)].sort(compareCodePoints).map((name) => prefix + name))
     return rows.filter((row) => row !== undefined).map(partOf)
   }
-  const { entries } = await keys.list(prefix + range.prefix, { after: prefix + (range.after ?? ''), entriesMax: range.partsMax })
+  const { entries } = await keys.list(prefix + range.prefix, {
+    after: prefix + (range.after ?? ''),
+    entriesMax: range.partsMax,
+  })
   return entries.map(partOf)
 }
 
-export async function readAllParts(keys: Keys, last: PartName | undefined, partsMax: number): Promise<(RunPart & PartName)[]> {
+export async function readAllParts(
+  keys: Keys,
+  last: PartName | undefined,
+  partsMax: number,
+): Promise<(RunPart & PartName)[]> {
   const after = last === undefined ? '' : partKeyOf(last.key, last.name)
   const { entries } = await keys.list(prefixes.part, { after, entriesMax: partsMax })
   return entries.flatMap(({ key, value, revision }) => {

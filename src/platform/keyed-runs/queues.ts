@@ -18,7 +18,8 @@ async function readGroupLimits(keys: Keys, id: string): Promise<QueueSettings['g
   const prefix = below(prefixes.group, id)
   const groups: QueueSettings['groupLimits'][number][] = []
   for await (const rows of pagesOf(keys, prefix))
-    for (const { key, value } of rows) groups.push({ group: key.slice(prefix.length), ...contentOf<GroupLimits>(value) })
+    for (const { key, value } of rows)
+      groups.push({ group: key.slice(prefix.length), ...contentOf<GroupLimits>(value) })
   return groups
 }
 

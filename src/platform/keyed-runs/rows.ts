@@ -80,7 +80,13 @@ export const unreadableFacts: RunFacts = {
 
 type Stored = Pick<Entry, 'value'> | undefined
 
-export function entryOf(key: string, version: number, row: RunRow | undefined, details: Stored, input: Stored): RunEntry {
+export function entryOf(
+  key: string,
+  version: number,
+  row: RunRow | undefined,
+  details: Stored,
+  input: Stored,
+): RunEntry {
   return {
     key,
     version,

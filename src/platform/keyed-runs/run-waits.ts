@@ -50,7 +50,8 @@ export class RunWaits {
       key: prefixes.note + key,
       holds: () => this.#differs(partKeyOf(key, name), version),
       isEndedBy: (change, revision) =>
-        revision > version && (change.kind === 'delete' || contentOf<NoteRow>(change.value)?.names?.includes(name) !== false),
+        revision > version &&
+        (change.kind === 'delete' || contentOf<NoteRow>(change.value)?.names?.includes(name) !== false),
     }
     return this.#notes.until(awaited, signal)
   }

@@ -36,7 +36,12 @@ export async function* foundRuns(keys: Keys, filter: RunSelector, page: RunPage)
     yield runs.filter((run) => matches(filter, run, keys.clock.wallMs()))
 }
 
-export async function countRuns(keys: Keys, filter: RunSelector, by: readonly CountedFact[], runsMax: number): Promise<RunCount[]> {
+export async function countRuns(
+  keys: Keys,
+  filter: RunSelector,
+  by: readonly CountedFact[],
+  runsMax: number,
+): Promise<RunCount[]> {
   const counts = new Map<string, RunCount>()
   let left = runsMax
   for await (const runs of foundRuns(keys, filter, { by: filter.sinceMs === undefined ? 'key' : 'atMs', runsMax })) {
@@ -65,7 +70,10 @@ async function* orderedRuns(keys: Keys, filter: RunSelector, page: RunPage): Pag
   if (by === 'dueMs') return
   const index = isReversed ? 'newest' : by
   const { sinceMs = -Infinity, untilMs = Infinity } = by === 'atMs' ? filter : {}
-  const start = after === undefined ? timePrefixOf(index, isReversed ? untilMs : sinceMs) : timeKeyOf(index, after.ms ?? 0, after.key)
+  const start =
+    after === undefined
+      ? timePrefixOf(index, isReversed ? untilMs : sinceMs)
+      : timeKeyOf(index, after.ms ?? 0, after.key)
   yield* runsByTime(keys, index, start, isReversed ? sinceMs : untilMs, runsMax)
 }
 
@@ -77,7 +85,9 @@ export async function* runsByTime(keys: Keys, index: TimeIndex, start: string, l
     const { entries, more } = await keys.list(prefixes[index], { after, entriesMax })
     const pointers = new Set(entries.map(({ key }) => key).filter((key) => key < end))
     const runs = await readFacts(keys, [...new Set(Array.from(pointers, (key) => runKeyIn(index, key)))])
-    yield runs.filter(({ key, facts }) => pointers.has(timeKeyOf(index, facts[index === 'newest' ? 'atMs' : index] ?? Infinity, key)))
+    yield runs.filter(({ key, facts }) =>
+      pointers.has(timeKeyOf(index, facts[index === 'newest' ? 'atMs' : index] ?? Infinity, key)),
+    )
     if (!more || pointers.size < entries.length) return
     after = entries.at(-1)?.key ?? after
   }

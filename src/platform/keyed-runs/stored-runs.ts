@@ -32,7 +32,8 @@ export function runSnapshotOf(snapshot: Rows): RunSnapshot {
       yield* partsIn(snapshot)
       yield* queuesIn(snapshot)
     },
-    has: async (key, part) => (await snapshot.get(part === undefined ? prefixes.run + key : partKeyOf(key, part))) !== undefined,
+    has: async (key, part) =>
+      (await snapshot.get(part === undefined ? prefixes.run + key : partKeyOf(key, part))) !== undefined,
   }
 }
 

@@ -42,7 +42,9 @@ export class Writes {
     if (version > (this.#known.get(key)?.version ?? 0)) this.#known.set(key, { version, facts })
   }
 
-  transact(transaction: Transaction): Promise<Done> {
+  /** For the store's own transactions. */
+  async transact(transaction: Transaction): Promise<Done> {
+    this.#keys.checkOpen()
     return this.commit(sized(transaction))
   }
 
@@ -79,7 +81,10 @@ export class Writes {
     return before.length === 0 ? this.#keys.commit(checked) : this.#sendRuns(checked.transaction, before)
   }
 
-  async #sendRuns({ conditions = [], then, otherwise = [], runs = [] }: Transaction, before: FactsBefore): Promise<Done> {
+  async #sendRuns(
+    { conditions = [], then, otherwise = [], runs = [] }: Transaction,
+    before: FactsBefore,
+  ): Promise<Done> {
     const nowMs = this.#keys.clock.wallMs()
     const onKeys: Transaction = {
       conditions: [...conditions, ...runs.flatMap(conditionsOf)],
@@ -100,10 +105,13 @@ export class Writes {
   async #deleteWhileFull(transaction: Transaction, error: unknown): Promise<Done> {
     const deleteOne = this.#keys.deleteWhileFull?.bind(this.#keys)
     if (deleteOne === undefined || !isCardumenError(error, 'disk-full') || putsAnything(transaction)) throw error
-    const done = await this.#keys.commit(sized({ ...transaction, then: transaction.then.filter(({ kind }) => kind === 'get') }))
+    const done = await this.#keys.commit(
+      sized({ ...transaction, then: transaction.then.filter(({ kind }) => kind === 'get') }),
+    )
     if (!done.succeeded) return done
     const deletions = transaction.then.filter(({ kind }) => kind === 'delete')
-    const { first = [], last = [] } = Object.groupBy(deletions, ({ key }) => (key.startsWith(prefixes.run) ? 'last' : 'first'))
+    const first = deletions.filter(({ key }) => !key.startsWith(prefixes.run))
+    const last = deletions.filter(({ key }) => key.startsWith(prefixes.run))
     for (const some of [...chunksOf(first, deletionsAtOnce), last]) await Promise.all(some.map(deleteOne))
     return { ...done, wrote: true }
   }

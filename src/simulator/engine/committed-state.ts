@@ -55,6 +55,12 @@ export class CommittedState implements TransactionTable {
     return true
   }
 
+  deleteBelow(prefix: string): boolean {
+    const keys = this.#keys.under(prefix, undefined, Infinity)
+    for (const key of keys) this.delete(key)
+    return keys.length > 0
+  }
+
   /** Deletes the lease's keys in one transaction, if it has any. */
   deleteLeased(lease: LeaseId): void {
     const keys = [...(this.#keysOfLease.get(lease) ?? [])]

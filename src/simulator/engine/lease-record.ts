@@ -4,12 +4,14 @@
  * While renewals succeed, no events are needed: the time of the last renewal can be calculated. The lease is then
  * steady. Only when the holder is cut off does the engine record when it last heard from it, and schedule the expiry.
  */
+import type { Clock } from '../../platform/clock.ts'
 import type { LeaseId } from '../../platform/engine.ts'
 import { renewalsPerTtl } from './bounds.ts'
 
 /** One life of a member, as the engine sees it. */
 export interface EngineClient {
   readonly name: string
+  readonly clock: Omit<Clock, 'soon'>
   /**
    * Runs a function on the member as soon as it can. Functions run in the order of the calls. They wait while the
    * member is paused and are dropped when its life ends.

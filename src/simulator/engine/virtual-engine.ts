@@ -9,7 +9,13 @@ import { BackgroundErrors } from '../../base/background-errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
-import { checkKey, checkLeaseTtl, checkTransaction, copied } from '../../platform/checked-transaction.ts'
+import {
+  type CheckedTransaction,
+  checkKey,
+  checkLeaseTtl,
+  checkTransaction,
+  copied,
+} from '../../platform/checked-transaction.ts'
 import type {
   Change,
   Engine,
@@ -24,6 +30,7 @@ import type {
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
+import { KeyedRunStore } from '../../platform/keyed-runs/keyed-run-store.ts'
 import { Connection, type Reply } from './connection.ts'
 import { type EngineClient, LeaseRecord } from './lease-record.ts'
 import type { LeasedStore, LeaseTable } from './lease-table.ts'
@@ -55,6 +62,7 @@ export class VirtualEngine implements Engine {
     throw new Error(text)
   })
   readonly connection: Connection
+  readonly runs: KeyedRunStore
   readonly watches = new Set<VirtualWatch>()
   /** The revision up to which the member has been told of commits. */
   heardRevision = 0
@@ -71,6 +79,15 @@ export class VirtualEngine implements Engine {
     this.#store = store
     this.#onClosed = onClosed
     this.connection = new Connection(client, store, (error) => this.watches.forEach((watch) => watch.end(error)))
+    this.runs = new KeyedRunStore({
+      clock: client.clock,
+      background: this.background,
+      checkOpen: () => this.#checkOpen(),
+      read: (keys) => this.#read(keys),
+      list: (prefix, options) => this.list(prefix, options),
+      watch: (prefix, options) => this.watch(prefix, options),
+      commit: (checked) => this.#commit(checked),
+    })
   }
 
   async get(key: string): Promise<Entry | undefined> {
@@ -92,10 +109,11 @@ export class VirtualEngine implements Engine {
   }
 
   async transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.#write(transaction, ({ succeeded, revision, reads = [] }) => ({
+    return this.#write(transaction, ({ succeeded, revision, version, reads = [] }) => ({
       succeeded,
       revision,
-      reads: reads.map((entry) => entry && copyOf(entry)),
+      ...(version !== undefined && { version }),
+      reads,
     }))
   }
 
@@ -212,6 +230,8 @@ export class VirtualEngine implements Engine {
   async #close(): Promise<void> {
     this.#isClosed = true
     for (const watch of this.watches) watch.end()
+    this.runs.close()
+    if (this.runs.writes.waiting !== undefined) await this.runs.writes.waiting
     const { connection } = this
     try {
       await connection.ask<void>(true, 0, (reply) => this.#store.revoke(connection, reply))
@@ -227,6 +247,7 @@ export class VirtualEngine implements Engine {
 
   async #revoke(record: LeaseRecord): Promise<void> {
     this.#checkOpen()
+    if (this.runs.writes.waiting !== undefined) await this.runs.writes.waiting
     await this.connection.ask<void>(true, 0, (reply) => this.#store.revoke(this.connection, reply, record))
     this.connection.held.delete(record)
     record.onEnded()
@@ -234,10 +255,22 @@ export class VirtualEngine implements Engine {
 
   #write<Result>(given: Transaction, resultOf: (done: Done) => Result): Promise<Result> {
     this.#checkOpen()
-    const { transaction, sizeBytes } = copied(checkTransaction(given))
-    return this.connection.ask<Result>(true, sizeBytes, (reply) =>
-      this.#store.transact(transaction, this.connection, reply, resultOf),
+    const checked = copied(checkTransaction(given))
+    return this.runs.writes.commit(checked).then(resultOf)
+  }
+
+  #commit({ transaction, sizeBytes }: CheckedTransaction): Promise<Done> {
+    return this.connection.ask<Done>(true, sizeBytes, (reply) =>
+      this.#store.transact(transaction, this.connection, reply, copyOfDone),
     )
+  }
+
+  async #read(keys: readonly string[]): Promise<readonly (Entry | undefined)[]> {
+    this.#checkOpen()
+    return this.connection.ask(false, 0, (reply) => {
+      const entries = keys.map((key) => this.#store.state.get(key))
+      reply(() => entries.map((entry) => entry && copyOf(entry)))
+    })
   }
 
   /**
@@ -267,6 +300,10 @@ function closed(): CardumenError {
 
 function copyOf(entry: Entry): Entry {
   return { ...entry, value: new Uint8Array(entry.value) }
+}
+
+function copyOfDone(done: Done): Done {
+  return done.reads === undefined ? done : { ...done, reads: done.reads.map((entry) => entry && copyOf(entry)) }
 }
 
 function copyOfResult(result: IteratorResult<WatchBatch, undefined>): IteratorResult<WatchBatch, undefined> {

@@ -218,6 +218,7 @@ export class MemberLife {
     const { process } = this
     const engine = this.#world.engine.connect({
       name: this.name,
+      clock: this.#platform.clock,
       deliver: (run) => process.post(process.timeline.nowMs, run),
       isLive: () => process.isAlive,
       isStopped: () => process.isPaused,
