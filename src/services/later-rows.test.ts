@@ -9,6 +9,7 @@ import { type Keeping, Revocations } from '../kernel/capabilities/revocations.ts
 import { follow } from '../kernel/follow.ts'
 import type { Crypto } from '../platform/crypto.ts'
 import type { Engine, Entry } from '../platform/engine.ts'
+import type { RunEntry } from '../platform/run-store.ts'
 import { playOnHosts, surroundings } from '../simulator/members/fixtures/on-hosts.ts'
 import { memberScenario } from '../simulator/members/member-scenario.ts'
 import { planOf } from '../simulator/search/plans.ts'
@@ -61,7 +62,7 @@ const readers: Record<string, (entry: Entry, engine: Engine) => unknown> = {
   "a topic's cursor": cursorOf,
   "a group's member": (_, engine) => readMemberRows(engine, 'id'),
   'a kept service': (_, engine) => View.read(engine),
-  'a run': runOf,
+  'a run': ({ key, value }) => runOf({ key, details: value, input: value } as RunEntry),
   'a schedule': (_, engine) => readSchedule(engine, 'id'),
   'a durable object': objectOf,
   'a file': decodeRecord,

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { Capability, join as joinSystem, type RunDescription, type RunHandle } from '../../src/cardumen.ts'
 import { slow } from '../support/effort.ts'
+import { writeRow } from '../support/stored-runs.ts'
 import { until } from '../support/until.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
@@ -179,11 +180,7 @@ it('purges ended runs with all of their rows, and failed ones only on request', 
   await workRuns(box, 'b --purge')
   assert.deepEqual(await keys(), ['ab'])
   await workRuns(box, '--purge --state cancelled')
-  const rows = (await system.internals.member.engine.list('durable/')).entries.map(({ key }) => key)
-  assert.deepEqual(
-    rows.filter((key) => /^durable\/(run|ended|journal|inbox|sent)\//.test(key)),
-    [],
-  )
+  assert.deepEqual([await keys(), await system.internals.member.engine.runs.allParts(undefined, 1)], [[], []])
 })
 
 it('finds a run by the text of its derived key', slow, async () => {
@@ -203,7 +200,7 @@ it('pages steps, and names and removes a damaged run', slow, async () => {
   const [, cursor = ''] = /^charge .*\nThere are more steps.*--after '(.*)'$/m.exec(await workRuns(box, 'a -n 1')) ?? []
   assert.match(await workRuns(box, `a --after ${cursor}`), /DETAILS\ngo +receive +pending/)
 
-  await system.internals.member.engine.put('durable/run/b', Uint8Array.of(0xc1))
+  await writeRow(system.internals.member.engine, 'durable/run/b', Uint8Array.of(0xc1))
   assert.match(
     await workRuns(box, '--stuck'),
     /^KEY.*\nb +- +stopped +- +The row durable\/run\/b is malformed[^]*work damaged/,

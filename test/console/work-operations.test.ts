@@ -7,11 +7,13 @@ import { after, before, describe, it } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
 import { Capability, defineService, defineTopic, defineWork, type System } from '../../src/cardumen.ts'
+import { NewestRuns } from '../../src/console/work/newest-runs.ts'
 import { workOperations } from '../../src/console/work/operations.ts'
-import { RunIndex, runsPerStateMax } from '../../src/console/work/run-index.ts'
-import { runKeyOf } from '../../src/services/durable/runs/state/rows.ts'
+import { runsPerStateMax } from '../../src/console/work/run-query.ts'
+import { rowNameOf } from '../../src/platform/run-store.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
+import { writeRow } from '../support/stored-runs.ts'
 import { until } from '../support/until.ts'
 import { type Ask, openConsole } from './fixtures/open-console.ts'
 import type * as Shop from './fixtures/shop.ts'
@@ -75,7 +77,7 @@ describe('the operations of the view Work', slow, () => {
     )
     const run = await system.import<{ parent(): void }>(family).parent.with({ key: 'family' }).start()
     await runsOf({ prefix: 'family' }, { waiting: 2 })
-    await system.internals.member.engine.put(runKeyOf('family/child'), Uint8Array.of(0xc1))
+    await writeRow(system.internals.member.engine, rowNameOf('family/child'), Uint8Array.of(0xc1))
     const { rows, changeable } = await runsOf(
       { prefix: 'family', state: 'stuck' },
       { stuck: 2, waiting: 1, stopped: 1 },
@@ -477,13 +479,13 @@ describe('the operations of the view Work', slow, () => {
     await assert.rejects(async () => workPause.run(pause, signal), { code: 'name-unknown' })
   })
 
-  it('keeps the newest of many runs, says so, and reaches older ones by a prefix', async () => {
+  it('lists the newest of many runs, counts all, and reaches older ones by a prefix', async () => {
     await using own = new Sandbox()
     const member = await own.member('many')
     const { engine } = member.internals.member
-    await storeRuns(engine, numbered('many-', runsPerStateMax + 100), 'done', { isIndexed: true })
-    await storeRuns(engine, ['zebra'], 'failed')
-    await engine.put(runKeyOf('damaged'), new Uint8Array([1]))
+    await storeRuns(engine, numbered('many-', runsPerStateMax + 100), 'done')
+    await storeRuns(engine, ['damaged', 'zebra'], 'failed')
+    await writeRow(engine, rowNameOf('damaged'), new Uint8Array([1]))
     const closing = new AbortController()
     using _closing = { [Symbol.dispose]: () => closing.abort() }
     const { workRuns, workSearch } = workOperations({
@@ -493,8 +495,11 @@ describe('the operations of the view Work', slow, () => {
     })
     const list = (prefix?: string) => workRuns.run({ filter: { prefix } }, closing.signal)
     await until(async () => (await list()).progress === undefined, 'all are read')
-    assert.partialDeepStrictEqual(await list(), { isCut: true, rows: [{ key: 'zebra' }, { key: 'many-005099' }] })
-    assert.ok((await list()).total <= runsPerStateMax)
+    assert.partialDeepStrictEqual(await list(), { isCut: true, rows: [{ key: 'zebra' }, { key: 'many-001099' }] })
+    assert.partialDeepStrictEqual(await list(), {
+      total: runsPerStateMax + 2,
+      counts: { done: runsPerStateMax + 100, failed: 1, stuck: 1 },
+    })
     assert.partialDeepStrictEqual(await list('many-0000'), { isCut: false, total: 100, pages: 2 })
     const search = () => workSearch.run({ text: '000077' }, closing.signal)
     await until(async () => (await search()).skipped?.includes('unread') === false, 'all are searched')
@@ -502,17 +507,26 @@ describe('the operations of the view Work', slow, () => {
     assert.equal((await list('x'.repeat(4_096))).total + (await list('\ud800')).total, 0)
   })
 
-  it('forgets removed runs, and notices when those that it dropped are due', async () => {
+  it('lists older runs once the newest are removed', async ({ signal }) => {
     await using own = new Sandbox()
-    const { engine } = (await own.member('few')).internals.member
-    const keys = numbered('few-', 11)
-    await storeRuns(engine, keys, 'failed')
-    const index = new RunIndex(engine, 10)
-    using _closing = { [Symbol.dispose]: () => index.close() }
-    await index.whenRead
-    assert.deepEqual([index.cutStates, index.isDepleted], [['failed'], false])
-    for (const key of keys.slice(3)) await engine.delete(runKeyOf(key))
-    await until(() => index.all().length === 0, 'the index is empty')
-    assert.ok(index.isDepleted)
+    const member = await own.member('few')
+    const { engine } = member.internals.member
+    await storeRuns(engine, ['oldest', ...numbered('new-', runsPerStateMax)], 'done')
+    const newest = new NewestRuns(engine, signal)
+    assert.deepEqual((await newest.find({}, Infinity)).older, [{ state: 'done', count: 1, isCut: false }])
+    await member.runs.delete({ prefix: 'new-' })
+    await until(async () => (await newest.find({}, Infinity)).runs[0]?.summary.key === 'oldest', 'it is listed')
+    assert.deepEqual((await newest.find({}, Infinity)).older, [])
+  })
+
+  it('changes a confirmed run that has moved on since, but none that has started since', async () => {
+    const filter = { prefix: 'moved-' }
+    const early = await shop().awaitAnswer.with({ key: 'moved-1', delayMs: 86_400_000 }).start()
+    await runsOf(filter, { waiting: 1 })
+    const { revision, listedAtMs } = await ask('workRuns', { filter })
+    await early.runNow()
+    await shop().awaitAnswer.with({ key: 'moved-0' }).start()
+    assert.equal((await ask('workChangeRuns', { filter, action: 'cancel', revision, listedAtMs })).changed, 1)
+    await assert.rejects(early.result(), { code: 'cancelled' })
   })
 })

@@ -14,9 +14,11 @@ import {
 import { simulate, type World } from 'cardumen/simulate'
 import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
-import { headKeyOf } from '../../src/services/durable/runs/state/output-rows.ts'
+import { rowNameOf } from '../../src/platform/run-store.ts'
+import { headPart } from '../../src/services/durable/runs/state/output-rows.ts'
 import { readRun } from '../../src/services/durable/runs/state/rows.ts'
 import { slow } from '../support/effort.ts'
+import { writeRow } from '../support/stored-runs.ts'
 
 type Director = (world: World, system: System) => Promise<void>
 
@@ -45,7 +47,7 @@ async function told(events: AsyncIterable<RunEvent>): Promise<string[]> {
 }
 
 async function rowsOf(system: System): Promise<string[]> {
-  return (await system.internals.member.engine.list('durable/journal/')).entries.map(({ key }) => key)
+  return (await system.internals.member.engine.runs.allParts(undefined, 10_000)).map(({ name }) => name)
 }
 
 describe('the events of a run', () => {
@@ -184,7 +186,7 @@ describe('the events of a run', () => {
       await step('two', () => emit(2))
     })
     await world.sleep(1_000)
-    await system.internals.member.engine.put(headKeyOf('k'), Uint8Array.of(0xc1))
+    await writeRow(system.internals.member.engine, rowNameOf('k', headPart), Uint8Array.of(0xc1))
     assert.deepEqual(await told(run.events({ follow: false })), ['one: 1'])
     await run.send('go', true)
     assert.deepEqual(await told(run.events()), ['one: 1', 'two: 2'])

@@ -316,7 +316,7 @@ export interface RunSearchPage {
    * unreadable.
    */
   readonly skipped?: { readonly large: number; readonly unreadable: number }
-  /** In a scan of ended runs, the end of the last one that was read. */
+  /** The end of the last run that was passed, or its start if it has not ended. */
   readonly reachedMs: number | undefined
   /** Undefined once all runs were searched. */
   readonly cursor: string | undefined

@@ -256,8 +256,8 @@ describe('spans', () => {
   it('leave no context in a run that a member without a tracer has stored, and it executes', async () => {
     const run = await untraced.import<typeof Work>(workUrl).mark.start('untraced')
     assert.equal(await run.result(longTimeout), 'untraced')
-    const row = await untraced.internals.member.engine.get(`durable/run/${run.key}`)
-    assert.doesNotMatch(Buffer.from(row?.value ?? 'traceContext').toString('latin1'), /traceContext/)
+    const [row] = await untraced.internals.member.engine.runs.read([run.key])
+    assert.doesNotMatch(Buffer.from(row?.details ?? 'traceContext').toString('latin1'), /traceContext/)
     await until(() => pathsOf(spansIn(file)).includes('consumer run work/mark > internal untraced'), 'its own trace')
   })
 

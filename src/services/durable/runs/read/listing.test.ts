@@ -1,34 +1,18 @@
-/** Listing runs by state and function, in a simulated world. Most runs are written straight into the engine. */
+/** Listing runs by state and function, in a simulated world. Most runs are written straight into the run store. */
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe, it, type TestContext } from 'node:test'
 import { fc } from '../../../../../test/support/seeded-properties.ts'
-import { equalBytes } from '../../../../base/bytes.ts'
+import { storeRows, writeRow } from '../../../../../test/support/stored-runs.ts'
 import { encode } from '../../../../base/codec/codec.ts'
-import { toUtf8 } from '../../../../base/text.ts'
-import { drawIncarnation } from '../../../../kernel/membership.ts'
-import type { Engine, Entry, Operation } from '../../../../platform/engine.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
-import { packingOf, segmentKeyOf } from '../../../../scenarios/durable/segment-writer.ts'
-import type { World } from '../../../../simulator/members/world.ts'
 import type { System } from '../../../system.ts'
 import { type RunFilter, type RunState, runStates, type RunSummary } from '../../types.ts'
-import { candidatesOf } from './indexes.ts'
-import { firstRow, retryOf, updateOf, writesOf } from '../state/changes.ts'
-import { Deletion, listRuns } from './inspect.ts'
-import { sweepEveryMs } from '../state/retention.ts'
-import {
-  existingRun,
-  livePrefix,
-  readyPrefix,
-  runKeyOf,
-  type RunRow,
-  statePrefix,
-  type StoredState,
-} from '../state/rows.ts'
-import { segmentJobsMax } from '../state/segment-keys.ts'
-import { unpack } from '../state/segments.ts'
-import { isStateIndexComplete } from '../state/state-index.ts'
-import { enter } from '../state/transitions.ts'
+import { firstRow, retryOf } from '../state/changes.ts'
+import { Deletion, failedRuns, listRuns, stuckRuns } from './inspect.ts'
+import { existingRun, hasEnded, type RunRow, type StoredState } from '../state/rows.ts'
+import { isInRange } from './listing.ts'
 
 const value = encode([])
 const job = { queue: 'q', group: 'a/"b', priority: 2, order: 0 } as const
@@ -36,28 +20,15 @@ const functionNames = ['f', 'f/"g', `${'long'.repeat(10)}1`, `${'long'.repeat(10
 const farMs = 8e12
 
 interface Stage {
-  readonly world: World
   readonly system: System
   readonly engine: Engine
 }
 
-/** The test runs on m2. m1 is the oldest worker, and has none of the stored runs' code. */
+/** No member takes runs, so the stored runs stay as they are. */
 function play(test: (stage: Stage) => Promise<void>): Promise<void> {
-  return playOnHosts(
-    (world) =>
-      world.on('m2', async (system) => {
-        const { engine } = system.internals.member
-        await (await system.import<{ first(): number }>('file:///work.ts').first.with({ key: '!' }).start()).result()
-        assert.ok(await isStateIndexComplete(engine), 'a new system has the mark at once')
-        await purged(engine, {})
-        await test({ world, system, engine })
-      }),
-    {
-      members: 2,
-      program: async (system) => void (system.name === 'm1' && (await system.offerRun({ threads: 1 }))),
-      modules: { 'work.ts': () => ({ first: () => 1 }) },
-    },
-  )
+  return playOnHosts((world) => world.on('m1', (system) => test({ system, engine: system.internals.member.engine })), {
+    members: 1,
+  })
 }
 
 function rowOf(kind: RunState, fields: Partial<RunRow> = {}, wakeAtMs?: number): RunRow {
@@ -71,37 +42,9 @@ function rowOf(kind: RunState, fields: Partial<RunRow> = {}, wakeAtMs?: number):
   return { ...firstRow(spec), state: (states[kind] ?? { kind, atMs: 0, value }) as StoredState, ...fields }
 }
 
-function segmentOf(id: string, row: RunRow, count: number, hasDrawnKeys: boolean): [string, Operation[]] {
-  const key = segmentKeyOf(`${id}-0`, count, hasDrawnKeys)
-  const jobs = Array.from({ length: count }, (_, at) => ({ key: `${at}.${id}`, input: value }))
-  return [key, packingOf(key, { ...row, job }, jobs)]
-}
-
-async function store(engine: Engine, prefix: string, count: number, row: RunRow): Promise<void> {
-  const writes = Array.from({ length: count }, (_, at) => writesOf(prefix + at, undefined, row)).flat()
-  while (writes.length > 0) await engine.transact({ then: writes.splice(0, 120) })
-}
-
-function asEarlierRelease(engine: Engine, writes: readonly Operation[]): Promise<unknown> {
-  const unnamed = writes.map((write) =>
-    /^(durable\/(ready|timer)|queue\/q\/waiting)\//.test(write.key) ? { ...write, value: new Uint8Array(0) } : write,
-  )
-  return engine.transact({ then: unnamed.filter(({ key }) => !key.startsWith(statePrefix)) })
-}
-
-function drawAsEarlierRelease(engine: Engine): Promise<number> {
-  return engine.put('incarnation', new Uint8Array(0))
-}
-
-/** Returns the function with which it leaves. */
-async function enterAsEarlierRelease(engine: Engine, incarnation: number): Promise<() => Promise<unknown>> {
-  const row = { incarnation, pid: 1, host: 'h1', joinedMs: 0, endpoints: [], publicKey: '00'.repeat(32), tags: {} }
-  await engine.put('member/earlier', toUtf8(JSON.stringify(row)))
-  return () => engine.delete('member/earlier')
-}
-
-async function untilIndexed({ world, engine }: Stage): Promise<void> {
-  while (!(await isStateIndexComplete(engine))) await world.sleep(100)
+function store(engine: Engine, prefix: string, length: number, row: RunRow): Promise<void> {
+  const keys = Array.from({ length }, (_, at) => prefix + at)
+  return storeRows(engine, keys, () => row)
 }
 
 async function keysOf(runs: AsyncIterable<RunSummary>): Promise<string[]> {
@@ -114,286 +57,118 @@ async function purged(engine: Engine, filter: RunFilter): Promise<number> {
   return deletion.result.deleted
 }
 
-async function indexRows(engine: Engine): Promise<string[]> {
-  return (await engine.list(statePrefix)).entries.map(({ key }) => key.slice(statePrefix.length))
-}
-
-/** Calls `onRead` with the rows of each read, before its caller gets them. */
-function observed(engine: Engine, onRead: (rows: readonly unknown[], prefix?: string) => unknown): Engine {
-  const told = async <Answer>(
-    reading: Promise<Answer>,
-    rowsOf: (answer: Answer) => readonly unknown[],
-    at?: string,
-  ) => {
-    const answer = await reading
-    await onRead(rowsOf(answer), at)
-    return answer
-  }
-  const reads: Pick<Engine, 'get' | 'list' | 'transact'> = {
-    get: (key) => told(engine.get(key), (entry?: Entry) => [entry]),
-    list: (prefix, options) => told(engine.list(prefix, options), ({ entries }) => entries, prefix),
-    transact: (transaction) => told(engine.transact(transaction), (result) => result.reads),
-  }
-  const select = engine.select?.bind(engine)
-  return { ...reads, ...(select && { select: (selection) => told(select(selection), (entries) => entries) }) } as Engine
-}
-
-/** The simulated engine has no `select`, like etcd. */
-function withSelect(engine: Engine): Engine {
-  return {
-    ...observed(engine, () => 0),
-    async select({ ranges, values, entriesMax }) {
-      const isWanted = (row: Entry): boolean => values.some((each) => equalBytes(each, row.value))
-      const found = ranges.map(async ({ prefix, isFiltered }) =>
-        (await engine.list(prefix)).entries.filter((row) => !isFiltered || isWanted(row)),
-      )
-      return (await Promise.all(found)).flat().slice(0, entriesMax)
-    },
+/** Returns a function that tells how many runs the store has found since its last call. */
+function countFound({ mock }: TestContext, engine: Engine): () => Promise<number> {
+  const find = mock.method(engine.runs, 'find').mock
+  return async () => {
+    const pages = await Promise.all(find.calls.map(async ({ result }) => (await result) ?? []))
+    find.resetCalls()
+    return pages.flat().length
   }
 }
 
 describe('a listing of runs', () => {
-  it('reads two rows for each match, and a few more', () =>
+  it('reads no run of another state, function, tag, queue or time', (context) =>
     play(async ({ system, engine }) => {
-      await store(engine, 'done', 1_200, rowOf('done'))
+      await engine.put('queues/q', encode([1, { path: '/queues/mail' }]))
+      await store(engine, 'done', 300, rowOf('done', { tags: ['t'] }))
       await store(engine, 'failed', 3, rowOf('failed'))
+      await store(engine, 'tagged', 1, rowOf('failed', { tags: ['t'] }))
       await store(engine, 'other', 4, rowOf('done', { functionName: 'g' }))
-      await store(engine, 'ready', 2, rowOf('ready', { job }))
+      await store(engine, 'ready', 2, rowOf('ready', { job, functionName: 'g' }))
       await store(engine, 'waiting', 2, rowOf('waiting'))
-      await store(engine, 'asleep', 3, rowOf('waiting', {}, farMs))
+      await store(engine, 'asleep', 3, rowOf('waiting', { startedAtMs: 5 }, farMs))
       const cases: [RunFilter, number][] = [
         [{ state: 'cancelled' }, 0],
-        [{ state: 'failed' }, 3],
+        [{ state: 'failed' }, 4],
         [{ state: 'ready' }, 2],
-        [{ state: 'running' }, 0],
         [{ state: 'waiting' }, 5],
+        [{ state: 'done', functionName: 'f' }, 300],
         [{ state: 'done', functionName: 'g' }, 4],
-        [{ functionName: 'g' }, 4],
-      ]
-      let rows = 0
-      const counting = observed(engine, (read) => (rows += read.length))
-      for (const [filter, count] of cases) {
-        rows = 0
-        assert.equal((await keysOf(listRuns(counting, filter))).length, count)
-        assert.ok(rows <= 2 * count + 20, `${JSON.stringify(filter)} read ${rows} rows`)
-        assert.equal((await keysOf(system.runs.list(filter))).length, count)
-      }
-      assert.deepEqual(await keysOf(system.runs.list({ state: 'done', functionName: 'f' })), [
-        ...(await keysOf(listRuns(engine, { prefix: 'done' }))),
-      ])
-      assert.equal(await candidatesOf(engine, { state: 'done' }, 1_000), undefined)
-      rows = 0
-      assert.equal(await purged(counting, { state: 'failed' }), 3)
-      assert.ok(rows < 20, `the purge read ${rows} rows`)
-    }))
-
-  it('reads no run of another function, state or tag, and with select none of their index rows', () =>
-    play(async ({ engine }) => {
-      for (const [functionName, count] of [
-        ['f', 150],
-        ['g', 1],
-      ] as const)
-        for (const fields of [{ functionName }, { functionName, job }])
-          for (const state of ['ready', 'waiting'] as const)
-            await store(
-              engine,
-              `${functionName} ${state} ${'job' in fields}`,
-              count,
-              rowOf(state, { ...fields, tags: ['t'] }, farMs),
-            )
-      await store(engine, 'tagged', 1, rowOf('failed', { tags: ['t'] }))
-      await store(engine, 'untagged', 2, rowOf('failed'))
-      const cases: [RunFilter, number][] = [
-        [{ functionName: 'g' }, 4],
-        [{ functionName: 'g', state: 'ready' }, 2],
-        [{ functionName: 'g', state: 'waiting' }, 2],
+        [{ functionName: 'g' }, 6],
         [{ tag: 't', state: 'failed' }, 1],
+        [{ queue: '/queues/mail' }, 2],
+        [{ sinceMs: 5 }, 3],
+        [{ prefix: '\ud800' }, 0],
+        [{ prefix: 'x'.repeat(5_000) }, 0],
       ]
-      for (const [filter, count] of cases)
-        for (const source of [engine, withSelect(engine)]) {
-          const rows: unknown[] = []
-          assert.equal(
-            (
-              await keysOf(
-                listRuns(
-                  observed(source, (read) => rows.push(...read)),
-                  filter,
-                ),
-              )
-            ).length,
-            count,
-          )
-          assert.equal(rows.filter((row) => (row as Entry | undefined)?.key.startsWith(runKeyOf(''))).length, count)
-          assert.ok(source === engine || rows.length < 20, `${JSON.stringify(filter)} read ${rows.length} rows`)
-        }
+      const found = countFound(context, engine)
+      for (const [filter, count] of cases) {
+        const keys = await keysOf(system.runs.list(filter))
+        assert.deepEqual([keys.length, await found()], [count, count], JSON.stringify(filter))
+      }
+      assert.deepEqual([await purged(engine, { state: 'failed' }), await found()], [4, 4])
+      assert.deepEqual([(await keysOf(system.internals.runs.listUnfinished())).length, await found()], [7, 7])
     }))
 
   it('has a run that has replaced one of another function with the same time', () =>
     play(async ({ engine }) => {
-      const [before, after] = [
-        rowOf('waiting', {}, farMs),
-        rowOf('waiting', { functionName: 'g', state: enter.waiting('start', farMs) }),
-      ]
-      await store(engine, 'k', 1, before)
-      await engine.transact({ then: writesOf('k0', before, after) })
+      for (const functionName of ['f', 'g']) await store(engine, 'k', 1, rowOf('waiting', { functionName }, farMs))
       assert.deepEqual(await keysOf(listRuns(engine, { functionName: 'g' })), ['k0'])
     }))
 
   const stored = fc.record({
     state: fc.constantFrom(...runStates),
     functionName: fc.constantFrom(...functionNames),
-    form: fc.constantFrom('run', 'timed', 'job', 'drawn', 'given', 'damaged'),
-    fate: fc.constantFrom('kept', 'kept', 'earlier', 'changed'),
+    form: fc.constantFrom('run', 'timed', 'job', 'retried', 'damaged'),
     stem: fc.constantFrom('a', 'a/', 'é', '\u{1F41F}', '\uFFFD'),
   })
-  for (const [seed, runs] of fc
-    .sample(fc.array(stored, { minLength: 60, maxLength: 80 }), { seed: 33, numRuns: 4 })
-    .entries())
+  const samples = fc.sample(fc.array(stored, { minLength: 60, maxLength: 80 }), { seed: 33, numRuns: 2 })
+  for (const [seed, runs] of samples.entries())
     it(`gives what the scan gives, with the runs of sample ${seed}`, () =>
-      play(async (stage) => {
-        const { engine } = stage
-        // Keeps the oldest worker from taking the running runs over.
-        await engine.put('durable/runner/elsewhere@1', encode([2, {}]))
-        const leave = await enterAsEarlierRelease(engine, await drawAsEarlierRelease(engine))
-        const later: Operation[][] = []
-        const changed: string[] = []
-        for (const [at, { state, functionName, form, fate, stem }] of runs.entries()) {
+      play(async ({ engine }) => {
+        for (const [at, { state, functionName, form, stem }] of runs.entries()) {
+          const key = stem + at
           const row = rowOf(
             state,
             { functionName, ...(form === 'job' && { job }) },
             form === 'timed' ? farMs : undefined,
           )
-          const isSegment = form === 'drawn' || form === 'given'
-          const shared = rowOf(state === 'ready' || state === 'waiting' ? state : 'done', { functionName }, farMs)
-          const [key, writes] = isSegment
-            ? segmentOf(`s${at}`, shared, at % 2 === 0 ? 9 : segmentJobsMax, form === 'drawn')
-            : [stem + at, writesOf(stem + at, undefined, row)]
-          if (fate === 'earlier') await asEarlierRelease(engine, writes)
-          else later.push(writes)
-          if (form === 'damaged') later.push([{ kind: 'put', key: runKeyOf(key), value: Uint8Array.of(0xc1) }])
-          else if (fate === 'changed' && (isSegment || state === 'failed')) changed.push(key)
+          await storeRows(engine, [key], () => row)
+          if (form === 'damaged' && !hasEnded(row.state)) await writeRow(engine, rowNameOf(key), Uint8Array.of(0xc1))
+          if (form === 'retried' && state === 'failed')
+            await engine.transact(retryOf(await existingRun(engine, key), 0))
         }
-        await leave()
-        await untilIndexed(stage)
-        for (const then of later) await engine.transact({ then })
-        for (const key of changed)
-          await (key.endsWith('/') ? unpack(engine, key) : engine.transact(retryOf(await existingRun(engine, key), 0)))
         const scanned = await Array.fromAsync(listRuns(engine, {}))
+        assert.equal(scanned.length, runs.length)
         const middle = scanned[scanned.length >> 1]?.key
-        for (const range of [{}, { prefix: 'a' }, { prefix: 's1' }, { after: middle }]) {
-          const inRange = await Array.fromAsync(listRuns(engine, range))
+        for (const range of [{}, { prefix: 'a' }, { after: middle }]) {
+          const inRange = scanned.filter(({ key }) => isInRange(range, key))
           for (const state of [undefined, ...runStates])
             for (const functionName of [undefined, '', ...functionNames]) {
               const filter = { ...range, state, functionName }
               const expected = inRange.filter(
                 (run) => (state ?? run.state) === run.state && (functionName ?? run.functionName) === run.functionName,
               )
-              for (const source of Object.keys(range).length > 0 ? [engine] : [engine, withSelect(engine)])
-                assert.deepEqual(await Array.fromAsync(listRuns(source, filter)), expected, JSON.stringify(filter))
+              assert.deepEqual(await Array.fromAsync(listRuns(engine, filter)), expected, JSON.stringify(filter))
             }
         }
-        const done = scanned.filter(({ state }) => state === 'done').length
-        assert.notEqual(await candidatesOf(engine, { state: 'done' }, 20_000), undefined)
-        assert.equal(await purged(engine, { state: 'done' }), done)
+        assert.equal(await purged(engine, { state: 'done' }), scanned.filter(({ state }) => state === 'done').length)
       }))
-
-  for (const hasDrawnKeys of [true, false])
-    it(`has the jobs of a segment with ${hasDrawnKeys ? 'drawn' : 'given'} keys that is unpacked meanwhile`, () =>
-      play(async ({ engine }) => {
-        const [key, then] = segmentOf('s', rowOf('done'), segmentJobsMax, hasDrawnKeys)
-        await engine.transact({ then })
-        const racing = observed(engine, (_, prefix) => prefix?.startsWith(statePrefix) && unpack(engine, key))
-        assert.equal((await keysOf(listRuns(racing, { state: 'done' }))).length, segmentJobsMax)
-        assert.equal((await indexRows(engine)).length, segmentJobsMax)
-      }))
-
-  it('by function has a run that moves between the indexes while they are read', () =>
-    play(async ({ engine }) => {
-      await store(engine, 'k', 1, rowOf('ready'))
-      let last: Promise<unknown> = Promise.resolve()
-      const dodge = async (prefix: string, options: Parameters<Engine['list']>[1]) => {
-        const state = prefix === readyPrefix ? enter.waiting('delay', undefined) : enter.ready('requeue', 0)
-        if (prefix !== livePrefix) await engine.transact(updateOf(await existingRun(engine, 'k0'), { state }))
-        return await engine.list(prefix, options)
-      }
-      const list: Engine['list'] = (prefix, options) => {
-        const listing = last.then(() => dodge(prefix, options))
-        last = listing
-        return listing
-      }
-      assert.deepEqual(await keysOf(listRuns({ ...observed(engine, () => 0), list }, { functionName: 'f' })), ['k0'])
-    }))
 })
 
-describe('the index by state', () => {
-  it('loses the row of a run that is retried, purged, or past its retention', () =>
-    play(async ({ world, engine }) => {
-      await store(engine, 'retried', 1, rowOf('failed'))
-      await store(engine, 'purged', 130, rowOf('cancelled'))
-      await store(engine, 'expired', 130, rowOf('failed', { job, pin: { version: '1' }, retentionMs: 0 }))
-      await engine.transact(retryOf(await existingRun(engine, 'retried0'), 0))
-      assert.equal(await purged(engine, { state: 'cancelled' }), 130)
-      await world.sleep(2 * sweepEveryMs)
-      assert.deepEqual(await indexRows(engine), [])
-    }))
-
-  it('loses the row of a run that is gone when a listing meets it', () =>
+describe('a survey of runs', () => {
+  it('finds a stuck run behind the backlog of another module, and reads only a part of that', (context) =>
     play(async ({ engine }) => {
-      await store(engine, 'k', 1, rowOf('failed'))
-      await engine.delete(runKeyOf('k0'))
-      assert.deepEqual(await keysOf(listRuns(engine, { state: 'failed' })), [])
-      assert.deepEqual(await indexRows(engine), [])
+      await store(engine, 'backlog', 800, rowOf('ready', { job }))
+      await store(engine, 'stuck', 2, rowOf('ready', { job, module: 'lost', state: { kind: 'ready', sinceMs: 1 } }))
+      const found = countFound(context, engine)
+      const stuck = await stuckRuns(engine, farMs, ({ module }) => (module === 'lost' ? 'No worker.' : undefined))
+      assert.deepEqual(stuck, [
+        { functionName: 'f', count: 2, isCut: false, sinceMs: 1, key: 'stuck1', cause: 'No worker.' },
+      ])
+      assert.ok((await found()) < 400)
     }))
 
-  it('is not used after a rollback that no member of this release has seen', () =>
+  it('counts more failed runs than it reads, and no awaited child', (context) =>
     play(async ({ engine }) => {
-      await drawAsEarlierRelease(engine)
-      await asEarlierRelease(engine, writesOf('k', undefined, rowOf('failed')))
-      assert.deepEqual(await keysOf(listRuns(engine, { state: 'failed' })), ['k'])
-      await drawIncarnation(engine)
-      assert.deepEqual(await keysOf(listRuns(engine, { state: 'failed' })), ['k'])
-    }))
-
-  it('is not used beside an earlier member, and is corrected when that has left', () =>
-    play(async (stage) => {
-      const { world, engine } = stage
-      await store(engine, 'k', 1, rowOf('waiting'))
-      // The mark is valid: this member has drawn its incarnation before the upgrade.
-      const leave = await enterAsEarlierRelease(engine, 1)
-      await world.sleep(1_000)
-      const state = enter.ended('abort', 0, { kind: 'failed', value })
-      await asEarlierRelease(engine, updateOf(await existingRun(engine, 'k0'), { state }).then)
-      assert.deepEqual(await keysOf(listRuns(engine, { state: 'failed' })), ['k0'])
-      await leave()
-      await untilIndexed(stage)
-      assert.deepEqual(await indexRows(engine), ['failed/"f"/k0'])
-    }))
-
-  it('is completed in transactions that etcd takes by default', (context) =>
-    play(async (stage) => {
-      const { world, engine } = stage
-      const { mock } = context.mock.method(world.system('m1').internals.member.engine, 'transact')
-      const leave = await enterAsEarlierRelease(engine, await drawAsEarlierRelease(engine))
-      for (let at = 0; at < 130; at++) await asEarlierRelease(engine, writesOf(`k${at}`, undefined, rowOf('failed')))
-      await leave()
-      await untilIndexed(stage)
-      const widest = Math.max(...mock.calls.map(({ arguments: [{ conditions = [] }] }) => conditions.length))
-      assert.ok(widest >= 40 && widest <= 93, `${widest} conditions`)
-      assert.equal((await keysOf(listRuns(engine, { state: 'failed' }))).length, 130)
-    }))
-
-  it('gets the row of a run that was damaged during the upgrade, once it is restored', () =>
-    play(async (stage) => {
-      const { world, engine } = stage
-      const leave = await enterAsEarlierRelease(engine, await drawAsEarlierRelease(engine))
-      const writes = writesOf('k', undefined, rowOf('failed'))
-      await engine.put(runKeyOf('k'), Uint8Array.of(0xc1))
-      await leave()
-      await untilIndexed(stage)
-      await asEarlierRelease(engine, writes)
-      assert.deepEqual(await keysOf(listRuns(engine, { state: 'failed' })), ['k'])
-      await world.sleep(2 * sweepEveryMs)
-      assert.deepEqual(await indexRows(engine), ['failed/"f"/k'])
+      await store(engine, 'old', 1, rowOf('failed'))
+      await store(engine, 'new', 400, rowOf('failed', { state: { kind: 'failed', atMs: 5, value } }))
+      await store(engine, 'old0/', 2, rowOf('failed', { functionName: 'g', parent: { key: 'old0', awaits: true } }))
+      const found = countFound(context, engine)
+      const failed = (await failedRuns(engine)).map(({ count, isCut, sinceMs }) => ({ count, isCut, sinceMs }))
+      assert.deepEqual(failed, [{ count: 401, isCut: false, sinceMs: 0 }])
+      assert.ok((await found()) < 300)
     }))
 })
 
@@ -416,7 +191,7 @@ describe('the filter of runs', () => {
           state: { kind: 'waiting', wakeAtMs: undefined, messages: ['paid'], children: 0 },
         }),
       }
-      for (const [key, row] of Object.entries(rows)) await engine.transact({ then: writesOf(key, undefined, row) })
+      for (const [key, row] of Object.entries(rows)) await storeRows(engine, [key], () => row)
       const cases: [RunFilter, string][] = [
         [{}, 'abcd'],
         [{ text: 'ana@EX' }, 'a'],
@@ -450,10 +225,10 @@ describe('the filter of runs', () => {
         await assert.rejects(Array.fromAsync(system.runs.search(search)), { code: 'option-invalid' })
     }))
 
-  it('continues a search at its cursor, also within a segment and within one millisecond', () =>
+  it('continues a search at its cursor, also within one millisecond', () =>
     play(async ({ system, engine }) => {
       for (let at = 1; at <= 20; at++) await store(engine, `at-${at}-`, at === 7 ? 150 : 9, ended(at ** 5))
-      await engine.transact({ then: segmentOf('s', rowOf('ready', { startedAtMs: 1e9 }), 40, true)[1] })
+      await store(engine, 'ready', 40, rowOf('ready', { startedAtMs: 1e9 }))
       const found: RunSummary[] = []
       let cursor: string | undefined
       do

@@ -2,15 +2,18 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../../../test/support/effort.ts'
+import { writeRow } from '../../../../../test/support/stored-runs.ts'
 import { messageOf } from '../../../../base/thrown.ts'
 import { wholeNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Engine } from '../../../../platform/engine.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
 import type { Step } from '../../replay/step.ts'
 import type { RunHandle, StartedRun, StartOptions } from '../../types.ts'
-import { existingRun, pageKeyOf } from '../state/rows.ts'
+import { pagePartOf } from '../state/parts.ts'
+import { existingRun } from '../state/rows.ts'
 import { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 
 type Name = 'order' | 'many' | 'flaky' | 'job' | 'nested' | 'listen'
@@ -111,7 +114,7 @@ describe('a timeline', () => {
       assert.partialDeepStrictEqual(steps, (await run.describe()).steps)
       assert.deepEqual([steps.length, steps.at(-1)?.tag, steps.at(-1)?.occurrence], [201, 'again#100', 100])
       assert.partialDeepStrictEqual(await read({ name: 'item 9' }), { total: 11, counts: { all: 201 } })
-      await engine.put(pageKeyOf('k', 0), Uint8Array.of(0xc1))
+      await writeRow(engine, rowNameOf('k', pagePartOf(0)), Uint8Array.of(0xc1))
       const last = await read({ page: Infinity })
       assert.deepEqual([last.start, last.steps, last.problem], [180, steps.slice(180), undefined])
       assert.match((await read()).problem ?? '', /durable\/journal/)
