@@ -201,7 +201,7 @@ export interface Scope {
  *   run stays as it is.
  *
  * **Other workers.** A run in no scope of the offer is ignored. A run that is only in a scope of `others` is left to
- * them, and takes its place in the order, so that the order holds across works:
+ * them. In a queue with limits it takes its place in the order, so that the order holds across works:
  * - If its group has a limit, the first such run of the group takes one place under it.
  * - If its group's limits admit it, it takes a place under the queue's limits, and its group goes to the back for the
  *   rest of this claim. A scope takes at most as many places as it has free slots, which are `slots` less its running

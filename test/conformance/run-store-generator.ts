@@ -258,6 +258,9 @@ export class OperationGenerator {
   /** Scopes that do not overlap, and whose due runs have no slot yet. */
   #others(module: string, queue: string): Offer['others'] {
     const { state } = this.#model
+    const { keepSlot, ...limits } = queueOf(state, queue).limits
+    // The contract does not say whether `keepSlot` alone counts as a limit.
+    if (keepSlot && Object.keys(limits).length === 0) return []
     const withSlot = [...state.runs.values()].filter(
       (run) => run.facts.queue === queue && isDue(run.facts, this.nowMs) && hasSlot(state, run),
     )

@@ -126,7 +126,10 @@ class QueueClaim {
 
   #leaveToOthers(run: RunEntry): void {
     const scope = this.#offer.others.find((other) => isInScope(run.facts, other))
-    if (scope === undefined) return
+    const { limits, groupLimits } = this.#queue
+    if (scope === undefined || Object.keys(limits).length + groupLimits.size === 0) return
+    // A run that has a slot is counted already.
+    if (hasSlot(this.#state, run)) return
     const isAdmitted = this.#groupAdmits(run)
     this.#groupPlaces.add(placeOf(run.facts).group)
     const isRunning = ({ facts }: RunEntry): boolean => facts.state === 'running' && isInScope(facts, scope)

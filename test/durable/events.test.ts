@@ -46,8 +46,10 @@ async function told(events: AsyncIterable<RunEvent>): Promise<string[]> {
   )
 }
 
+/** The parts of all runs, except the pages of their journals. */
 async function rowsOf(system: System): Promise<string[]> {
-  return (await system.internals.member.engine.runs.allParts(undefined, 10_000)).map(({ name }) => name)
+  const parts = await system.internals.member.engine.runs.allParts(undefined, 10_000)
+  return parts.map(({ name }) => name).filter((name) => !/^journal\/\d/.test(name))
 }
 
 describe('the events of a run', () => {
@@ -149,6 +151,23 @@ describe('the events of a run', () => {
     await (await start(world, system, main, { key: 'short', retentionMs: 0 })).result()
     await world.sleep(30_000)
     assert.deepEqual(await rowsOf(system), [])
+  })
+
+  play('are never continued with those of another run that has taken the key', async (world, system) => {
+    let calls = 0
+    const main = async (): Promise<void> => {
+      const call = ++calls
+      for (let count = 0; count < 40; count++) await step('ask', () => emit(call))
+    }
+    const first = await start(world, system, main)
+    await first.result()
+    const read = async (): Promise<void> => {
+      for await (const { value } of first.events({ follow: false })) {
+        assert.equal(value, 1)
+        if (calls === 1) await (await start(world, system, main, { replace: 'ended' })).result()
+      }
+    }
+    await assert.rejects(read(), { code: 'run-unknown', message: /another has taken its key/ })
   })
 
   play(
