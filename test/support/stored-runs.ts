@@ -38,3 +38,19 @@ export async function writeRow(engine: Engine, name: string, value: Uint8Array |
 async function write(engine: Engine, runs: readonly RunWrite[]): Promise<void> {
   assert((await engine.transact({ then: [], runs })).succeeded, `the write of ${runs[0]?.key} was refused`)
 }
+
+export async function countStoredRuns(engine: Engine): Promise<number> {
+  return (await engine.runs.count({}, ['state'])).reduce((sum, { count }) => sum + count, 0)
+}
+
+/** Holds back the answer to the next claim that gets a run. */
+export function afterNextClaim({ runs }: Engine, onClaimed: () => Promise<unknown>): void {
+  const claim = runs.claim.bind(runs)
+  runs.claim = async (offer) => {
+    const claimed = await claim(offer)
+    if (claimed.runs.length === 0) return claimed
+    runs.claim = claim
+    await onClaimed()
+    return claimed
+  }
+}

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
-import { endedPrefix, timerPrefix } from './runs/state/rows.ts'
 import { defineWork } from './work/interface.ts'
 
 const work = defineWork('echo', { echo: (text: string) => text })
@@ -13,7 +12,9 @@ const refusal = new CardumenError('too-large', 'The engine refuses it.')
 function refuseOutcomes(engine: Engine): void {
   const transact = engine.transact.bind(engine)
   engine.transact = (transaction) =>
-    transaction.then.some(({ key }) => key.startsWith(endedPrefix)) ? Promise.reject(refusal) : transact(transaction)
+    transaction.runs?.some(({ put }) => put !== undefined && ['done', 'stopped'].includes(put.facts.state))
+      ? Promise.reject(refusal)
+      : transact(transaction)
 }
 
 for (const [route, options] of Object.entries({ run: {}, job: { queue: '/queues/q' } }))
@@ -28,7 +29,7 @@ for (const [route, options] of Object.entries({ run: {}, job: { queue: '/queues/
     await assert.rejects(playing, /A background task could not .*\[too-large\] The engine refuses it/)
   })
 
-test('a delayed run starts after its index has failed, with one warning for all failures', () =>
+test('a delayed run starts after claims have failed, with one warning for all failures', () =>
   playOnHosts(async (world) => {
     const system = world.system('m1')
     const { engine, background } = system.internals.member
@@ -37,9 +38,8 @@ test('a delayed run starts after its index has failed, with one warning for all 
     await system.serve(work)
     const run = await system.open(work).echo.with({ delayMs: 5_000 }).start('a')
     await system.sleep(4_000)
-    const list = engine.list.bind(engine)
-    engine.list = (prefix, options) =>
-      prefix.startsWith(timerPrefix) && background.count < 3 ? Promise.reject(refusal) : list(prefix, options)
+    const claim = engine.runs.claim.bind(engine.runs)
+    engine.runs.claim = (offer) => (background.count < 3 ? Promise.reject(refusal) : claim(offer))
     assert.equal(await run.result({ timeoutMs: 10_000 }), 'a')
     assert.deepEqual([background.count, warnings.length], [3, 1])
   }))

@@ -1,6 +1,6 @@
 /** Counts the round trips to the engine that follow each other, by making each take far longer than anything else. */
 import assert from 'node:assert/strict'
-import { describe, it, mock } from 'node:test'
+import { describe, it } from 'node:test'
 import { z } from 'zod'
 import { defineService } from '../../kernel/service.ts'
 import { sleep } from '../../kernel/sleep.ts'
@@ -43,10 +43,17 @@ function workModule({ durableStep, clock }: ModuleSurroundings) {
 function slowDown({ internals: { member } }: System): void {
   const { engine, clock } = member
   const trip = (): Promise<void> => sleep(clock, tripMs, undefined)
-  for (const method of ['get', 'list', 'transact', 'put', 'delete'] as const) {
-    const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
-    mock.method(engine, method, (...given: unknown[]) => ask(...given).then((answer) => trip().then(() => answer)))
+  const slow = <Name extends string>(
+    target: Record<Name, (...given: never[]) => Promise<unknown>>,
+    methods: Name[],
+  ): void => {
+    for (const method of methods) {
+      const ask = target[method].bind(target)
+      target[method] = (...given) => ask(...given).then((answer) => trip().then(() => answer))
+    }
   }
+  slow(engine, ['get', 'list', 'transact', 'put', 'delete'])
+  slow(engine.runs, ['claim', 'read', 'parts'])
 }
 
 type Measure = (system: System, work: DurableModule<ReturnType<typeof workModule>>, world: World) => Promise<number>
@@ -72,7 +79,7 @@ function takes(trips: number, what: string, measure: Measure): void {
 }
 
 describe('sequential round trips', () => {
-  takes(5, 'from a message of another member to the next step', async (system, work, world) => {
+  takes(4, 'from a message of another member to the next step', async (system, work, world) => {
     const run = await work.receive.start()
     await world.sleep(10 * tripMs)
     const sentAtMs = system.internals.member.clock.wallMs()

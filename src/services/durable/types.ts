@@ -452,7 +452,7 @@ export interface QueueDescription extends QueueOptions, QueueCounts {
   readonly groupLimits?: readonly (QueueGroupLimits & { readonly group: string })[]
   /** The done jobs that are still kept. Only with `countDone`. */
   readonly done?: number
-  /** A worker that is running one of its jobs, if there is one. It has no special role: every worker claims its own jobs. */
+  /** A live worker that takes its jobs, if there is one. It has no special role: every worker claims its own jobs. */
   readonly owner?: string
   /** Why it starts no jobs although it is not paused, as text for people. */
   readonly problem?: string

@@ -3,13 +3,14 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
 import { slow } from '../../../../test/support/effort.ts'
+import { countStoredRuns } from '../../../../test/support/stored-runs.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import { defineService, type ObjectOptions } from '../../../kernel/service.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
-import type { DurableClient } from '../runs/client.ts'
 import type { System } from '../../system.ts'
+import type { DurableClient } from '../runs/client.ts'
 import { CallNumbers } from './call-numbers.ts'
 import { LiveObject, type ObjectCall } from './live-object.ts'
 import { readObject, removeObject } from './rows.ts'
@@ -99,7 +100,10 @@ describe('a change', () => {
         }
         await Promise.all([change(add), assert.rejects(change(body, { key: 'k' }), { code, message }), change(add)])
         assert.deepEqual(await read(({ state }) => state), { sum: 2, data: Uint8Array.of(1) })
-        assert.deepEqual([await rowsOf(system, 'object/'), await rowsOf(system, 'durable/run/')], [1, 0])
+        assert.deepEqual(
+          [await rowsOf(system, 'object/'), await countStoredRuns(system.internals.member.engine)],
+          [1, 0],
+        )
       }),
     )
 
@@ -168,7 +172,7 @@ describe('a change', () => {
         read(({ start }) => start(send, 1)),
         /declared with "reads"/,
       )
-      assert.equal(await rowsOf(system, 'durable/run/'), 151)
+      assert.equal(await countStoredRuns(system.internals.member.engine), 151)
     }))
 
   it('is skipped on request or at its time limit, and holds up no read', () =>

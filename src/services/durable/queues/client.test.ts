@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick } from '../../../../test/support/effort.ts'
+import { countStoredRuns } from '../../../../test/support/stored-runs.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
-import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
@@ -25,7 +25,7 @@ interface Bed {
   readonly begun: string[]
   /** A job's label is its key, and decides what it does. */
   readonly add: (labels: string[], options?: StartOptions) => Promise<StartedRun[]>
-  readonly rowCount: (prefix: string) => Promise<number>
+  readonly rowCount: () => Promise<number>
 }
 
 function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Promise<void> {
@@ -39,7 +39,7 @@ function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Prom
         return director({
           ...{ world, system, queue, begun },
           add: (keys, options) => Promise.all(keys.map((key) => work.with({ queue, key, ...options }).start(key))),
-          rowCount: async (prefix) => (await entriesBelow(system.internals.member.engine, prefix)).length,
+          rowCount: () => countStoredRuns(system.internals.member.engine),
         })
       }),
     {
@@ -73,16 +73,16 @@ function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Prom
 }
 
 describe('a managed queue', notQuick, () => {
-  it('is emptied without unpacking, answers callers and parents, and can retry a job', () =>
+  it('is emptied, answers callers and parents, and can retry a job', () =>
     play({ concurrency: 5 }, async ({ world, system, queue, add, rowCount }) => {
       await queue.pause()
       const jobs = [...(await add(labels(40))), ...(await add(labels(40), { ...drawn, delayMs: 60_000 }))]
       await add(labels(260, 'single'), { tags: ['single'] })
       const answers = outcomes([...jobs, ...(await add(['parent'], { queue: '/queues/other' }))])
       while ((await queue.describe()).ready < 303) await world.sleep(50)
-      const rows = await rowCount('durable/run/')
+      const rows = await rowCount()
       assert.equal(await queue.empty(), 343)
-      assert.equal(await rowCount('durable/run/'), rows)
+      assert.equal(await rowCount(), rows)
       assert.deepEqual(await answers, [...jobs.map(() => 'cancelled'), 'cancelled,cancelled,cancelled'])
       assert.partialDeepStrictEqual(await queue.describe(), { ready: 0, waiting: 0 })
       assert.equal((await Array.fromAsync(system.runs.list({ state: 'cancelled' }))).length, 343)
@@ -90,7 +90,7 @@ describe('a managed queue', notQuick, () => {
       assert.equal(await jobs[7]?.retry(), true)
       assert.equal(await jobs[7]?.result(), 'done')
       assert.equal(await queue.clean({ state: 'cancelled' }), 342)
-      assert.equal(await rowCount('durable/run/'), 2)
+      assert.equal(await rowCount(), 2)
     }))
 
   for (const method of ['empty', 'remove'] as const)
@@ -121,16 +121,14 @@ describe('a managed queue', notQuick, () => {
       const answers = outcomes(others.slice(0, 1))
       assert.equal(await queue.remove('job-3'), 1)
       assert.equal(await queue.remove(['bad', 'good', 'good', 'foreign', 'unknown', ...keysOf(others)]), 12)
-      assert.equal(await rowCount('durable/run/'), 10)
+      assert.equal(await rowCount(), 10)
       assert.equal((await add(['job-3']))[0]?.isNew, true)
       assert.deepEqual([...(await outcomes(keyed.slice(3, 4))), ...(await answers)], ['cancelled', 'cancelled'])
     }))
 
-  it('counts and cleans its finished jobs by state and age, also those of an earlier release', () =>
-    play({}, async ({ world, system, queue, add, rowCount }) => {
+  it('counts and cleans its finished jobs by state and age', () =>
+    play({}, async ({ world, queue, add, rowCount }) => {
       await outcomes([...(await add(['bad', 'old'])), ...(await add(['foreign'], { queue: '/queues/other' }))])
-      const { engine } = system.internals.member
-      for (const { key } of await entriesBelow(engine, 'durable/state/')) await engine.put(key, new Uint8Array(0))
       await world.sleep(5_000)
       await outcomes([...(await add(labels(20))), ...(await add(labels(20), drawn))])
       assert.equal((await queue.describe()).done, undefined)
@@ -138,10 +136,10 @@ describe('a managed queue', notQuick, () => {
       assert.equal(await queue.clean({ olderThanMs: 4_000 }), 1)
       assert.equal(await queue.clean(), 40)
       assert.equal(await queue.clean({ state: 'failed' }), 1)
-      assert.equal(await rowCount('durable/run/'), 1)
+      assert.equal(await rowCount(), 1)
     }))
 
-  it('reports each ending once, even of jobs that were unpacked or are gone', () =>
+  it('reports each ending once, even of jobs that are gone', () =>
     play({}, async ({ queue, add }) => {
       await outcomes(await add(['before']))
       const stop = signalSource()

@@ -34,6 +34,7 @@ import type { Values } from '../../contents/client.ts'
 import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import {
+  anyWorkerOf,
   checkChangeOptions,
   flawOf,
   foundPages,
@@ -467,8 +468,13 @@ async function countJobs(engine: Engine, queue: string): Promise<QueueCounts & P
   ])
   const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
   for (const { state, count } of found) counts[state === 'stopped' ? 'failed' : (state as keyof QueueCounts)] += count
-  const owner = found.find(({ state }) => state === 'running')?.owner
+  const owner = found.find(({ state }) => state === 'running')?.owner ?? (await workerOfLatestJob(engine, queue))
   return owner === undefined ? counts : { ...counts, owner: memberOf(owner as Address) }
+}
+
+async function workerOfLatestJob(engine: Engine, queue: string): Promise<Address | undefined> {
+  const [latest] = await engine.runs.find({ queue }, { by: 'atMs', isReversed: true, runsMax: 1 })
+  return latest && (await anyWorkerOf(engine, latest.facts.module, queue))
 }
 
 /** Infinity for a pause without an end. @throws CardumenError `option-invalid`. */

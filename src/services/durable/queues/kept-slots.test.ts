@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick } from '../../../../test/support/effort.ts'
+import { prefixes } from '../../../platform/keyed-runs/layout.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
@@ -59,8 +60,7 @@ describe('a job that keeps its slot', () => {
     await (await add('c', 'sleeps')).result()
     assert.equal(notes.join(' '), '+a -a +b -b +c -c')
     await system.sleep(500)
-    const { entries } = await system.internals.member.engine.list('queue/')
-    assert.ok(entries.every(({ key }) => !key.includes('/kept/')))
+    assert.deepEqual((await system.internals.member.engine.list(prefixes.holder)).entries, [])
   })
 
   play('holds up only its own group, until it is cancelled', { perGroup: 1 }, async ({ notes, add }) => {

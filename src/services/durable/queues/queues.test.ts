@@ -4,14 +4,11 @@ import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { sleep } from '../../../kernel/sleep.ts'
+import { prefixes } from '../../../platform/keyed-runs/layout.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
-import type { Engine } from '../../../platform/engine.ts'
 import type { World } from '../../../simulator/members/world.ts'
-import { readRun, updateOf } from '../runs/client.ts'
-import { jobKeyOf } from '../runs/state/queue-rows.ts'
-import type { Queue, QueueOptions, RunHandle, StartOptions } from '../types.ts'
 import type { System } from '../../system.ts'
-import { askForTally } from './tally.ts'
+import type { Queue, QueueOptions, RunHandle, StartOptions } from '../types.ts'
 
 const path = '/queues/mails'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -124,10 +121,12 @@ describe('a queue', () => {
       await Promise.all(range(20).map((n) => add(String(n), {}, 600_000)))
       await system.sleep(1_000)
       const { owner = '' } = await queue.describe()
+      const lost = begun.filter(({ member }) => member === owner)
       world.crash(owner)
       await system.sleep(20_000)
       const live = begun.filter(({ member }) => member !== owner).map(({ label }) => label)
-      assert.deepEqual([begun.length, live.length, new Set(live).size], [8, 6, 6])
+      assert.deepEqual([begun.length - lost.length, live.length, new Set(live).size], [6, 6, 6])
+      assert.ok(lost.length > 0 && lost.every(({ label }) => live.includes(label)))
     }),
   )
 
@@ -210,7 +209,8 @@ describe('a queue', () => {
       await job.result()
       await system.standard(path).destroy()
       await system.sleep(1_000)
-      assert.deepEqual((await system.internals.member.engine.list('queue')).entries, [])
+      for (const prefix of ['queues/', prefixes.queue, prefixes.starts, prefixes.line])
+        assert.deepEqual((await system.internals.member.engine.list(prefix)).entries, [])
     }),
   )
 
@@ -223,7 +223,8 @@ describe('a queue', () => {
       await cancelled.retry()
       for (const job of [late, cancelled]) await job.result({ timeoutMs: 30_000 })
       await system.sleep(90_000)
-      assert.deepEqual((await system.internals.member.engine.list('queue')).entries, [])
+      for (const prefix of ['queues/', prefixes.queue, prefixes.starts, prefixes.line])
+        assert.deepEqual((await system.internals.member.engine.list(prefix)).entries, [])
     }),
   )
 
@@ -276,120 +277,11 @@ describe('a queue', () => {
     }))
 })
 
-describe('counting a large queue', () => {
-  const backlog = 3_100
-  const pageRows = 2_000
-
-  /** Calls `onPage` after each page of a scan of a queue's whole prefix, before the reader gets it. */
-  function tap(engine: Engine, onPage: (rows: number) => unknown): void {
-    const list = engine.list.bind(engine)
-    engine.list = async (prefix, options) => {
-      const page = await list(prefix, options)
-      const asksIfEmpty = options?.after === `${prefix}failed0`
-      if (/^queue\/[^/]+\/$/.test(prefix) && !asksIfEmpty) await onPage(page.entries.length)
-      return page
-    }
-  }
-
-  const engineOf = (world: World, name: string): Promise<Engine> =>
-    world.on(name, (system) => Promise.resolve(system.internals.member.engine))
-
-  /** The jobs are ready in a paused queue. `count` also tells how many rows the caller and the owners have read for it. */
-  function playLarge(
-    director: (bed: Bed & { jobs: RunHandle[]; count: () => Promise<object> }) => Promise<void>,
-  ): Promise<void> {
-    return play({}, async (bed) => {
-      const { world, system, queue, add } = bed
-      await queue.pause()
-      const first = await add('shows the queue to the workers')
-      await system.sleep(1_000)
-      await first.cancel()
-      const jobs = await Promise.all(range(backlog).map((n) => add(String(n), { key: `job-${n}` })))
-      await system.sleep(1_000)
-      let read = { byCaller: 0, byOwners: 0 }
-      tap(system.internals.member.engine, (rows) => (read.byCaller += rows))
-      for (const name of ['m1', 'm2', 'm3']) tap(await engineOf(world, name), (rows) => (read.byOwners += rows))
-      const count = async (): Promise<object> => {
-        read = { byCaller: 0, byOwners: 0 }
-        return { ...(await queue.describe()), ...read }
-      }
-      await director({ ...bed, jobs, count })
-    })
-  }
-
-  it('reads one page, includes the latest jobs, and writes nothing afterwards', slow, () =>
-    playLarge(async ({ world, system, queue, add, count }) => {
-      assert.partialDeepStrictEqual(await count(), { ready: backlog, byCaller: pageRows, byOwners: 0 })
-      await Promise.all([...range(100).map(() => add('packed')), add('later', { delayMs: 600_000 })])
-      const expected = { ready: backlog + 100, waiting: 1, byOwners: 0 }
-      for (const counts of await Promise.all([count(), count()])) assert.partialDeepStrictEqual(counts, expected)
-      const engine = await engineOf(world, (await queue.describe()).owner ?? '')
-      const rows = async () => (await engine.list('queue/', { entriesMax: 1 })).entries
-      const before = await rows()
-      assert.match(before[0]?.key ?? '', /count$/)
-      await system.sleep(30_000)
-      assert.deepEqual(await rows(), before)
-    }),
-  )
-
-  it('counts a row once that is written again, and corrects a wrong count after ten minutes', slow, () =>
-    playLarge(async ({ system, count }) => {
-      const { engine } = system.internals.member
-      const run = await readRun(engine, 'job-0')
-      assert.ok(run)
-      await engine.transact(updateOf(run, { state: { ...run.row.state } }))
-      assert.partialDeepStrictEqual(await count(), { ready: backlog })
-      // An earlier release writes it like this.
-      await engine.put(jobKeyOf(run.key, run.row) ?? '', new Uint8Array(0))
-      await system.sleep(600_000)
-      await count()
-      assert.partialDeepStrictEqual(await count(), { ready: backlog, byCaller: pageRows })
-    }),
-  )
-
-  it('is exact when the worker that counts is replaced, although jobs move between the pages of its scan', slow, () =>
-    playLarge(async ({ world, system, jobs, add, count }) => {
-      let counter = ''
-      for (const name of ['m1', 'm2', 'm3']) {
-        const engine = await engineOf(world, name)
-        const transact = engine.transact.bind(engine)
-        engine.transact = (asked) => {
-          if (asked.then.some(({ key }) => key.endsWith('/count'))) counter = name
-          return transact(asked)
-        }
-      }
-      await count()
-      let moves = 0
-      // Each move takes a job from both ends of the index, and adds one before and one behind all others.
-      const move = (): Promise<unknown> => {
-        moves++
-        const added = [add('first', { priority: 0 }), add('last', { delayMs: 600_000 })]
-        return Promise.all([...added, jobs.shift()?.cancel(), jobs.pop()?.cancel()])
-      }
-      for (const name of ['m1', 'm2', 'm3']) tap(await engineOf(world, name), () => world.on('m4', move))
-      world.crash(counter)
-      await system.sleep(20_000)
-      await count()
-      await system.sleep(10_000)
-      assert.equal(moves, 4)
-      const expected = { ready: backlog - moves, waiting: moves, running: 0, byCaller: pageRows, byOwners: 0 }
-      assert.partialDeepStrictEqual(await count(), expected)
-    }),
-  )
-
-  it('reads all rows itself if no worker answers, or there is none', slow, () =>
-    playLarge(async ({ world, system, count }) => {
-      for (const name of ['m1', 'm2', 'm3']) {
-        const engine = await engineOf(world, name)
-        const transact = engine.transact.bind(engine)
-        engine.transact = (asked) =>
-          transact({ ...asked, then: asked.then.filter(({ key }) => !key.endsWith('/count')) })
-      }
-      // The queue also has its limits and its pause.
-      assert.partialDeepStrictEqual(await count(), { ready: backlog, byCaller: backlog + 2 })
-      const startMs = system.clock.now()
-      assert.equal(await askForTally(system.internals.member, 'ownerless', undefined), undefined)
-      assert.ok(system.clock.now() - startMs < 500)
-    }),
-  )
-})
+it('a queue counts its jobs in each state without a worker', slow, () =>
+  play({}, async ({ world, queue, add }) => {
+    await queue.pause()
+    for (const name of ['m1', 'm2', 'm3']) world.crash(name)
+    await Promise.all([...range(2_100).map((n) => add(String(n))), add('later', { delayMs: 600_000 })])
+    assert.partialDeepStrictEqual(await queue.describe(), { ready: 2_100, running: 0, waiting: 1, failed: 0 })
+  }),
+)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
+import { afterNextClaim } from '../../../../test/support/stored-runs.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
@@ -211,18 +212,13 @@ describe('the job of a dead worker', notQuick, () => {
   )
 })
 
-it('a job does not begin if its worker hears of a pause before the answer to its claim', notQuick, (context) =>
+it('a job does not begin if its worker hears of a pause before the answer to its claim', notQuick, () =>
   play(async ({ world, system, begun, serve, add }) => {
     await serve('m1')
-    const { engine } = world.system('m1').internals.member
-    const transact = engine.transact.bind(engine)
     let isClaimed = false
-    context.mock.method(engine, 'transact', async (...args: Parameters<typeof transact>) => {
-      const result = await transact(...args)
-      if (isClaimed || !args[0].then.some(({ key }) => key.startsWith('durable/live/'))) return result
+    afterNextClaim(world.system('m1').internals.member.engine, () => {
       isClaimed = true
-      await world.system('m1').sleep(600)
-      return result
+      return world.system('m1').sleep(600)
     })
     const job = await add('job')
     await world.until(() => isClaimed, { withinMs: 2_000 })

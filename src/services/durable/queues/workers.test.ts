@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
-import { toUtf8 } from '../../../base/text.ts'
+import { afterNextClaim } from '../../../../test/support/stored-runs.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { VirtualEngine } from '../../../simulator/engine/virtual-engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
-import { decodeRow, encodeRow } from '../../../store/rows.ts'
+import { encodeRow } from '../../../store/rows.ts'
 import type { System } from '../../system.ts'
 import type { RunHandle, StartOptions } from '../types.ts'
 import { defineWork, type ServedWork, type ServeWorkOptions } from '../work/interface.ts'
@@ -141,39 +142,26 @@ describe('a worker that starts runs without a queue', notQuick, () => {
 })
 
 describe('a worker with a concurrency', notQuick, () => {
-  for (const setting of ['paused', 'emptying'])
-    it(`fails a claim if the row "${setting}" was written while it was on its way`, (context) =>
-      play(async ({ world, begun, serve, add }) => {
-        await serve('m1', { concurrency: 1 })
-        const { engine } = world.system('m1').internals.member
-        const transact = engine.transact.bind(engine)
-        let mark: string | undefined
-        context.mock.method(engine, 'transact', (...args: Parameters<typeof transact>) => {
-          const running = args[0].then.find(({ key }) => key.includes('/running/'))
-          if (running !== undefined && mark === undefined) {
-            mark = running.key.replace(/running.*/, setting)
-            void transact({ then: [{ kind: 'put', key: mark, value: new Uint8Array(0) }] })
-          }
-          return transact(...args).then((result) => {
-            if (running !== undefined) answers.push(result.succeeded)
-            return result
-          })
-        })
-        const answers: boolean[] = []
-        const job = await add('job')
-        await world.sleep(2_000)
-        assert.deepEqual([answers, begun], [[false], []])
-        await world.on('m1', () => engine.delete(mark ?? ''))
-        await job.result()
-      }))
+  it('executes a job once whose claim was committed, but not answered', () =>
+    play(async ({ world, begun, serve, add }) => {
+      await serve('m1', { concurrency: 1 })
+      const lost = new CardumenError('engine-failed', 'The answer was lost.', { executed: 'unknown' })
+      afterNextClaim(world.system('m1').internals.member.engine, () => Promise.reject(lost))
+      await (await add('job')).result({ timeoutMs: 2_000 })
+      assert.equal(begun.length, 1)
+    }))
 
-  it('writes only the claim and the outcome of a job', (context) =>
+  it('writes only the outcome of a job that it has claimed, and no key', (context) =>
     play(async ({ world, serve, burst }) => {
       await serve('m1', { concurrency: 2 })
       await burst(6)
       const { mock } = context.mock.method(world.system('m1').internals.member.engine, 'transact')
       for (const _ of range(5)) await burst(1)
-      assert.equal(mock.calls.filter(({ arguments: [{ then }] }) => then.some(({ kind }) => kind !== 'get')).length, 10)
+      const writes = mock.calls.map(({ arguments: [{ then, runs }] }) => [then.length, runs?.[0]?.put?.facts.state])
+      assert.deepEqual(
+        writes,
+        range(5).map(() => [0, 'done']),
+      )
     }))
 
   it('has slots for each serving, which can change while jobs run', () =>
@@ -227,21 +215,17 @@ describe('a worker with a concurrency', notQuick, () => {
   )
 
   for (const stop of ['pause', 'cancel'])
-    it(`does not begin a claimed job after a ${stop} that came while its event loop was blocked`, (context) =>
+    it(`does not begin a claimed job after a ${stop} that came while its event loop was blocked`, () =>
       play(async ({ world, system, begun, serve, add }) => {
         await serve('m1', { concurrency: 1 })
         const engine = world.system('m1').internals.member.engine as VirtualEngine
-        const transact = engine.transact.bind(engine)
         let wasBlocked = false
-        context.mock.method(engine, 'transact', async (...args: Parameters<typeof transact>) => {
-          const result = await transact(...args)
-          if (wasBlocked || !args[0].then.some(({ key }) => key.startsWith('durable/live/'))) return result
+        afterNextClaim(engine, async () => {
           const resumed = world.system('m1').sleep(1)
           wasBlocked = true
           engine.onBlocked()
           world.pause('m1')
           await resumed
-          return result
         })
         const [first, second] = [await add('first'), await add('second')]
         await world.until(() => wasBlocked, { withinMs: 5_000 })
@@ -275,51 +259,6 @@ describe('a worker with a concurrency', notQuick, () => {
       assert.equal(new Set(begun.slice(-4).map(({ member }) => member)).size, 2)
     }),
   )
-})
-
-describe('beside a worker of 0.2.0', notQuick, () => {
-  const outdated = 'outdated#1'
-  const workerKey = `durable/runner/${outdated}`
-
-  async function addOutdated({ internals: { member } }: System): Promise<void> {
-    const [worker] = (await member.engine.list('durable/runner/')).entries
-    assert.ok(worker)
-    await member.engine.put(workerKey, encodeRow({ ...decodeRow(worker), level: undefined, hasChannel: undefined }))
-  }
-
-  /** Resolves to the keys of the batch. */
-  async function storeBatch({ internals: { member, queues } }: System, worker: string): Promise<string[]> {
-    const id = await queues.idOf(queue)
-    const keys = [`durable/batch/${worker}/${id}/1`, `queue/${id}/batch/${worker}/1`]
-    await member.engine.transact({ then: keys.map((key) => ({ kind: 'put', key, value: new Uint8Array(0) })) })
-    return keys
-  }
-
-  it('a batch that was stored for a worker of this release holds up no job', () =>
-    play(async ({ world, system, serve, burst }) => {
-      await serve('m1')
-      await addOutdated(system)
-      const keys = await storeBatch(system, world.system('m1').internals.member.address)
-      await burst(10)
-      for (const key of keys) assert.equal(await system.internals.member.engine.get(key), undefined)
-    }))
-
-  for (const end of ['ends its batch', 'dies'])
-    it(`a queue is taken from it, and starts no job until it ${end}`, () =>
-      play(async ({ world, system, begun, serve, add }) => {
-        const { engine } = system.internals.member
-        const job = await add('once')
-        const keys = await storeBatch(system, outdated)
-        await engine.put(`queue-owner/${await system.internals.queues.idOf(queue)}`, toUtf8(outdated))
-        await serve('m1')
-        await addOutdated(system)
-        await world.sleep(2_000)
-        assert.equal((await system.queue(queue).describe()).owner, 'm1')
-        assert.equal(begun.length, 0)
-        for (const key of end === 'dies' ? [workerKey] : keys) await engine.delete(key)
-        await job.result({ timeoutMs: 2_000 })
-        for (const key of keys) assert.equal(await engine.get(key), undefined)
-      }))
 })
 
 for (const crashes of [undefined, 1, 2, 7])

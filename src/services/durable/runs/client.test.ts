@@ -95,7 +95,7 @@ function loseNextAnswer({ engine, world }: Stage): void {
   const transact = engine.transact.bind(engine)
   engine.transact = async (transaction) => {
     const result = await transact(transaction)
-    if (!result.succeeded || !transaction.then.some(({ key }) => key.startsWith('durable/run/'))) return result
+    if (!result.succeeded || transaction.runs === undefined) return result
     engine.transact = transact
     await world.sleep(1_000)
     throw new CardumenError('engine-failed', 'The answer was lost.', { executed: 'unknown' })
@@ -167,8 +167,8 @@ describe('a result', () => {
     const runs = await Promise.all([1, 2, 3].map(() => shop.collect.start(1)))
     const asker = world.system('m3')
     const [reads, watches] = [
-      mock.method(asker.internals.member.engine, 'get'),
-      mock.method(asker.internals.member.engine, 'watch'),
+      mock.method(asker.internals.member.engine.runs, 'read'),
+      mock.method(asker.internals.member.engine.runs, 'until'),
     ]
     const results = Promise.all(runs.map(({ key }) => asker.runs.get(key).result()))
     await world.sleep(1_000)
@@ -178,7 +178,7 @@ describe('a result', () => {
     assert.deepEqual([reads.mock.callCount(), watches.mock.callCount()], [0, opened])
     for (const [index, run] of runs.entries()) await run.send('number', index)
     assert.deepEqual(await results, [[0], [1], [2]])
-    assert.ok(watches.mock.calls.every((call) => call.arguments[1]?.signal?.aborted))
+    assert.ok(watches.mock.calls.every((call) => call.arguments[1].aborted))
   })
 
   play('can be given up by time, signal or leaving, and the run goes on', async ({ world, shop }) => {
@@ -397,7 +397,7 @@ play('after its retention a run leaves no row, and its key is free', async ({ wo
   await world.sleep(3 * sweepEveryMs)
   assert.deepEqual(await keysOf(system), ['default', 'endless', 'live'])
   assert.deepEqual(
-    (await engine.list('durable/')).entries.filter(({ key }) => key.includes('brief')),
+    (await engine.list('')).entries.filter(({ key }) => key.includes('brief')),
     [],
   )
   assert.equal(await (await shop.echo.with({ key: 'brief' }).start(2)).result(), 2)

@@ -130,7 +130,14 @@ export { cancelQueued, isQueued, keepCancellations } from './bulk-changes.ts'
 export { checkChangeOptions, unchangedRun } from './unchanged.ts'
 export { cancelRun } from './cancel-and-retry.ts'
 export { purgeRuns } from './state/retention.ts'
-export { isAnyWorkerAlive, type KnownWorker, readWorkerRow, KnownWorkers, workerKeyOf } from './code/workers.ts'
+export {
+  anyWorkerOf,
+  isAnyWorkerAlive,
+  type KnownWorker,
+  readWorkerRow,
+  KnownWorkers,
+  workerKeyOf,
+} from './code/workers.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 export type { RunContext } from './owner/run-record.ts'

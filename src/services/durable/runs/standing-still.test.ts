@@ -1,11 +1,15 @@
 /** Keys that are used again, deadlines in queues, stuck children, damaged rows and pages of steps, in a simulated world. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { readRow, writeRow } from '../../../../test/support/stored-runs.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { objectOf, wholeNumber } from '../../../kernel/schemas.ts'
 import { defineService } from '../../../kernel/service.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
+import { prefixes } from '../../../platform/keyed-runs/layout.ts'
+import { rowNameOf } from '../../../platform/run-store.ts'
+import { stoppingOf } from '../../../scenarios/durable/stopped-run.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { ModuleFactory } from '../../../simulator/running/virtual-worker.ts'
@@ -13,13 +17,12 @@ import { listTopics } from '../../coordination/topics/client.ts'
 import { topicTable } from '../../coordination/topics/inspect.ts'
 import type { System } from '../../system.ts'
 import { listObjects } from '../objects/inspect.ts'
-import { describeQueue } from '../queues/client.ts'
 import type { Step } from '../replay/step.ts'
 import type { RunHandle, StartedRun, StartOptions, StepDescription } from '../types.ts'
 import { removeDamagedRow, unreadableRows } from './read/inspect.ts'
+import { pagePartOf } from './state/parts.ts'
 import { sweepEveryMs } from './state/retention.ts'
-import { deadlinePrefix, existingRun, inboxPrefixOf, pageKeyOf, runKeyOf } from './state/rows.ts'
-import { stoppingOf } from '../../../scenarios/durable/stopped-run.ts'
+import { existingRun } from './state/rows.ts'
 
 const queue = '/queues/q'
 const routes: Record<string, StartOptions> = { 'a plain start': {}, 'a queued job': { queue } }
@@ -102,10 +105,10 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 
 /** Overwrites a row, and returns the function that restores it. */
 async function spoil(engine: Engine, key: string, value: Uint8Array = garbage): Promise<() => Promise<unknown>> {
-  const entry = await engine.get(key)
-  assert.ok(entry !== undefined, key)
-  await engine.put(key, value)
-  return () => engine.put(key, entry.value)
+  const before = await readRow(engine, key)
+  assert.ok(before !== undefined, key)
+  await writeRow(engine, key, value)
+  return () => writeRow(engine, key, before)
 }
 
 for (const [route, options] of Object.entries(routes))
@@ -134,7 +137,7 @@ for (const [route, options] of Object.entries(routes))
         await busy.result()
         assert.deepEqual(calls, ['fail', 'a', 50])
         await world.sleep(60_000 + 2 * sweepEveryMs)
-        assert.equal((await engine.list('durable/ended/')).entries.length, 1)
+        assert.equal((await engine.list('durable/ended/')).entries.length, 0)
       }))
 
     it('goes to the last of the starts that replace a pending run, with its messages; the others are told', () =>
@@ -195,21 +198,28 @@ describe('a start that replaces', () => {
 })
 
 describe('a job that waits in its queue', () => {
-  it('fails at its deadline although the queue is paused, and leaves no index row', () =>
+  it('fails at its deadline although the queue is paused', () =>
     play(async ({ world, system, engine, start, calls }) => {
       await system.queue(queue).pause()
       await Promise.all(Array.from({ length: 70 }, () => start('echo', 0, { queue, deadlineMs: 1_000 })))
       await world.sleep(1_500)
       const failed = await all(system.queue(queue).failed())
-      assert.deepEqual([failed.length, calls, (await engine.list(deadlinePrefix)).entries], [70, [], []])
+      assert.deepEqual(
+        [failed.length, calls, await engine.runs.find({}, { by: 'deadlineMs', runsMax: 1 })],
+        [70, [], []],
+      )
       await assert.rejects(async () => await failed[0]?.result(), { code: 'timed-out' })
     }))
 
-  it('fails for a caller that waits, if an earlier release has stored it without a row for its deadline', () =>
+  it('fails for a caller that waits, if no worker acts on its deadline', () =>
     play(async ({ system, engine, start }) => {
       await system.queue(queue).pause()
       const job = await start('echo', 0, { queue, deadlineMs: 1_000 })
-      for (const { key } of (await engine.list(deadlinePrefix)).entries) await engine.delete(key)
+      const { key, version, facts, details } = (await engine.runs.read([job.key]))[0] ?? assert.fail()
+      await engine.transact({
+        then: [],
+        runs: [{ key, ifVersion: version, put: { facts: { ...facts, deadlineMs: undefined }, details } }],
+      })
       await assert.rejects(job.result(), { code: 'timed-out' })
     }))
 
@@ -261,7 +271,7 @@ describe('a parent', () => {
   it('names a damaged child, and gets an error when that is removed', () =>
     play(async (stage) => {
       const top = await parentsOfPausedLeaf(stage)
-      await spoil(stage.engine, runKeyOf(leaf))
+      await spoil(stage.engine, rowNameOf(leaf))
       assert.equal((await top.describe()).stuckChild, leaf)
       await stage.system.runs.get(leaf).cancel({ force: true })
       await assert.rejects(top.result(), { message: /was damaged/ })
@@ -270,7 +280,7 @@ describe('a parent', () => {
   it('that is damaged does not keep its child from ending, and continues when it is restored', () =>
     play(async (stage) => {
       const top = await parentsOfPausedLeaf(stage)
-      const restore = await spoil(stage.engine, runKeyOf('top/down'))
+      const restore = await spoil(stage.engine, rowNameOf('top/down'))
       await stage.system.queue(queue).resume()
       assert.equal(await stage.system.runs.get(leaf).result(), 'leaf')
       await restore()
@@ -291,7 +301,7 @@ describe('a row that cannot be read', () => {
         const [bad, good] = [await start('echo', 1, { queue, key: 'a' }), await start('echo', 2, { queue, key: 'b' })]
         const told = assert.rejects(bad.result(), { code })
         await world.sleep(100)
-        const restore = await spoil(engine, runKeyOf('a'), value)
+        const restore = await spoil(engine, rowNameOf('a'), value)
         await jobs.resume()
         assert.equal(await good.result({ timeoutMs: 2_000 }), 2)
         await told
@@ -302,7 +312,7 @@ describe('a row that cannot be read', () => {
         )
         assert.match((await all(system.runs.list({ state: 'stopped' })))[0]?.problem ?? '', /durable\/run\/a/)
         assert.deepEqual(await all(unreadableRows(system.internals.member)), [
-          { row: runKeyOf('a'), holds: 'a run', code },
+          { row: rowNameOf('a'), holds: 'a run', code },
         ])
         if (code === 'state-newer') await assert.rejects(bad.cancel({ force: true }), { code })
         await restore()
@@ -314,12 +324,12 @@ describe('a row that cannot be read', () => {
       const run = await start('many', 40, { queue, key: 'bad' })
       await reaches(run, 'waiting')
       await run.send('other', 1)
-      await spoil(engine, runKeyOf('bad'))
+      await spoil(engine, rowNameOf('bad'))
       await assert.rejects(run.cancel(), { code: 'state-damaged' })
       assert.equal(await run.cancel({ force: true }), true)
       await world.sleep(sweepEveryMs + 1_000)
       assert.deepEqual(
-        (await engine.list('')).entries.map(({ key }) => key).filter((key) => key.includes('bad')),
+        (await engine.list('')).entries.map(({ key }) => key).filter((key) => /\bbad\b/.test(key)),
         [],
       )
       assert.equal(await (await start('echo', 1, { key: 'bad' })).result(), 1)
@@ -330,16 +340,16 @@ describe('a row that cannot be read', () => {
     play(async ({ system, engine, start, reaches }) => {
       const limited = system.queue(queue, { concurrency: 1 })
       await reaches(await start('wait', 3_000, { queue: limited, key: 'a' }), 'running')
-      await spoil(engine, runKeyOf('a'))
+      await spoil(engine, rowNameOf('a'))
       assert.equal(await (await start('echo', 2, { queue })).result({ timeoutMs: 2 * sweepEveryMs }), 2)
     }))
 
   for (const [index, options] of Object.entries({ timers: {}, 'the waiting jobs': { queue } }))
-    it(`and index rows without a run hold up nothing in the index of ${index}`, () =>
+    it(`holds up nothing among ${index}`, () =>
       play(async ({ engine, start }) => {
         const keys = Array.from({ length: 40 }, (_, n) => `bad-${n}`)
         await Promise.all(keys.map((key) => start('echo', 0, { ...options, key, delayMs: 5_000 })))
-        await Promise.all(keys.map((key, n) => (n % 2 ? engine.delete(runKeyOf(key)) : spoil(engine, runKeyOf(key)))))
+        await Promise.all(keys.map((key) => spoil(engine, rowNameOf(key))))
         assert.equal(await (await start('echo', 1, { ...options, delayMs: 5_000 })).result({ timeoutMs: 6_000 }), 1)
       }))
 
@@ -348,12 +358,12 @@ describe('a row that cannot be read', () => {
       const run = await start('receive', 0, { key: 'k' })
       await reaches(run, 'waiting')
       await run.send('other', 1)
-      const row = `${inboxPrefixOf('k')}m000000000`
+      const row = rowNameOf('k', 'inbox/m000000000')
       await spoil(engine, row)
       await run.send('number', 2)
       await assert.rejects(run.result(), { code: 'run-stopped' })
       assert.ok((await run.describe()).problem?.includes(row))
-      assert.equal(await removeDamagedRow(system.internals, runKeyOf('k')), false)
+      assert.equal(await removeDamagedRow(system.internals, rowNameOf('k')), false)
       assert.equal(await removeDamagedRow(system.internals, row), true)
       await run.retry()
       assert.equal(await run.result(), 2)
@@ -363,9 +373,9 @@ describe('a row that cannot be read', () => {
     play(async ({ engine, start, reaches, calls }) => {
       const run = await start('many', 60, { key: 'k' })
       await reaches(run, 'waiting')
-      await spoil(engine, pageKeyOf('k', 1))
+      await spoil(engine, rowNameOf('k', pagePartOf(1)))
       assert.match((await run.describe()).problem ?? '', /00000001 is malformed/)
-      await engine.delete(pageKeyOf('k', 1))
+      await writeRow(engine, rowNameOf('k', pagePartOf(1)), undefined)
       assert.match((await run.describe()).problem ?? '', /00000001 is missing/)
       assert.equal(await run.cancel({ force: true }), true)
       assert.equal(calls.length, 60)
@@ -388,9 +398,8 @@ describe('a row that cannot be read', () => {
       await spoil(engine, registered?.key ?? '')
       const [listed] = await system.internals.queues.all()
       assert.match((await listed?.describe())?.path ?? '', /unreadable row queues\//)
-      await engine.put('queue/other/limits', laterRow)
-      const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
-      assert.match((await describeQueue(engine, { id: 'other', path: '' }, counts)).problem ?? '', /other\/limits/)
+      for (const { key } of (await engine.list(prefixes.queue)).entries) await spoil(engine, key, laterRow)
+      assert.match((await listed?.describe())?.problem ?? '', /until its limits are declared again/)
     }))
 })
 
@@ -416,7 +425,7 @@ describe('describe', () => {
       }
       // A later page reads neither the beginning of the journal nor its end.
       const { stepsCursor } = await run.describe({ stepsLimit: 45 })
-      for (const page of [0, 3]) await spoil(engine, pageKeyOf('k', page))
+      for (const page of [0, 90]) await spoil(engine, rowNameOf('k', pagePartOf(page)))
       const { steps, problem } = await run.describe({ stepsLimit: 5, stepsAfter: stepsCursor })
       assert.deepEqual([steps, problem], [whole.steps.slice(45, 50), undefined])
       for (const options of [{ stepsLimit: -1 }, { stepsLimit: 1.5 }, { stepsAfter: '7' }])

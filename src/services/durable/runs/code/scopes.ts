@@ -7,7 +7,7 @@
  */
 import type { Among, Offer, Scope } from '../../../../platform/run-store.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
-import { suspectRouteOf } from '../state/facts.ts'
+import { suspectRouteOf, versionRouteOf } from '../state/facts.ts'
 import { type KnownWorker, KnownWorkers, servingFor, type WorkerLimits } from './workers.ts'
 
 /** Stands for all queues that no worker names. No queue has this id. */
@@ -110,8 +110,8 @@ function versionsFor(
   const bundled = workers.all().flatMap(({ bundles }) => bundles.get(module) ?? [])
   const versions = [...new Set([...candidates.map(({ version }) => version), ...bundled])]
   const own = versions.filter((version) => workers.takersOf(module, version, queue).includes(worker))
-  if (!workers.of(module, queue).includes(worker)) return { only: own }
-  return { except: versions.filter((version) => !own.includes(version)) }
+  if (!workers.of(module, queue).includes(worker)) return { only: own.map(versionRouteOf) }
+  return { except: versions.filter((version) => !own.includes(version)).map(versionRouteOf) }
 }
 
 function withSuspects(routes: Among): Among {

@@ -10,7 +10,7 @@ import { compareCodePoints } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { levelOf, oldestLevel } from '../../../../base/version.ts'
 import type { Capability } from '../../../../kernel/capabilities/capability.ts'
-import { entriesBelow } from '../../../../kernel/engine-rows.ts'
+import { entriesBelow, entriesOf } from '../../../../kernel/engine-rows.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import { Listeners } from '../../../../kernel/listeners.ts'
 import type { Member } from '../../../../kernel/member.ts'
@@ -19,6 +19,7 @@ import type { Engine, Entry, TransactionResult } from '../../../../platform/engi
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import type { ClaimRun, RunChange } from '../state/changes.ts'
+import { versionRouteOf } from '../state/facts.ts'
 import { WorkerService } from '../state/interface.ts'
 import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
 import type { ReleaseOrder } from './release-order.ts'
@@ -95,6 +96,16 @@ export function workerKeyOf(address: Address): string {
 
 export async function isAnyWorkerAlive(engine: Engine): Promise<boolean> {
   return (await engine.list(workerPrefix, { entriesMax: 1 })).entries.length > 0
+}
+
+/** A live worker that takes the module's jobs from the queue. */
+export async function anyWorkerOf(engine: Engine, module: string, queue: string): Promise<Address | undefined> {
+  for await (const entry of entriesOf(engine, workerPrefix)) {
+    const { modules = [], limits = {} } = attempt(() => decodeRow(entry) as WorkerRow) ?? {}
+    if (modules.includes(module) && limits[module]?.queues?.includes(queue) !== false)
+      return entry.key.slice(workerPrefix.length) as Address
+  }
+  return undefined
 }
 
 /** The condition of every claim, and of every write of an owner. */
@@ -289,7 +300,7 @@ export class KnownWorkers {
     if (eligible.length === 0) return ''
     const { version, worker } = eligible[this.#member.random.below(eligible.length)] as LiveCandidate
     const takers = this.takersOf(row.module, version, row.job?.queue)
-    return takers.every(({ address }) => addresses.includes(address)) ? version : worker.address
+    return takers.every(({ address }) => addresses.includes(address)) ? versionRouteOf(version) : worker.address
   }
 
   /** The members that claim the runs whose route is this version. */

@@ -2,16 +2,17 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../../test/support/effort.ts'
+import { countStoredRuns } from '../../../../../test/support/stored-runs.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { wholeNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
-import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
-import type { ChildOptions, Step } from '../../replay/step.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../../simulator/members/world.ts'
+import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
 import type { System } from '../../../system.ts'
-import { sweepEveryMs } from '../state/retention.ts'
+import type { ChildOptions, Step } from '../../replay/step.ts'
 import type { RunHandle, StartOptions } from '../../types.ts'
+import { sweepEveryMs } from '../state/retention.ts'
 
 const queue = '/queues/q'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -118,8 +119,8 @@ describe('starting jobs', () => {
       const runs = await Promise.all(range(200).map((n) => start('echo', n)))
       assert.deepEqual(await Promise.all(runs.map((run) => run.result())), range(200))
       assert.equal(calls.length, 200)
-      const { entries } = await system.internals.member.engine.list('durable/run/')
-      assert.ok(new Set(entries.flatMap((row) => [row.revision, row.createdRevision])).size < 50)
+      const entries = await system.internals.member.engine.runs.read(runs.map(({ key }) => key))
+      assert.ok(new Set(entries.map(({ version }) => version)).size < 50)
     }),
   )
 
@@ -157,7 +158,7 @@ describe('starting jobs', () => {
       ]
       for (const [options, message] of cases)
         await assert.rejects(start('echo', 1, options), { code: 'option-invalid', executed: 'no', message })
-      assert.deepEqual((await system.internals.member.engine.list('durable/run/')).entries, [])
+      assert.equal(await countStoredRuns(system.internals.member.engine), 0)
     }))
 
   it('is refused as a plain call, which would ignore its options', () =>

@@ -9,6 +9,7 @@ import type { World } from '../../../../simulator/members/world.ts'
 import type { ModuleSurroundings } from '../../../../simulator/running/virtual-worker.ts'
 import type { System } from '../../../system.ts'
 import type { DurableModule } from '../../types.ts'
+import { partsBelow } from '../state/parts.ts'
 
 async function workModule({ durableStep, clock }: ModuleSurroundings, log: string[]) {
   assert.ok(durableStep)
@@ -143,16 +144,16 @@ for (const options of [{}, { queue: '/queues/q' }])
       continued: { count: 3, functionName: 'ledger', input: [0, 7] },
       problem: 'It ended with 1 message that it had not received: "other".',
     })
-    const { entries } = await system.internals.member.engine.list('durable/journal/')
+    const parts = await partsBelow(system.internals.member.engine, 'k', 'journal/')
     assert.deepEqual(
-      entries.map(({ key }) => key),
-      ['durable/journal/"k"/generation-3'],
+      parts.map(({ name }) => name),
+      ['journal/generation-3'],
     )
   })
 
 for (const workers of [['m1'], ['m1', 'm3']])
   play(
-    `a long run that waits is replayed once, with ${workers.length} members to take it`,
+    `a long run that waits is replayed at most once on each of ${workers.length} members`,
     async ({ world, work, log }) => {
       const numbers = isThorough ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 3, 4]
       const run = await work.poll.start(numbers.length)
@@ -162,7 +163,7 @@ for (const workers of [['m1'], ['m1', 'm3']])
         await run.send('number', number)
       }
       assert.deepEqual(await run.result(), numbers)
-      assert.equal(log.length, 1)
+      assert.ok(log.length <= workers.length, log.join())
     },
     workers,
   )

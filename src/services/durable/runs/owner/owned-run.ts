@@ -132,7 +132,8 @@ export class OwnedRun {
     const request = await this.#requestFor(code, executionId)
     await context.member.ownership.whenHeld(context.closed)
     const beganAtMs = context.member.clock.now()
-    if (this.#execution === undefined && beganAtMs > this.#freshUntilMs) return await this.#lookAgain()
+    const mayBeStopped = beganAtMs > this.#freshUntilMs || (record.isInboxStale && this.#looks === 0)
+    if (this.#execution === undefined && mayBeStopped) return await this.#lookAgain()
     const relay = new Relay(record)
     this.#execution = record.owned.isOurs() && !this.#isDraining ? code.execute(request, relay) : undefined
     if (this.#execution === undefined) return await record.release()

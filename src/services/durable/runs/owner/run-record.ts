@@ -76,6 +76,7 @@ import {
   type StoredEntry,
   type StoredRun,
 } from '../state/rows.ts'
+import { settingAsideOf } from '../state/set-aside.ts'
 import { usedTokenParts } from '../state/tokens.ts'
 import { type Details, enter } from '../state/transitions.ts'
 import type { FailureReports } from './failure-reports.ts'
@@ -457,6 +458,9 @@ export class RunRecord {
     }
     const error = this.#lost(result.wasInDoubt ? 'unknown' : 'no')
     this.owned.forget(error)
+    // Only damage changes a run and leaves it to its owner. It must not keep its slot.
+    if (worker !== undefined && entry?.facts.owner === member.address && entry.claim === undefined)
+      await retry(() => engine.transact(settingAsideOf(entry)))
     throw error
   }
 

@@ -12,7 +12,6 @@ import { crc32 } from '../../../../base/crc32.ts'
 import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import type { Member } from '../../../../kernel/member.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import {
   type Claimed,
@@ -49,6 +48,8 @@ import { type Trial, Trials } from './trial.ts'
 
 /** A queue may fill this many places per free place. So one queue takes at most 7/8, and several still leave room. */
 const placesPerFreePlace = 7
+/** A longer journal is usually still in a thread's memory. */
+const pagesReadEarlyMax = 16
 
 interface Executable extends ClaimedRun {
   readonly code: OfferedCode
@@ -308,7 +309,7 @@ export class RunTable implements OwnRuns {
   ): Promise<Pick<Executable, 'run' | 'parts'> | undefined> {
     const { member, engine, retry } = this.#context
     // The inbox can be read during the commit: an earlier item fails the commit, and a later item sends a notification.
-    const [result, parts] = await Promise.all([written, item ? inboxWith(member, key, item) : []])
+    const [result, parts] = await Promise.all([written, item ? partsWith(engine, key, row, item) : []])
     if (result !== undefined && result.wasInDoubt !== true)
       return result.succeeded ? { run: { key, row, version: result.version as number }, parts } : undefined
     // Only another write keeps the write in doubt from committing later. No run has the part that this one deletes.
@@ -392,12 +393,21 @@ export class RunTable implements OwnRuns {
   }
 }
 
-/** The inbox plus an item that may not be stored yet. Undefined if the read fails; the owner then reads again. */
-async function inboxWith({ engine }: Member, key: string, item: InboxItem): Promise<RunPart[] | undefined> {
+/**
+ * A short journal, the inbox, and an item that may not be stored yet. Undefined if the read fails; the owner then reads
+ * again.
+ */
+async function partsWith(
+  engine: Engine,
+  key: string,
+  { pages }: RunRow,
+  item: InboxItem,
+): Promise<RunPart[] | undefined> {
   const own = { name: inboxPrefix + item.id, value: encodeRow(item), version: 0 }
-  const others = (await partsBelow(engine, key, inboxPrefix).catch(() => undefined))?.filter(
-    ({ name }) => name !== own.name,
-  )
+  const journal =
+    pages > 0 && pages <= pagesReadEarlyMax ? engine.runs.parts(key, { prefix: 'journal/', partsMax: pages }) : []
+  const read = await Promise.all([partsBelow(engine, key, inboxPrefix), journal]).catch(() => undefined)
+  const others = read?.flat().filter(({ name }) => name !== own.name)
   return others?.toSpliced(others.findLastIndex(({ name }) => name < own.name) + 1, 0, own)
 }
 

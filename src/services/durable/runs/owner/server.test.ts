@@ -2,16 +2,19 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../../test/support/effort.ts'
+import { readRow } from '../../../../../test/support/stored-runs.ts'
 import { wholeNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
-import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
-import type { Step } from '../../replay/step.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { MemberProgram, World } from '../../../../simulator/members/world.ts'
+import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
 import { Run, runName } from '../../../compute/interface.ts'
+import type { Step } from '../../replay/step.ts'
+import type { RunState } from '../../types.ts'
 import { lossesMax } from '../state/decisions.ts'
-import { readRun, runKeyOf } from '../state/rows.ts'
+import { readRun } from '../state/rows.ts'
 
 const url = 'file:///work.ts'
 const dayMs = 86_400_000
@@ -74,8 +77,12 @@ const start = (world: World, name: Name, input: number, key = 'k'): Promise<unkn
 const result = (world: World, key = 'k'): Promise<unknown> => world.on('m4', (system) => system.runs.get(key).result())
 const stateOf = (world: World, key = 'k'): Promise<string | undefined> =>
   world.on('m4', async ({ internals: { member } }) => (await readRun(member.engine, key))?.row.state.kind)
-const rowsUnder = (world: World, prefix: string): Promise<number> =>
-  world.on('m4', async ({ internals: { member } }) => (await member.engine.list(`durable/${prefix}`)).entries.length)
+const countIn = (world: World, state: RunState): Promise<number> =>
+  world.on(
+    'm4',
+    async ({ internals: { member } }) =>
+      (await member.engine.runs.count({ states: [state] }, ['state']))[0]?.count ?? 0,
+  )
 const keysOf = (bodies: readonly Body[]): string[] => bodies.map(({ key }) => key)
 
 /** Starts a run of two steps, and returns its first body once that is running. */
@@ -172,7 +179,7 @@ describe('a worker', () => {
       const keys = range(executionsMax + 20).map(String)
       await Promise.all(keys.map((key) => start(world, 'twoSteps', 20_000, key)))
       await world.sleep(10_000)
-      assert.deepEqual([bodies.length, await rowsUnder(world, 'ready/')], [executionsMax, 20])
+      assert.deepEqual([bodies.length, await countIn(world, 'ready')], [executionsMax, 20])
       await Promise.all(keys.map((key) => result(world, key)))
       assert.equal(bodies.length, 2 * keys.length)
     }, only('m1')),
@@ -183,8 +190,8 @@ describe('a worker', () => {
       await start(world, 'count', 100)
       await result(world)
       assert.equal(bodies.length, 100)
-      const row = await world.on('m4', ({ internals: { member } }) => member.engine.get(runKeyOf('k')))
-      assert.ok(row !== undefined && row.value.length < 3_000)
+      const row = await world.on('m4', ({ internals: { member } }) => readRow(member.engine, rowNameOf('k')))
+      assert.ok(row !== undefined && row.length < 300)
     }))
 
   it('stops a run that keeps ending its thread, and finishes the runs beside it', () =>
@@ -209,7 +216,7 @@ describe('the upkeep of runs', () => {
       await Promise.all(keys.map((key) => result(world, key)))
       assert.equal(bodies.length, 30)
       for (const name of ['m2', 'm3']) assert.ok(bodies.filter(({ member }) => member === name).length >= 6, name)
-      assert.equal(await rowsUnder(world, 'live/'), 0)
+      assert.equal(await countIn(world, 'running'), 0)
     }, only('m1')))
 
   it('continues the runs of a lone program after a restart, once it imports their module', () =>
@@ -229,7 +236,7 @@ describe('the upkeep of runs', () => {
       await start(world, 'nap', dayMs, 'long')
       await start(world, 'nap', 3_000)
       await world.sleep(2_900)
-      assert.deepEqual([await rowsUnder(world, 'timer/'), await rowsUnder(world, 'live/')], [2, 0])
+      assert.deepEqual([await countIn(world, 'waiting'), await countIn(world, 'running')], [2, 0])
       await world.sleep(300)
       assert.deepEqual([await stateOf(world), await stateOf(world, 'long')], ['done', 'waiting'])
     }))

@@ -9,7 +9,7 @@ import type { World } from '../../../../simulator/members/world.ts'
 import { nodeSurroundings } from '../../../../simulator/node/surroundings.ts'
 import { defineWork, type ServeWorkOptions } from '../../work/interface.ts'
 
-it('a run that a fast clock has woken waits for the clock of its worker, or for a message', notQuick, async () => {
+it('a run that is due by a fast clock waits for the clock of its worker, or for a message', notQuick, async () => {
   const work = defineWork('waits', { wait: () => step.receive('note', truth(), { timeoutMs: 30_000 }) })
   let executions = 0
   const around: ServeWorkOptions['around'] = () => executions++
@@ -20,7 +20,10 @@ it('a run that a fast clock has woken waits for the clock of its worker, or for 
       await system.serve(work, { around })
       const run = await system.open(work).wait.with({ queue: '/queues/waits' }).start()
       await world.sleep(3_000)
-      assert.deepEqual([(await run.describe()).state, executions], ['ready', 1])
+      assert.deepEqual(
+        [(await world.on('m2', ({ runs }) => runs.get(run.key).describe())).state, executions],
+        ['ready', 1],
+      )
       await run.send('note', true)
       assert.equal(await run.result({ timeoutMs: 2_000 }), true)
     })

@@ -1,17 +1,16 @@
 /** What a process receives while it awaits results, in a simulated world: `m1` executes the runs, and `m2` awaits them. */
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
-import { equalBytes } from '../../../../base/bytes.ts'
+import { writeRow } from '../../../../../test/support/stored-runs.ts'
 import { wholeNumber } from '../../../../kernel/schemas.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
-import type { Change, Engine, WatchBatch, WatchOptions } from '../../../../platform/engine.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../../simulator/members/world.ts'
 import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
 import type { Step } from '../../replay/step.ts'
 import type { RunHandle, StartOptions } from '../../types.ts'
-import { ownWatchesMax } from './endings.ts'
-import { livePrefix, runKeyOf } from '../state/rows.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
@@ -47,8 +46,8 @@ interface Stage {
   readonly startRunning: (steps: number) => Promise<RunHandle>
   /** Has `m1` start and finish runs whose keys begin with this text. */
   readonly finishOthers: (prefix: string) => Promise<unknown>
-  /** The watches of `m2` on runs, and the keys that they have delivered. */
-  readonly watches: { open: number; openMax: number; readonly keys: string[] }
+  /** The waits of `m2` for runs: how many are open, and the keys of those that the store has ended. */
+  readonly watches: { open: number; readonly keys: string[] }
   readonly untilOpen: (count: number) => Promise<unknown>
 }
 
@@ -88,23 +87,16 @@ function play(test: (stage: Stage) => Promise<void>): Promise<void> {
   )
 }
 
-function observe(engine: Engine): Stage['watches'] {
-  const watches = { open: 0, openMax: 0, keys: [] as string[] }
-  const watch = engine.watch.bind(engine)
-  async function* counted(prefix: string, options?: WatchOptions): AsyncGenerator<WatchBatch> {
-    watches.openMax = Math.max(watches.openMax, ++watches.open)
-    try {
-      for await (const batch of watch(prefix, options)) {
-        watches.keys.push(...batch.changes.map(({ key }) => key))
-        yield batch
-      }
-    } finally {
-      watches.open--
-    }
+function observe({ runs }: Engine): Stage['watches'] {
+  const watches = { open: 0, keys: [] as string[] }
+  const until = runs.until.bind(runs)
+  runs.until = async (subject, signal) => {
+    if (!('key' in subject)) return await until(subject, signal)
+    watches.open++
+    await until(subject, signal)
+    watches.open--
+    if (!signal.aborted) watches.keys.push(subject.key)
   }
-  mock.method(engine, 'watch', (prefix: string, options?: WatchOptions) =>
-    (/^durable\/(run|live|ended)\//.test(prefix) ? counted : watch)(prefix, options),
-  )
   return watches
 }
 
@@ -112,14 +104,14 @@ describe('the readers of the events of one run', () => {
   it("read each event once, and the run's row a few times in all", () =>
     play(async ({ world, engine, start, untilOpen }) => {
       const run = await start('emits', 'k', 20)
-      const [gets, lists] = [mock.method(engine, 'get').mock, mock.method(engine, 'list').mock]
+      const [gets, lists] = [mock.method(engine.runs, 'read').mock, mock.method(engine.runs, 'parts').mock]
       const readers = range(10).map((n) =>
         Array.fromAsync(run.events(), (event) => world.sleep(100 * n).then(() => 'value' in event && event.value)),
       )
       for (const values of await Promise.all(readers)) assert.deepEqual(values, range(20))
       const listings = await Promise.all(lists.calls.flatMap(({ result }) => result ?? []))
-      assert.equal(listings.flatMap(({ entries }) => entries).filter(({ key }) => key.includes('/events/')).length, 20)
-      const rowReads = gets.calls.filter((call) => call.arguments[0] === runKeyOf('k')).length
+      assert.equal(listings.flat().filter(({ name }) => name.includes('/events/')).length, 20)
+      const rowReads = gets.callCount()
       assert.ok(rowReads <= 8, `${rowReads} reads`)
       await untilOpen(0)
     }))
@@ -131,13 +123,12 @@ describe('a process that awaits one run', () => {
       play(async ({ world, start, finishOthers, watches, untilOpen }) => {
         const run = await start('receive', 'k', 0, options)
         await world.sleep(3_000)
-        const results = Promise.all(range(3 * ownWatchesMax).map(() => run.result()))
-        await untilOpen(1)
+        const results = Promise.all(range(48).map(() => run.result()))
+        await untilOpen(48)
         await finishOthers('k')
         assert.deepEqual(watches.keys, [])
         await run.send('number', 7)
         assert.deepEqual(new Set(await results), new Set([7]))
-        assert.equal(watches.openMax, 1)
         await untilOpen(0)
       }))
 
@@ -145,60 +136,36 @@ describe('a process that awaits one run', () => {
     play(async ({ world, engine, start }) => {
       const run = await start('sleeps', 'k', new Uint8Array(50_000))
       await world.sleep(3_000)
-      // Like PostgreSQL, this watch reports the summary of a put.
-      const writes = mock.method(world.system('m1').internals.member.engine, 'transact').mock
-      const summarised = (change: Change): Change => {
-        const puts = writes.calls.flatMap((call) => call.arguments[0].then).filter((write) => write.kind === 'put')
-        if (change.kind === 'delete') return change
-        return { ...change, value: puts.find(({ value }) => equalBytes(value, change.value))?.summary ?? change.value }
-      }
-      const watch = engine.watch.bind(engine)
-      engine.watch = async function* (prefix, options) {
-        for await (const batch of watch(prefix, options)) yield { ...batch, changes: batch.changes.map(summarised) }
-      }
-      const gets = mock.method(engine, 'get').mock
+      const gets = mock.method(engine.runs, 'read').mock
       await run.result()
-      assert.equal(gets.calls.filter((call) => call.arguments[0] === runKeyOf('k')).length, 2)
+      assert.equal(gets.callCount(), 2)
     }))
 
-  it('receives one change for a run of many steps, also as a reader of its events', () =>
+  it('is woken once for a run of many steps, also as a reader of its events', () =>
     play(async ({ startRunning, finishOthers, watches }) => {
       const run = await startRunning(30)
       const reading = run.events()[Symbol.asyncIterator]().next()
       const [result] = await Promise.all([run.result(), reading, finishOthers('k')])
       assert.equal(result, 30)
-      assert.deepEqual(
-        watches.keys.map((key) => key.startsWith(livePrefix) && key.endsWith('/k')),
-        [true],
-      )
-    }))
-
-  it('gets the result of a running run whose index row is missing', () =>
-    play(async ({ engine, startRunning, watches }) => {
-      const run = await startRunning(5)
-      const [row] = (await engine.list(livePrefix)).entries
-      await engine.delete(row?.key ?? assert.fail())
-      assert.equal(await run.result(), 5)
-      assert.ok(watches.keys.length <= 6, watches.keys.join())
+      assert.deepEqual(watches.keys, ['k', 'k'])
     }))
 
   it('learns that the row of a running run was damaged', () =>
     play(async ({ engine, startRunning, untilOpen }) => {
       const told = assert.rejects((await startRunning(1_000)).result(), { code: 'state-damaged' })
       await untilOpen(1)
-      await engine.put(runKeyOf('k'), Uint8Array.of(0xc1))
+      await writeRow(engine, rowNameOf('k'), Uint8Array.of(0xc1))
       await told
     }))
 })
 
 describe('a process that awaits many runs', () => {
-  it('has one watch for all, and leaves it when few are left and others end', () =>
+  it('gets each result, and is not woken when others end', () =>
     play(async ({ world, start, finishOthers, watches }) => {
-      const [last, ...runs] = await Promise.all(range(3 * ownWatchesMax).map((n) => start('receive', `k${n}`)))
+      const [last, ...runs] = await Promise.all(range(48).map((n) => start('receive', `k${n}`)))
       const [lastResult, results] = [last?.result(), Promise.all(runs.map((run) => run.result()))]
       await Promise.all(runs.map((run, n) => run.send('number', n)))
       assert.deepEqual(await results, range(runs.length))
-      assert.equal(watches.openMax, 1)
       await finishOthers('first')
       await world.sleep(3_000)
       watches.keys.length = 0
@@ -206,17 +173,5 @@ describe('a process that awaits many runs', () => {
       assert.deepEqual(watches.keys, [])
       await last?.send('number', 7)
       assert.equal(await lastResult, 7)
-    }))
-
-  it('closes the watches of the first few when more come', () =>
-    play(async ({ world, start, untilOpen }) => {
-      const runs = await Promise.all(range(ownWatchesMax + 1).map((n) => start('receive', `k${n}`)))
-      await world.sleep(3_000)
-      const results = runs.slice(1).map((run) => run.result())
-      await untilOpen(ownWatchesMax)
-      results.unshift((runs[0] as RunHandle).result())
-      await untilOpen(1)
-      await Promise.all(runs.map((run, n) => run.send('number', n)))
-      assert.deepEqual(await Promise.all(results), range(runs.length))
     }))
 })

@@ -5,6 +5,7 @@ import { linkedSignal, type Signal } from '../../../../base/signal.ts'
 import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { timerMsMax } from '../../../../kernel/sleep.ts'
 import type { Engine } from '../../../../platform/engine.ts'
+import type { Subject } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { type DeadlineParts, enforceDeadline } from '../state/deadlines.ts'
@@ -58,13 +59,13 @@ export class Endings {
   }
 
   /** Resolves to whether the wait has ended for the deadline. */
-  async #untilEndOrDeadline({ key, row, version }: StoredRun, signal: Signal): Promise<boolean> {
+  async #untilEndOrDeadline(run: StoredRun, signal: Signal): Promise<boolean> {
     const { engine, clock } = this.#member
     using wait = linkedSignal(signal)
-    const delayMs = Math.max(0, (row.deadlineAtMs ?? Infinity) - clock.wallMs()) + deadlineGraceMs
+    const delayMs = Math.max(0, (run.row.deadlineAtMs ?? Infinity) - clock.wallMs()) + deadlineGraceMs
     // The timer also keeps the process alive.
     const cancel = clock.after(Math.min(timerMsMax, Math.ceil(delayMs)), () => wait.abort())
-    await engine.runs.until({ kind: 'end', key, version }, wait.signal)
+    await engine.runs.until(endOf(run), wait.signal)
     cancel()
     return wait.signal.aborted
   }
@@ -81,6 +82,10 @@ export async function untilFinished(engine: Engine, key: string, signal: Signal)
   while (!signal.aborted) {
     const run = await unfinishedRun(engine, key).catch(unlessUnreadable)
     if (run === undefined) return
-    await engine.runs.until({ kind: 'end', key, version: run.version }, signal)
+    await engine.runs.until(endOf(run), signal)
   }
+}
+
+function endOf({ key, version, isSetAside }: StoredRun): Subject {
+  return { kind: isSetAside ? 'change' : 'end', key, version }
 }

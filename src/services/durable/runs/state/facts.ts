@@ -48,7 +48,7 @@ function detailsOf(row: RunRow): Uint8Array {
 function factsOf(row: RunRow): RunFacts {
   const { state, startedAtMs, failures } = row
   const job = row.job ?? row.formerJob
-  const route = row.referredTo ?? row.pin?.version ?? ''
+  const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
   return {
     state: state.kind === 'ready' && state.isTimed === true ? 'waiting' : state.kind,
     module: row.module,
@@ -73,6 +73,10 @@ function factsOf(row: RunRow): RunFacts {
     attempt: failures === undefined || failures.count === 0 ? undefined : failures.count + 1,
     failure: failureOf(row),
   }
+}
+
+export function versionRouteOf(version: string): string {
+  return `version ${version}`
 }
 
 /** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../owner/trial.ts`). */

@@ -4,40 +4,48 @@ import { describe, it } from 'node:test'
 import { fc } from '../../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
-import { revision } from '../../../../base/identifiers.ts'
-import { parseTimedKey } from '../../../../store/due-index.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { firstRow } from './changes.ts'
 import { appended } from './decisions.ts'
-import { encodeRun, inboxPrefixOf, indexKeyOf, readyPrefix, runOf, scoped } from './rows.ts'
+import { putOf } from './facts.ts'
+import { runOf } from './rows.ts'
 
 const awkward = fc.string({ unit: fc.constantFrom('a', '/', '"', '\\', '0'), maxLength: 4 })
 
-function readyKey(key: string, startedAtMs: number): string {
-  const spec = { module: './a.ts', functionName: 'f', input: encode([]), startedAtMs, retentionMs: 0 }
-  return indexKeyOf(key, firstRow(spec)) ?? ''
-}
-
 describe('the rows of runs', () => {
-  it('sort by time in an index, which gives back time and key', () => {
-    assert.equal(readyKey('k', 1.5), 'durable/ready/"./a.ts"/0000000000000002/k')
-    fc.assert(
-      fc.property(awkward, fc.maxSafeNat(), fc.maxSafeNat(), (key, atMs, otherMs) => {
-        assert.deepEqual(parseTimedKey(scoped(readyPrefix, './a.ts'), readyKey(key, atMs)), { atMs, key })
-        assert.equal(readyKey(key, atMs) < readyKey(key, otherMs), atMs < otherMs)
-      }),
-    )
+  it('have their arguments written only when these are new, and a page for each commit of steps', () => {
+    const row = firstRow({
+      module: './a.ts',
+      functionName: 'f',
+      input: new Uint8Array(1_000),
+      startedAtMs: 0,
+      retentionMs: 0,
+    })
+    const entry = {
+      kind: 'done',
+      type: 'step',
+      name: 'a',
+      occurrence: 0,
+      atMs: 1,
+      attempt: 1,
+      value: new Uint8Array(500),
+    } as const
+    const grown = appended(row, [entry], 'v')
+    const { input, details } = putOf(grown.row, row)
+    assert.deepEqual([input, grown.parts.map(({ name }) => name)], [undefined, ['journal/00000000']])
+    assert.ok(details.length < 100)
+    assert.ok(putOf({ ...row, input: new Uint8Array(1) }, row).input)
   })
 
   it('keep every version, but do not grow while two alternate', () => {
     let row = firstRow({ module: './a.ts', functionName: 'f', input: encode([]), startedAtMs: 0, retentionMs: 0 })
-    for (const version of `a${'bc'.repeat(500)}`) row = appended('k', row, [], version).row
+    for (const version of `a${'bc'.repeat(500)}`) row = appended(row, [], version).row
     assert.deepEqual([[...new Set(row.versions)], row.versions.at(-1)], [['a', 'b', 'c'], 'c'])
     assert.ok(row.versions.length <= 32)
   })
 
   it('give back every field, also one that a later version has added', () => {
-    const job = fc.record({ queue: awkward, group: awkward, priority: fc.constantFrom(0, 3), order: fc.nat() })
+    const job = fc.record({ queue: fc.constant('q'), group: awkward, priority: fc.constantFrom(0, 3), order: fc.nat() })
     const specs = fc.record({
       module: awkward,
       functionName: awkward,
@@ -50,18 +58,9 @@ describe('the rows of runs', () => {
     fc.assert(
       fc.property(specs, fc.option(job, { nil: undefined }), (spec, placed) => {
         const row = { ...firstRow({ ...spec, job: placed && { ...placed } }), pages: 1, received: 2, losses: 3 }
-        assert.deepEqual(runOf({ key: 'k', value: encodeRun(row), revision: revision(1) }).row, row)
+        const { facts, details, input = assert.fail() } = putOf(row)
+        assert.deepEqual(runOf({ key: 'k', version: 1, facts, details, input }).row, row)
       }),
-    )
-  })
-
-  it('of one run never lie under the prefix of another', () => {
-    fc.assert(
-      fc.property(
-        awkward,
-        awkward,
-        (key, more) => inboxPrefixOf(key + more).startsWith(inboxPrefixOf(key)) === (more === ''),
-      ),
     )
   })
 

@@ -220,6 +220,8 @@ export interface StoredRun {
   readonly key: string
   readonly row: RunRow
   readonly version: number
+  /** The row can be read again, but the store still counts the run as stopped (`set-aside.ts`). */
+  readonly isSetAside?: true
 }
 
 export function queueOf({ job, formerJob }: RunRow): string | undefined {
@@ -325,6 +327,7 @@ export type PackedInput = readonly [first: StoredValue, continued?: StoredValue]
 export function runOf(entry: RunEntry): StoredRun {
   const { key, version, facts, claim } = entry
   const row = writtenRowOf(entry)
+  if (facts.flag === 'unreadable') return { key, version, row, isSetAside: true }
   if (claim !== undefined) return { key, version, row: asClaimed(row, facts, claim) }
   if (facts.state !== 'ready' || row.state.kind !== 'waiting') return { key, version, row }
   return { key, version, row: { ...row, state: { kind: 'ready', sinceMs: facts.dueMs ?? 0, isTimed: true } } }

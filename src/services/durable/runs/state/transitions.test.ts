@@ -5,7 +5,9 @@ import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { makeInvariantWarningsFatal } from '../../../../base/assert.ts'
 import type { Address } from '../../../../base/identifiers.ts'
-import { firstRow, retryOf, writesOf } from './changes.ts'
+import { encodeRow } from '../../../../platform/keyed-runs/rows.ts'
+import type { RunWrite } from '../../../../platform/run-store.ts'
+import { firstRow, retryOf, writeOf } from './changes.ts'
 import { afterExecution } from './decisions.ts'
 import { runOf, type StoredRun, type StoredState } from './rows.ts'
 import { enter, transitions } from './transitions.ts'
@@ -16,7 +18,10 @@ const running = enter.running('claim', 'm1@1' as Address)
 const done = enter.ended('end', 0, { kind: 'done', value })
 
 function write(before: StoredState, after: StoredState): unknown {
-  return writesOf('k', { ...firstRow(spec), state: before }, { ...firstRow(spec), state: after })
+  return writeOf(
+    { key: 'k', version: 1, row: { ...firstRow(spec), state: before } },
+    { ...firstRow(spec), state: after },
+  )
 }
 
 function diagram(): string {
@@ -44,22 +49,22 @@ describe('a write of a run', () => {
 
   it('takes place in production although its transition is wrong, with a warning', () => {
     const program = `
-      import { firstRow, writesOf } from ${JSON.stringify(import.meta.resolve('./changes.ts'))}
+      import { firstRow, writeOf } from ${JSON.stringify(import.meta.resolve('./changes.ts'))}
       process.on('warning', ({ message }) => console.log(message))
       const row = firstRow({ module: 'm', functionName: 'f', input: new Uint8Array(0), startedAtMs: 0, retentionMs: 0 })
-      console.log(writesOf('k', row, { ...row, state: { kind: 'stopped', atMs: 0, message: '' } })[0].key)`
+      console.log(writeOf({ key: 'k', version: 1, row }, { ...row, state: { kind: 'stopped', atMs: 0, message: '' } }).key)`
     const output = execFileSync(process.execPath, ['--no-warnings', '--input-type=module', '-e', program])
-    assert.match(String(output), /^durable\/run\/k\n.*from ready to stopped/)
+    assert.match(String(output), /^k\n.*from ready to stopped/)
   })
 
   it('stores with a failure that its steps may be undone, until a retry', () => {
-    const stored = ([put]: ReturnType<typeof retryOf>['then']): StoredRun =>
-      runOf({ ...put, revision: 1 } as Parameters<typeof runOf>[0])
+    const stored = (write: RunWrite | undefined): StoredRun =>
+      runOf({ key: 'k', version: 1, ...(write?.put ?? assert.fail()), input: encodeRow([value]) })
     const row = { ...firstRow(spec), state: running }
     const { fields } = afterExecution('run', row, { kind: 'failed', entries: [], value, mayBeUndone: true }, false, 5)
-    const failed = stored(writesOf('k', row, { ...row, ...fields }))
+    const failed = stored(writeOf({ key: 'k', version: 1, row }, { ...row, ...fields }))
     assert.partialDeepStrictEqual(failed.row.state, { kind: 'failed', atMs: 5, mayBeUndone: true })
-    assert.deepEqual(stored(retryOf(failed, 6).then).row.state, { kind: 'ready', sinceMs: 6 })
+    assert.deepEqual(stored(retryOf(failed, 6).runs?.[0]).row.state, { kind: 'ready', sinceMs: 6 })
   })
 })
 
