@@ -71,7 +71,7 @@ class DurableRun extends SystemRun {
     const { world } = this
     const clients: Promise<void>[] = []
     // Only some seeds do this, since such offers would hide a run that the workers have overlooked.
-    if (world.random.below(3) === 0) clients.push(world.on('m1', (system) => this.#offerToAll(system)).catch(tolerate))
+    if (world.random.below(3) === 0) clients.push(world.on('m1', (system) => this.#notifyOfAll(system)).catch(tolerate))
     await this.runClients({ perMember: 1, gapMsMax: 3_000 }, async () => {
       clients.push(this.#use(this.#drawTask()))
     })
@@ -91,13 +91,10 @@ class DurableRun extends SystemRun {
     return { work }
   }
 
-  /** Offers the open runs to all workers, whatever the runs' state. That must be harmless. */
-  async #offerToAll(system: System): Promise<void> {
-    const { workers } = system.internals
-    await workers.start()
+  /** Notifies this worker of all open runs, whatever their state. That must be harmless. */
+  async #notifyOfAll(system: System): Promise<void> {
     while (this.world.nowMs < this.world.durationMs) {
-      for (const { client } of workers.all())
-        for (const run of this.#open.keys()) client.takeOver(run, { timeoutMs: 1_000 }).catch(tolerate)
+      for (const run of this.#open.keys()) system.internals.durableServer.table.onNotified(run)
       await system.sleep(system.random.below(2_000))
     }
   }

@@ -6,12 +6,13 @@
  * It only describes runs, since a caller that waits for a result would help a deadline along.
  */
 import { assert } from '../../base/assert.ts'
-import type { Transaction } from '../../platform/engine.ts'
-import { readRun, runKeyOf, type StoredRun } from '../../services/durable/runs/client.ts'
+import type { Engine, Transaction } from '../../platform/engine.ts'
+import { rowNameOf, type RunEntry } from '../../platform/run-store.ts'
+import { readRun, type StoredRun } from '../../services/durable/runs/client.ts'
 import type { RunState, StartedRun, StartOptions } from '../../services/durable/types.ts'
 import type { System } from '../../services/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
-import { scenarioFactory, persistently, SystemRun } from '../../simulator/runs/system-run.ts'
+import { persistently, scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
 import { stoppingOf } from './stopped-run.ts'
 
 const [pausedQueue, singleQueue] = ['/queues/paused', '/queues/single']
@@ -129,18 +130,13 @@ class StandstillRun extends SystemRun {
           member: { engine },
         },
       }) => {
-        const entry = await engine.get(runKeyOf(key))
+        const [entry] = await engine.runs.read([key])
         assert(entry !== undefined, 'the run was started')
-        if (entry.value.length === garbage.length) return
+        if (entry.details.length === garbage.length) return
         this.#originals.delete(key)
-        const run = await readRun(engine, key)
-        if (run?.row.state.kind !== 'ready' && run?.row.state.kind !== 'waiting') return
-        this.#originals.set(key, entry.value)
-        const { succeeded } = await engine.transact({
-          conditions: [{ kind: 'revision', key: entry.key, equals: entry.revision }],
-          then: [{ kind: 'put', key: entry.key, value: garbage }],
-        })
-        if (!succeeded) this.#originals.delete(key)
+        if (entry.facts.state !== 'ready' && entry.facts.state !== 'waiting') return
+        this.#originals.set(key, entry.details)
+        if (!(await overwrite(engine, entry, garbage))) this.#originals.delete(key)
       },
     )
     if (!this.#originals.has(key)) this.#shapes.set(key, 'healthy')
@@ -169,7 +165,7 @@ class StandstillRun extends SystemRun {
       const problem = listed.get(key)
       if (shape === 'damaged')
         world.expect(
-          problem?.includes(runKeyOf(key)) === true,
+          problem?.includes(rowNameOf(key)) === true,
           'says-why',
           `the damaged ${key} is listed with: ${problem}`,
         )
@@ -182,7 +178,7 @@ class StandstillRun extends SystemRun {
   async #removeCauses(): Promise<void> {
     if (this.#isGivenUp) return
     for (const [key, value] of this.#originals)
-      await this.insist(({ internals }) => internals.member.engine.put(runKeyOf(key), value))
+      await this.insist(({ internals }) => restore(internals.member.engine, key, value))
     for (const [key, shape] of this.#shapes)
       if (shape === 'held up') await this.insist(({ runs }) => runs.get(leafOf(key)).retry())
     await this.insist((system) => system.queue(pausedQueue).resume())
@@ -215,4 +211,18 @@ class StandstillRun extends SystemRun {
 
 function leafOf(key: string): string {
   return `${key}/down/leaf`
+}
+
+/** Resolves to false if the run has changed since it was read. */
+async function overwrite(engine: Engine, { key, version, facts }: RunEntry, details: Uint8Array): Promise<boolean> {
+  return (await engine.transact({ then: [], runs: [{ key, ifVersion: version, put: { facts, details } }] })).succeeded
+}
+
+/** Waits while a worker has claimed the damaged run, which it then sets aside. */
+async function restore(engine: Engine, key: string, details: Uint8Array): Promise<void> {
+  for (;;) {
+    const [entry] = await engine.runs.read([key])
+    if (entry?.details.length !== garbage.length) return
+    if (entry.facts.state !== 'running' && (await overwrite(engine, entry, details))) return
+  }
 }

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { z } from 'zod'
 import { defineService } from '../../kernel/service.ts'
 import { sleep } from '../../kernel/sleep.ts'
+import { keyedRunsPrefix } from '../../platform/keyed-runs/layout.ts'
 import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../simulator/members/world.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
@@ -49,7 +50,12 @@ function slowDown({ internals: { member } }: System): void {
   ): void => {
     for (const method of methods) {
       const ask = target[method].bind(target)
-      target[method] = (...given) => ask(...given).then((answer) => trip().then(() => answer))
+      target[method] = async (...given) => {
+        const answer = await ask(...given)
+        // The simulator's run store reads its own keys, within the trip of its caller.
+        if (!String(given[0]).startsWith(keyedRunsPrefix)) await trip()
+        return answer
+      }
     }
   }
   slow(engine, ['get', 'list', 'transact', 'put', 'delete'])

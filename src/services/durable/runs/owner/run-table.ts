@@ -24,7 +24,7 @@ import { executionsMax } from '../../../../platform/workers.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import type { OfferedCode } from '../code/code.ts'
 import type { OwnRuns, ToldOutcome, Written } from '../code/workers.ts'
-import { changeOfRun, type ClaimRun, outOfQueue, type RunChange, writeOf } from '../state/changes.ts'
+import { changeOfRun, type ClaimRun, interruptedState, outOfQueue, type RunChange, writeOf } from '../state/changes.ts'
 import { isSuspect } from '../state/decisions.ts'
 import { suspectRouteOf } from '../state/facts.ts'
 import { inboxPrefix, isCancelAsked, partsBelow } from '../state/parts.ts'
@@ -230,7 +230,7 @@ export class RunTable implements OwnRuns {
     return { run: { key, row, version }, code, wasUntouched: isUntouched(before) }
   }
 
-  /** Undoes a claim. The run keeps its place in its queue. */
+  /** Undoes a claim. The run keeps its place and its slot in its queue. */
   async #giveBack(entry: RunEntry, fields?: Partial<RunRow>): Promise<undefined> {
     const { engine, retry } = this.#context
     await retry(async () => await engine.transact(await returnOf(engine, entry, fields)))
@@ -416,9 +416,7 @@ async function returnOf(engine: Engine, entry: RunEntry, fields: Partial<RunRow>
   const run = readableRunOf(entry)
   if (run === undefined) return settingAsideOf(entry)
   const before = writtenRowOf(entry)
-  const details =
-    before.state.kind === 'ready' && before.state.isInterrupted === true ? ({ isInterrupted: true } as const) : {}
-  const state = enter.ready('release', entry.facts.dueMs ?? before.startedAtMs, details)
+  const state = interruptedState(run.row)
   // A job that was cancelled since its claim does not wait in its queue again.
   const isCancelled = before.job !== undefined && (await isCancelAsked(engine, entry.key))
   return changeOfRun(

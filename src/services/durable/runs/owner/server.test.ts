@@ -83,6 +83,10 @@ const countIn = (world: World, state: RunState): Promise<number> =>
     async ({ internals: { member } }) =>
       (await member.engine.runs.count({ states: [state] }, ['state']))[0]?.count ?? 0,
   )
+const keysWith = (world: World, pattern: RegExp): Promise<string[]> =>
+  world.on('m4', async ({ internals: { member } }) =>
+    (await member.engine.list('')).entries.map(({ key }) => key).filter((key) => pattern.test(key)),
+  )
 const keysOf = (bodies: readonly Body[]): string[] => bodies.map(({ key }) => key)
 
 /** Starts a run of two steps, and returns its first body once that is running. */
@@ -97,7 +101,7 @@ describe('a worker', () => {
     play(async (world) => {
       await world.on('m4', (system) => void system.import(url))
       await world.sleep(5_000)
-      assert.equal(await rowsUnder(world, ''), 0)
+      assert.deepEqual(await keysWith(world, /^(durable|runs)\//), [])
     }))
 
   it('finishes the running step when it leaves, and another member does the next', () =>
@@ -261,7 +265,7 @@ describe('the inbox', () => {
         }
         assert.deepEqual(await result(world, key), [1, 2])
       }
-      assert.deepEqual([await rowsUnder(world, 'inbox/'), await rowsUnder(world, 'bell/')], [0, 0])
+      assert.deepEqual(await keysWith(world, /\/(inbox|bell)\b/), [])
     }),
   )
 
