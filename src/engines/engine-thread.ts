@@ -81,6 +81,8 @@ export interface News {
   readonly span?: Span | undefined
   /** The news of several commits, in the order of arrival. */
   readonly commits?: readonly News[]
+  /** A notification about runs (`postgres/runs/waits-sql.ts`). */
+  readonly runs?: string
   /** Set when notifications start or stop arriving. */
   readonly isListening?: boolean
   /** Why a renewal of the leases has failed; null for the first successful renewal after a failure. */

@@ -3,7 +3,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type pg from 'pg'
 import { assert } from '../../base/assert.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { whenAborted } from '../../base/signal.ts'
+import { type Signal, whenAborted } from '../../base/signal.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, copied } from '../../platform/checked-transaction.ts'
 import type {
@@ -12,11 +12,11 @@ import type {
   LeaseId,
   Listing,
   ListOptions,
-  Selection,
   StandingWrite,
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
+import type { RunStore, Subject } from '../../platform/run-store.ts'
 import { SystemTime } from '../../platform/system-time.ts'
 import { errorOf } from '../engine-thread.ts'
 import { machineClocks } from '../monotonic.ts'
@@ -94,9 +94,38 @@ class BorrowedDatabase extends Database {
   }
 }
 
+function borrowedRuns(lender: Lender): RunStore {
+  let waitCount = 0
+  const lent = <Method extends Exclude<keyof RunStore, 'until'>>(method: Method): RunStore[Method] =>
+    ((...args: unknown[]) => lender.ask('runs', method, args)) as RunStore[Method]
+  const until = async (subject: Subject, signal: Signal): Promise<void> => {
+    const id = ++waitCount
+    const waiting = lender.ask('until', id, subject)
+    const end = (): void => void Promise.allSettled([lender.ask('endWait', id)])
+    whenAborted(signal, end)
+    await Promise.allSettled([waiting])
+    signal.removeEventListener('abort', end)
+  }
+  return {
+    claim: lent('claim'),
+    read: lent('read'),
+    parts: lent('parts'),
+    allParts: lent('allParts'),
+    find: lent('find'),
+    count: lent('count'),
+    removeExpired: lent('removeExpired'),
+    latestVersion: lent('latestVersion'),
+    queues: lent('queues'),
+    changeQueue: lent('changeQueue'),
+    endings: lent('endings'),
+    until,
+  }
+}
+
 class BorrowedEngine extends ThreadedEngine implements Engine {
   readonly isRemote = true
   readonly database: Database
+  readonly runs: RunStore
   readonly objectStore: ObjectTable
   readonly staging: StagingTable
   readonly time: SystemTime
@@ -109,6 +138,7 @@ class BorrowedEngine extends ThreadedEngine implements Engine {
     super(systemId, leftToLender)
     this.#lender = lender
     this.database = new BorrowedDatabase(lender, address)
+    this.runs = borrowedRuns(lender)
     this.objectStore = new ObjectTable(this.database)
     this.staging = new StagingTable(this, systemId, this.database)
     this.time = new SystemTime(machineClocks, time)
@@ -124,10 +154,6 @@ class BorrowedEngine extends ThreadedEngine implements Engine {
 
   list(prefix: string, options?: ListOptions): Promise<Listing> {
     return this.#lender.ask('list', prefix, options)
-  }
-
-  select(selection: Selection): Promise<readonly Entry[]> {
-    return this.#lender.ask('select', selection)
   }
 
   watch(prefix: string, { signal, ...options }: WatchOptions = {}): AsyncIterable<WatchBatch> {

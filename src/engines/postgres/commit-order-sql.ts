@@ -22,6 +22,8 @@ const space = `'@.kv'::regclass::oid::int`
 export const turnLock: string = `1128354372, ${space}`
 export const trimLock: string = `1128354373, ${space}`
 const flushedLock = `1128354374, ${space}`
+export const runsLock: string = `1128354375, ${space}`
+export const tidyLock: string = `1128354376, ${space}`
 const revisionLock = (revision: string): string => `-${space}, (${revision} % 2147483647)::int`
 
 /** The server has one table of locks for all its users. A request that needs more than this part of it takes the turn. */
@@ -58,6 +60,7 @@ end $$;
 
 -- Lets a request begin that has met another. It may use one revision for each round after "base". If that is null, it has the turn.
 -- A request that may meet an earlier one of its writer needs the turn, and so does the first after a restart.
+-- With 0 rounds, it only takes the locks.
 create function @.admit(rounds int, needs_turn bool, read_keys bytea[], written_keys bytea[], out base bigint) language plpgsql as $$
 declare known text; head bigint; locks bigint[]; lock bigint; ignored text;
 begin
@@ -75,6 +78,7 @@ begin
   foreach lock in array locks loop
     ignored := case lock & 1 when 1 then pg_advisory_xact_lock(lock - 1) else pg_advisory_xact_lock_shared(lock) end;
   end loop;
+  if rounds = 0 then return; end if;
   ${latestSql} into base;
   loop
     begin

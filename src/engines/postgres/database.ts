@@ -20,7 +20,7 @@ import { isPassing, Obstacle, postgresFailure, stillWaiting } from './postgres-f
 import { parseBytea } from './wire.ts'
 
 /** Raise it with any change of a function or procedure. `schema.ts` installs each version beside the earlier ones. */
-export const routinesVersion = 4
+export const routinesVersion = 5
 /** A placeholder among a statement's values, for the process id that the connection received at its login. */
 export const ownPid: unique symbol = Symbol('own pid')
 export const requestTimeoutMs = 15_000

@@ -9,16 +9,8 @@ import { engineOutage } from '../../base/temporary-errors.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
-import type {
-  Entry,
-  Lease,
-  LeaseId,
-  Listing,
-  ListOptions,
-  Selection,
-  WatchBatch,
-  WatchOptions,
-} from '../../platform/engine.ts'
+import type { Entry, Lease, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
+import type { RunStore, Subject } from '../../platform/run-store.ts'
 import { type Failure, failureOf } from '../engine-thread.ts'
 import type { QueryOptions } from './database.ts'
 import type { PostgresEngine } from './postgres-engine.ts'
@@ -60,6 +52,7 @@ export class Loan {
   readonly #engine: PostgresEngine
   readonly #leases = new Map<LeaseId, Lease>()
   readonly #watches = new Map<number, AsyncIterator<WatchBatch>>()
+  readonly #waits = new Map<number, AbortController>()
   #isEnded = false
 
   constructor(engine: PostgresEngine) {
@@ -80,8 +73,20 @@ export class Loan {
     return this.#engine.list(prefix, options)
   }
 
-  select(selection: Selection): Promise<readonly Entry[]> {
-    return this.#engine.select(selection)
+  runs(method: Exclude<keyof RunStore, 'until'>, args: readonly unknown[]): Promise<unknown> {
+    const store: RunStore = this.#engine.runs
+    return Reflect.apply(store[method], store, args) as Promise<unknown>
+  }
+
+  async until(id: number, subject: Subject): Promise<void> {
+    const source = new AbortController()
+    this.#waits.set(id, source)
+    await this.#engine.runs.until(subject, source.signal)
+    this.#waits.delete(id)
+  }
+
+  endWait(id: number): void {
+    this.#waits.get(id)?.abort()
   }
 
   commit(checked: CheckedTransaction): Promise<Done> {
@@ -133,6 +138,7 @@ export class Loan {
    */
   async end(): Promise<void> {
     this.#isEnded = true
+    for (const source of this.#waits.values()) source.abort()
     for (const id of this.#watches.keys()) await this.unwatch(id)
     for (const lease of this.#leases.values())
       await lease.revoke().catch(reportAs(this.#engine, 'end the lease of a thread', engineOutage))

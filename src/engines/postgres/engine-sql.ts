@@ -23,9 +23,12 @@ import {
   commitOrderRoutines,
   isFlushOpenSql,
   latestSql,
+  runsLock,
   trimLock,
   turnLock,
 } from './commit-order-sql.ts'
+import { findVersion, versionVariables } from './runs/versions-sql.ts'
+import { byIndex, hasStandbySql, skippedSql, vacuumed } from './settings-sql.ts'
 
 /** A B-tree entry holds at most 2,704 bytes, so a longer key is indexed by this many bytes and its SHA-256. */
 export const indexedBytesMax = 2_048
@@ -38,23 +41,12 @@ export const revisionsKeptMin = 1_000
 export const logRowsPerRead = 500
 /** A read of fewer revisions than this does not measure their size first. */
 const measuredRevisionsMin = 4
-/** After a start of the server or a restore, more revisions are skipped than a lost primary can have given out since the last commit. */
-const skippedPerSecond = 20_000
-const skippedMax = 2 ** 28
 
 /** After a failed login at the server, PgBouncer refuses its clients for this long (`server_login_retry`). */
 const poolerRetryMs = 15_000
 
 /** The kinds of parts in a request's answer. Each round ends with its `revision` part; the other parts are optional. */
-export const partKinds = { revision: 0, failed: 1, entries: 2, lost: 3, absent: 4 } as const
-
-export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
-
-/** Tables are tiny when their plans are made, and must be read by index when they are large. */
-const byIndex = `set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
-  set enable_memoize = off set jit = off set plan_cache_mode = force_generic_plan`
-const vacuumed = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = false,
-  toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_cost_delay = 0, toast.vacuum_truncate = false`
+export const partKinds = { revision: 0, failed: 1, entries: 2, lost: 3, absent: 4, version: 5, command: 6 } as const
 
 export const engineTables: string = `
 -- "closed" says why the system may not be used, as after a migration, whose stage is in "transfer". The log no longer has "compacted".
@@ -188,13 +180,13 @@ end $$;
 
 -- Takes the writers' turn, and returns the latest revision.
 create function @.turn(system_id text, seen bigint) returns bigint language plpgsql set enable_seqscan = off set jit = off as $$
-declare ${headVariables} idle_seconds float8; later bigint;
+declare ${headVariables} later bigint;
   ignored text := pg_advisory_xact_lock(${turnLock});
 begin
   ${findHead}
   if known = @.incarnation() then return head; end if;
-  idle_seconds := extract(epoch from clock_timestamp() - (select max(at) from @.commits where revision = head));
-  later := head + least(${skippedMax}, ${skippedPerSecond} * (60 + greatest(0, idle_seconds)))::bigint;
+  later := head + ${skippedSql('(select max(at) from @.commits where revision = head)')};
+  perform @.skip_versions();
   insert into @.gaps values (head, later);
   insert into @.commits (revision, seq) values (later, later);
   update @.system set incarnation = @.incarnation();
@@ -210,8 +202,76 @@ const part = (kind: keyof typeof partKinds): string => `answer || int4send(${par
 
 const requestParameters = `system_id text, seen bigint, me bigint, number bigint, attempt int, expects_others bool, marks text,
   ends int[], steps int[], all_topics bytea[], ct int[], ck bytea[], crev bigint[], cval bytea[], gt int[], gk bytea[],
-  wt int[], wk bytea[], wlong bytea[], wval bytea[], wsummary bytea[], wlease bigint[], recreated int[], patches int[]`
+  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], recreated int[],
+  seen_version bigint, wake_turn bigint, run_rounds jsonb, blobs bytea[]`
 const requestArguments = requestParameters.replaceAll(/(\w+) [\w[\]]+/g, '$1')
+
+const lostSql = `array(select abs(wt[n]) from (select unnest(${roundSteps}) n) s
+          where wlease[n] <> 0 and ${isChosen('wt[n]')} and not exists (select from @.leases where id = wlease[n]))`
+
+/** Takes the locks, and sets `is_met` if another request had one of them. */
+const takeLocks = `
+  if run_rounds is not null then
+    is_met := not pg_try_advisory_xact_lock(${runsLock});
+    if is_met then ignored := pg_advisory_xact_lock(${runsLock}); end if;
+  end if;
+  if not is_only_runs then
+    if not pg_try_advisory_xact_lock(${turnLock}) then
+      is_met := true;
+      base := @.admit(cardinality(ends) / 3 - 1, attempt > 0, ck || gk, wk);
+    end if;
+  elsif ck is null and gk is null and attempt = 0 then
+    ignored := pg_advisory_xact_lock_shared(${turnLock});
+  else
+    base := @.admit(0, attempt > 0, ck || gk, wk);
+  end if;`
+
+/**
+ * Ends a request that has run before with its stored answer. Every repetition is recorded in `commits`, so a first attempt
+ * that arrives late need not search `run_commits`.
+ */
+const answerRepetition = `
+  select seq, c.answer into latest_number, answer from @.commits c where writer = me and seq >= number order by seq;
+  if found or attempt >= 2 then
+    if not found and run_rounds is not null then
+      select seq, c.answer into latest_number, answer from @.run_commits c
+        where c.version > seen_version and writer = me and seq >= number order by c.version;
+    end if;
+    if latest_number > number then raise 'a later request has overtaken it' using errcode = 'CD003'; end if;
+    if answer is not null then
+      if not is_only_runs then topics := ''; said := ${news('me', 'marks')}; end if;
+      if is_async or is_unflushed then unflushed := head; end if;
+      effects.claimed := null;
+      return;
+    end if;
+    if found or not is_only_runs and seen < done
+      or run_rounds is not null and attempt = 3 and greatest(seen_version, 1) < (select min(version) from @.run_commits)
+    then
+      raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
+    end if;
+  end if;`
+
+/** Executes the runs and the command of a round, and adds to `failed`. */
+const runRound = `
+        run_round := jsonb_populate_record(null::@.run_round, run_rounds -> (round / 3));
+        if run_round.writes is not null then
+          if wlease is not null then lost := ${lostSql}; end if;
+          effects := @.write_runs(effects, run_round.writes, blobs, failed, lost);
+          failed := effects.failed;
+          answer := ${part('version')} || @.num(effects.version);
+        end if;
+        if run_round.command is not null and run_round.commander = any(failed) is not true then
+          effects := @.run_command(effects, run_round.command);
+          answer := ${part('command')} || @.sized(effects.answer);
+        end if;`
+
+/** A request that has changed no run waits for the disk only if it has read a commit that may not be there. */
+const recordRuns = `
+    if effects.version > last_version then
+      insert into @.run_commits (version, writer, seq, is_async, marks, answer) values (effects.version, me, number, is_async, effects.marks, answer);
+    else
+      is_async := is_unflushed or is_async and (not is_only_runs or ${hasStandbySql} or ${isFlushOpenSql});
+    end if;`
 
 const writing = `
 -- A request has rounds, each with one revision; no transaction of a round touches what an earlier one of it writes.
@@ -219,20 +279,19 @@ const writing = `
 -- number in its round, negative in its "otherwise". An array that would have only nulls may be null.
 -- "steps" has the indexes of the writes (w), topic by topic. Those of a topic are followed by its negated index in "all_topics".
 -- A write without a value is a deletion. "recreated" has the writes whose transaction has deleted their key before.
--- "attempt" is 2 if this request may have run before, 1 if an earlier one may still run, and otherwise 0.
--- "patches" has six numbers for each value that lacks a part of the stored one: the write's index, where the part belongs,
--- where it is in the stored value, its length, and how much of the new value's beginning and end the summary lacks.
--- The log gets a write's summary, if it has one, instead of its value.
+-- "attempt" is 2 if this request may have run before, 3 if that was long ago, 1 if an earlier one may still run, and otherwise 0.
+-- "run_rounds" has what each round does to runs. "runs/versions-sql.ts" explains its locks.
 -- The request's revisions follow "first". "unflushed" is set if it must commit asynchronously.
 create function @.apply(${requestParameters},
-  out answer bytea, out said text, out first bigint, out unflushed bigint)
+  out answer bytea, out said text, out first bigint, out unflushed bigint, out effects @.run_effects)
 language plpgsql ${byIndex} as $$
 declare
-  ${headVariables} is_met bool; is_async bool; base bigint; fresh bigint; latest_number bigint; w int; d int;
+  ${headVariables} is_met bool := false; is_async bool; base bigint; fresh bigint; latest_number bigint; w int; d int;
   is_removed bool[]; reads bytea; keys bytea[]; rests bytea[]; touched text[]; topics text;
+  ${versionVariables} run_round @.run_round; ignored text;
+  is_only_runs bool := run_rounds is not null and wt is null;
 begin
-  is_met := not pg_try_advisory_xact_lock(${turnLock});
-  if is_met then base := @.admit(cardinality(ends) / 3 - 1, attempt > 0, ck || gk, wk); end if;
+  ${takeLocks}
   ${findHead}
   if known = @.incarnation() then
     is_async := is_met or expects_others or ${isFlushOpenSql};
@@ -240,23 +299,11 @@ begin
     head := @.turn(system_id, seen); is_async := ${isFlushOpenSql};
   end if;
   first := head; fresh := coalesce(base, head) + 1;
-  select seq, c.answer into latest_number, answer from @.commits c where writer = me and seq >= number order by seq;
-  if found or attempt = 2 and seen < done then
-    if not found then raise 'its answer was lost, and is no longer kept' using errcode = 'CD003'; end if;
-    if latest_number > number then raise 'a later request has overtaken it' using errcode = 'CD003'; end if;
-    topics := ''; said := ${news('me', 'marks')};
-    if is_async then unflushed := head; end if;
-    return;
+  if run_rounds is not null then
+    ${findVersion}
+    effects := (last_version, null, null, null, null, '')::@.run_effects;
   end if;
-  if patches is not null then
-    -- If the stored value is not the one that the client knows, the write's condition fails.
-    for p in 1 .. cardinality(patches) by 6 loop
-      w := patches[p];
-      wval[w] := (select overlay(wval[w] placing substring(value, patches[p + 2] + 1, patches[p + 3]) from patches[p + 1] + 1 for 0)
-        from @.kv where k = wk[w]);
-      wsummary[w] := substring(wval[w], 1, patches[p + 4]) || wsummary[w] || substring(wval[w], length(wval[w]) - patches[p + 5] + 1);
-    end loop;
-  end if;
+  ${answerRepetition}
   answer := '';
   for round in 1 .. cardinality(ends) - 3 by 3 loop
     declare failed int[]; lost int[]; puts int[]; removed int[]; missed int[];
@@ -264,8 +311,10 @@ begin
       if ck is not null then  -- rev: 0 absent, -1 present, -2 this value
         failed := array(select ct[n] from (select generate_series(ends[round] + 1, ends[round + 3]) n) c left join @.kv e on e.k = ck[n]
           where (case crev[n] when 0 then e.k is null when -1 then e.k is not null when -2 then e.value = cval[n] else e.revision = crev[n] end) is not true);
-        if cardinality(failed) > 0 then answer := ${part('failed')} || @.sized(array_send(failed)); end if;
       end if;
+      if run_rounds is not null then ${runRound}
+      end if;
+      if cardinality(failed) > 0 then answer := ${part('failed')} || @.sized(array_send(failed)); end if;
       if gk is not null then
         for g in ends[round + 1] + 1 .. ends[round + 4] loop
           if ${isChosen('gt[g]')} then keys := keys || gk[g]; end if;
@@ -276,8 +325,7 @@ begin
         end if;
       end if;
       if wlease is not null then
-        lost := array(select abs(wt[n]) from (select unnest(${roundSteps}) n) s
-          where wlease[n] <> 0 and ${isChosen('wt[n]')} and not exists (select from @.leases where id = wlease[n]));
+        lost := ${lostSql};
         if cardinality(lost) > 0 then answer := ${part('lost')} || @.sized(array_send(lost)); end if;
       end if;
       foreach w in array ${roundSteps} loop
@@ -295,7 +343,7 @@ begin
             if is_removed[w] is null then missed := missed || w; continue; end if;
           end if;
           keys := keys || coalesce(wlong[w], wk[w]);
-          rests := rests || (int4send(w) || @.num(wlease[w]) || @.sized(coalesce(wsummary[w], wval[w])));
+          rests := rests || (int4send(w) || @.num(wlease[w]) || @.sized(wval[w]));
         elsif keys is not null then
           insert into @.log values (fresh, pg_column_size(keys) + pg_column_size(rests), all_topics[-w], keys, rests);
           touched[-w] := encode(all_topics[-w], 'hex'); head := fresh; keys := null; rests := null;
@@ -313,17 +361,20 @@ begin
     end;
   end loop;
   if head > first or attempt > 0 then insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer); end if;
+  if run_rounds is not null then ${recordRuns}
+  end if;
   if is_async then
-    unflushed := head;
+    unflushed := case when is_only_runs and not ${isFlushOpenSql} then 0 else head end;
     if head > first then first := @.take_place(first, coalesce(base, first), head); end if;
   end if;
   if touched is not null then topics := array_to_string(touched, ','); said := ${news('me', 'marks')}; end if;
 end $$;
 
--- Answers with the revision that the request's own follow, whether there is a standby, and the parts of the rounds.
+-- Answers with the revision that the request's own follow, whether there is a standby, the parts of the rounds, and
+-- its effects on runs.
 create procedure @.write(${requestParameters}, inout answer bytea)
 language plpgsql as $$
-declare applied record; ignored text;
+declare applied record; effects @.run_effects; own_offers bigint[]; ignored text;
 begin
   if ${hasStandbySql} or current_setting('synchronous_commit') <> 'on' or current_setting('transaction_isolation') <> 'read committed' then
     -- The standby has the revision that the client has seen.
@@ -338,7 +389,12 @@ begin
     commit;
     ignored := @.flush();
     commit;
-    ignored := set_config('synchronous_commit', 'off', true) || @.mark(applied.unflushed, null);
+    if applied.unflushed > 0 then ignored := set_config('synchronous_commit', 'off', true) || @.mark(applied.unflushed, null); end if;
+  end if;
+  if run_rounds is not null then
+    effects := applied.effects;
+    if effects.marks is not null then own_offers := @.ring_runs(effects, me, wake_turn); end if;
+    answer := answer || record_send(row(effects.version, effects.marks, own_offers, cardinality(effects.woken), effects.claimed));
   end if;
   ${ring('applied.said')}
 end $$;

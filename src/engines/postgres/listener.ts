@@ -14,6 +14,7 @@ import { type News, reportFromThread } from '../engine-thread.ts'
 import type { PostgresAddress } from './address.ts'
 import { Database } from './database.ts'
 import type { WatchedKeys } from './key-marks.ts'
+import { channelPrefix } from './runs/marks.ts'
 import { uncut } from './wire.ts'
 
 const probeChannel = 'cardumen_probe'
@@ -55,6 +56,7 @@ export class Listener {
     })
     client.on('notification', ({ channel, payload = '' }) => {
       if (channel === probeChannel) void this.#onProbe(payload, database)
+      else if (channel === channelPrefix + this.#writer) this.#onNews({ runs: payload })
       else this.#onCommit(payload)
     })
     this.#onNews({ isListening: false })
@@ -107,7 +109,7 @@ export class Listener {
 
   async #listen(database: Database): Promise<void> {
     const connection = this.#connection
-    await database.query(`unlisten *; listen @`)
+    await database.query(`unlisten *; listen ${channelPrefix}${this.#writer}; listen @`)
     if (connection === undefined || connection !== this.#connection) return
     connection.state = 'listening'
     this.#onNews({ isListening: true })

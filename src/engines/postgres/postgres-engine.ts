@@ -13,16 +13,7 @@ import { engineOutage } from '../../base/temporary-errors.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
-import type {
-  Engine,
-  Entry,
-  LeaseId,
-  Listing,
-  ListOptions,
-  Selection,
-  WatchBatch,
-  WatchOptions,
-} from '../../platform/engine.ts'
+import type { Engine, Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
 import type { SystemTime } from '../../platform/system-time.ts'
 import { EngineThread, type News } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
@@ -34,28 +25,22 @@ import { ObjectTable } from './object-table.ts'
 import { Outages } from './outages.ts'
 import type { LeaseThreadData } from './lease-thread.ts'
 import { Reads } from './reads.ts'
+import { PostgresRunStore } from './runs/postgres-run-store.ts'
+import { RunWaits } from './runs/run-waits.ts'
 import { openSchema, type SchemaOptions, upgradeRoutines } from './schema.ts'
 import { type Password, type SharedPassword, sharePassword } from '../shared-password.ts'
 import { measureTime, timeOfSystem } from './server-clock.ts'
 import { StagingTable } from './staging-table.ts'
 import { StoredSystem } from './stored-system.ts'
 import { trimLog, Watches } from './watches.ts'
-import { Answer, byteas, ints } from './wire.ts'
 import { drawId, WriteQueue } from './write-queue.ts'
-
-const timeoutMs = 90_000
-
-/** UTF-8 has no byte ff. The order keeps each range a scan of the index. */
-const selectSql = `select @.head($1, $2), @.sized(coalesce(string_agg(packed, ''), '')) answer from (
-  select packed from unnest($3::bytea[], $4::int[]) r(prefix, filtered), lateral (
-    select @.entry(e) packed from @.kv e
-    where k >= prefix and k < prefix || decode('ff', 'hex') and (filtered = 0 or value = any($5::bytea[])) order by k) found
-  limit $6) chosen`
 
 const readConnectionsMax = 3
 /** If the server is silent for this long while the engine closes, waiting writes fail with `closed`. */
 const closeMsMax = 5_000
 const logExpiryMs = 120_000
+/** Other processes are told this soon that the standby has a commit of runs. Until then, each finds it out with a commit. */
+const confirmationMs = 100
 
 export interface PostgresOptions extends SchemaOptions {
   readonly address: string
@@ -99,6 +84,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly isRemote = true
   /** For reads, and for statements that need no revision. */
   readonly database: Database
+  readonly runs: PostgresRunStore
   readonly objectStore: ObjectTable
   readonly staging: StagingTable
   readonly time: SystemTime
@@ -107,7 +93,9 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly #reads: Reads
   readonly #writes: WriteQueue
   readonly #watches: Watches
+  readonly #waits: RunWaits
   readonly #outages: Outages
+  #confirmation: NodeJS.Timeout | undefined
   #measuring: Promise<void> | undefined
   #logExpiry: NodeJS.Timeout | undefined
 
@@ -132,9 +120,30 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.#system = new StoredSystem(systemId, (error) => this.fail(error))
     this.#reads = new Reads(this.#system, database)
     this.#watches = new Watches(this, this.#system, database, this.staging)
-    this.#writes = new WriteQueue(this.#system, this.#writing, (news, isUnconfirmed, rounds) => {
-      if (isUnconfirmed) void this.#system.confirm(database, reportAs(this, 'confirm its commits', engineOutage))
-      this.#watches.onWritten(news, rounds)
+    this.#writes = new WriteQueue(
+      this.#system,
+      this.#writing,
+      (news, isUnconfirmed, rounds) => {
+        if (isUnconfirmed) void this.#system.confirm(database, reportAs(this, 'confirm its commits', engineOutage))
+        this.#watches.onWritten(news, rounds)
+      },
+      (version, marks, offers, hasStandby) => {
+        if (hasStandby) this.#confirmation ??= setTimeout(() => this.#confirmRuns(), confirmationMs).unref()
+        this.#waits.onWritten(version, marks, offers)
+      },
+    )
+    this.#waits = new RunWaits(
+      this.#system,
+      database,
+      this.#writes.writer,
+      reportAs(this, 'wait for runs', engineOutage),
+    )
+    this.runs = new PostgresRunStore({
+      system: this.#system,
+      database,
+      writes: this.#writes,
+      waits: this.#waits,
+      checkOpen: () => this.checkOpen(),
     })
   }
 
@@ -149,19 +158,12 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   async getMany(keys: readonly string[]): Promise<readonly Entry[]> {
     this.checkOpen()
     for (const key of keys) checkKey(key)
-    const entries = await this.#reads.getMany(keys)
-    for (const entry of entries) this.#writes.values.addRead(entry)
-    return entries
+    return await this.#reads.getMany(keys)
   }
 
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
     this.checkOpen()
     return await this.#reads.list(prefix, options)
-  }
-
-  async select(selection: Selection): Promise<readonly Entry[]> {
-    this.checkOpen()
-    return await select(this.#system, this.database, selection)
   }
 
   watch(prefix: string, { from, isExact = false, signal }: WatchOptions = {}): AsyncIterable<WatchBatch> {
@@ -203,10 +205,14 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   protected override onCommitted(news: News = {}): void {
-    const { topics, commits = [], isListening, trouble, timeSample } = news
+    const { topics, commits = [], isListening, trouble, timeSample, runs } = news
     if (timeSample !== undefined) this.time.add(timeSample)
     if (trouble !== undefined) this.#outages.onOutcome('renewals', trouble ?? undefined)
-    if (isListening !== undefined) this.#watches.setListening(isListening)
+    if (isListening !== undefined) {
+      this.#watches.setListening(isListening)
+      this.#waits.setListening(isListening)
+    }
+    if (runs !== undefined) this.#waits.onNotified(runs)
     if (topics !== undefined) this.#watches.ring(news)
     for (const commit of commits) this.#watches.ring(commit)
   }
@@ -214,6 +220,8 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   protected async finish(): Promise<void> {
     this.#outages.warn = undefined
     clearInterval(this.#logExpiry)
+    clearTimeout(this.#confirmation)
+    this.#waits.close()
     this.#watches.close()
     const settled = this.#writes.settled().then(() => true)
     // Wait for the writes for as long as the server shows a new revision within each `closeMsMax`.
@@ -230,17 +238,27 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   protected onFailed(error: CardumenError): void {
     this.#outages.warn = undefined
     clearInterval(this.#logExpiry)
+    clearTimeout(this.#confirmation)
+    this.#waits.close()
     this.#watches.close(error)
     void Promise.all([this.database.close(error), this.#writing.close(error), this.startedThread?.close()])
   }
 
   /** The watches spare the last revisions when they trim, so a quiet system would keep deleted values indefinitely. */
-  #expireLog(): void {
-    void trimLog(this.database, logKeptMs, 0).catch(reportAs(this, 'trim the log of changes', engineOutage))
+  async #expireLog(): Promise<void> {
+    await trimLog(this.database, logKeptMs, 0).catch(reportAs(this, 'trim the log of changes', engineOutage))
+    await this.database.query('call @.tidy_runs(0)').catch(reportAs(this, 'tidy the tables of runs', engineOutage))
+  }
+
+  #confirmRuns(): void {
+    this.#confirmation = undefined
+    this.#system
+      .readRuns(this.database, 'select @.confirm_version($1,$2,$3) answer', [])
+      .catch(reportAs(this, 'confirm its commits', engineOutage))
   }
 
   #startThread(): EngineThread {
-    this.#logExpiry = setInterval(() => this.#expireLog(), logExpiryMs).unref()
+    this.#logExpiry = setInterval(() => void this.#expireLog(), logExpiryMs).unref()
     const { id: systemId, seen } = this.#system
     const data: LeaseThreadData = {
       address: this.database.address,
@@ -259,15 +277,4 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.checkOpen()
     return from ?? (await this.#writes.position()) + 1
   }
-}
-
-/** `Engine.select`. It may pass over millions of rows, so it takes a connection of its own and holds up no other read. */
-async function select(
-  system: StoredSystem,
-  database: Database,
-  { ranges, values, entriesMax }: Selection,
-): Promise<Entry[]> {
-  const prefixes = byteas(ranges.map(({ prefix }) => prefix))
-  const given = [prefixes, ints(ranges.map(({ isFiltered }) => Number(isFiltered))), byteas(values), entriesMax]
-  return new Answer((await system.call(database, selectSql, given, { isRead: true, timeoutMs })).answer).entries()
 }

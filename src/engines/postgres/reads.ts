@@ -1,15 +1,11 @@
-/** Batches gets and lists. One statement is in flight at a time, and the reads that arrive meanwhile form the next. */
-import { isCardumenError } from '../../base/cardumen-error.ts'
+/** The gets and lists of one engine object. */
 import { type Revision, revision } from '../../base/identifiers.ts'
 import type { Entry, Listing, ListOptions } from '../../platform/engine.ts'
 import type { Database } from './database.ts'
-import { isPassing } from './postgres-failure.ts'
+import { type Asked, ReadBatches } from './read-batches.ts'
 import type { StoredSystem } from './stored-system.ts'
 import { byteasOrNull, indexed, intsOrNull } from './wire.ts'
 
-/** These bound the size of an answer. */
-const keysMax = 1_024
-const rangesMax = 32
 const unlimited = 2 ** 40
 
 interface Found {
@@ -18,16 +14,16 @@ interface Found {
   readonly pages: readonly Entry[][]
 }
 
-interface Batch extends PromiseWithResolvers<Found> {
-  readonly keys: Set<string>
-  readonly ranges: { readonly first: Buffer; readonly end: Buffer; readonly entriesMax: number }[]
+interface Range {
+  readonly first: Buffer
+  readonly end: Buffer
+  readonly entriesMax: number
 }
 
 export class Reads {
   readonly #system: StoredSystem
   readonly #database: Database
-  readonly #waiting: Batch[] = []
-  #isRunning = false
+  readonly #batches = new ReadBatches<Range, Found>((asked) => this.#read(asked))
 
   constructor(system: StoredSystem, database: Database) {
     this.#system = system
@@ -35,7 +31,7 @@ export class Reads {
   }
 
   async getMany(keys: readonly string[]): Promise<readonly Entry[]> {
-    const batch = this.#openBatch()
+    const batch = this.#batches.open()
     for (const key of keys) batch.keys.add(key)
     const { entries } = await batch.promise
     return keys.flatMap((key) => entries.get(key) ?? [])
@@ -44,7 +40,7 @@ export class Reads {
   async list(prefix: string, { after, entriesMax = Infinity }: ListOptions): Promise<Listing> {
     const start = Buffer.from(prefix)
     const next = Buffer.from(after === undefined ? '' : `${after}\0`)
-    const batch = this.#openBatch()
+    const batch = this.#batches.open()
     const index = batch.ranges.length
     batch.ranges.push({
       first: next.compare(start) > 0 ? next : start,
@@ -57,33 +53,7 @@ export class Reads {
     return { entries: page.slice(0, entriesMax), revision: found.revision, more: page.length > entriesMax }
   }
 
-  #openBatch(): Batch {
-    const last = this.#waiting.at(-1)
-    if (last !== undefined && last.keys.size < keysMax && last.ranges.length < rangesMax) return last
-    const batch: Batch = { ...Promise.withResolvers<Found>(), keys: new Set(), ranges: [] }
-    this.#waiting.push(batch)
-    if (!this.#isRunning) void this.#run()
-    return batch
-  }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true
-    while (this.#waiting.length > 0) {
-      // Callers that were just answered get the chance to join the next batch.
-      await new Promise((resolve) => setImmediate(resolve))
-      const batch = this.#waiting.shift() as Batch
-      try {
-        batch.resolve(await this.#read(batch))
-      } catch (error) {
-        // Otherwise each batch would wait for its own timeout, one after another.
-        const others = isCardumenError(error) && isPassing(error) ? this.#waiting.splice(0) : []
-        for (const { reject } of [batch, ...others]) reject(error)
-      }
-    }
-    this.#isRunning = false
-  }
-
-  async #read({ keys, ranges }: Batch): Promise<Found> {
+  async #read({ keys, ranges }: Asked<Range>): Promise<Found> {
     const values = [
       byteasOrNull(Array.from(keys, indexed)),
       byteasOrNull(ranges.map(({ first }) => first)),

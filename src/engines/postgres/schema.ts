@@ -12,6 +12,8 @@ import { type Database, expanded, type QueryOptions, routinesVersion } from './d
 import { engineRoutines, engineTables, lastingRoutines } from './engine-sql.ts'
 import { objectTable } from './object-table.ts'
 import { sqlStateOf } from './postgres-failure.ts'
+import { runTables } from './runs/tables-sql.ts'
+import { runRoutines } from './runs/routines-sql.ts'
 import { stagingRoutines, stagingTable } from './staging-table.ts'
 import { transferRoutines } from './transfer-sql.ts'
 
@@ -39,8 +41,8 @@ create trigger close_if_mixed after insert on @.system execute function @."close
 const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.gaps', '@.log', '@.leases', '@.content_parts', '@.staged']) t
   where not exists (select from pg_index where indrelid = to_regclass(t) and indisprimary))`
 
-const tablesSql = engineTables + objectTable + stagingTable + dumpGuardSql
-export const routinesSql: string = engineRoutines + transferRoutines + stagingRoutines
+const tablesSql = engineTables + runTables + objectTable + stagingTable + dumpGuardSql
+export const routinesSql: string = engineRoutines + runRoutines + transferRoutines + stagingRoutines
 /**
  * Replaces the `head` that the routines of versions 1 and 2 call first, so that they too show no commit before it is
  * durable.

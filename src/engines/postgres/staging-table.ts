@@ -11,7 +11,7 @@ import { type Query, queryOf, sqlStateOf, transactOf } from '../../platform/sql-
 import type { Lanes, StagedRow, Staging } from '../../platform/staging.ts'
 import type { Database } from './database.ts'
 import { asOwner, callerSql } from './commit-order-sql.ts'
-import { hasStandbySql } from './engine-sql.ts'
+import { hasStandbySql } from './settings-sql.ts'
 import { StagedFloor } from './staged-floor.ts'
 
 const rowsPerRead = 256

@@ -11,6 +11,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { type Database, type QueryOptions, requestTimeoutMs, type Values } from './database.ts'
 import { Obstacle, postgresFailure, sqlStateOf } from './postgres-failure.ts'
+import { recordOf } from './runs/records.ts'
 import { Answer } from './wire.ts'
 
 /** The columns that the statements of the engine have. */
@@ -18,6 +19,10 @@ export interface Row {
   readonly answer?: Buffer
   readonly kept?: boolean
 }
+
+/** A search may pass over millions of runs. After `searchTurnMs`, later reads no longer wait for it, and take another connection. */
+const searchTimeoutMs = 90_000
+const searchTurnMs = 100
 
 const notReplayed = new Obstacle(
   'is a standby that has not replayed the system or its procedures yet',
@@ -29,6 +34,7 @@ export class StoredSystem {
   /** The greatest revision seen so far, in memory that both threads share. */
   readonly seen: BigInt64Array
   readonly #onLost: (error: CardumenError) => void
+  #seenVersion = 0
   #lastRead: Promise<void> = Promise.resolve()
   #confirmation: 'none' | 'sent' | 'outdated' = 'none'
 
@@ -45,6 +51,15 @@ export class StoredSystem {
   /** Only the main thread calls this. */
   see(revision: number): void {
     if (revision > Atomics.load(this.seen, 0)) Atomics.store(this.seen, 0, BigInt(revision))
+  }
+
+  /** The greatest version of the runs that this thread has seen. */
+  get seenVersion(): number {
+    return this.#seenVersion
+  }
+
+  seeVersion(version: number): void {
+    this.#seenVersion = Math.max(this.#seenVersion, version)
   }
 
   /**
@@ -81,10 +96,29 @@ export class StoredSystem {
     })
   }
 
-  /** The latest revision, which may not be durable. A statement without parameters takes the fewest bytes. */
-  poll(database: Database): Promise<number> {
+  /** @param sql - its first three parameters are filled in here. It answers with a record that begins with `shown_version`. */
+  async readRuns<Fields extends readonly [number, ...unknown[]]>(
+    database: Database,
+    sql: string,
+    values: readonly unknown[],
+    isSearch = false,
+  ): Promise<Fields> {
+    const read = (options: () => QueryOptions): Promise<Row> =>
+      this.call(
+        database,
+        sql,
+        [this.#seenVersion, ...values],
+        isSearch ? { isRead: true, timeoutMs: searchTimeoutMs } : options(),
+      )
+    const fields = recordOf<Fields>((await this.#inOrder(read, isSearch ? searchTurnMs : undefined)).answer)
+    this.seeVersion(fields[0])
+    return fields
+  }
+
+  /** The latest revision or version, which may not be durable. A statement without parameters takes the fewest bytes. */
+  poll(database: Database, routine: 'poll' | 'poll_runs' = 'poll'): Promise<number> {
     return this.#inOrder(async (options) => {
-      const { rows } = await database.query<{ n: string }>('select @.poll() n', [], options())
+      const { rows } = await database.query<{ n: string }>(`select @.${routine}() n`, [], options())
       return Number(rows[0]?.n)
     })
   }
@@ -109,16 +143,19 @@ export class StoredSystem {
   }
 
   /** Runs one read at a time, so that a member needs only one connection for its reads and watches. */
-  #inOrder<Result>(read: (options: () => QueryOptions) => Promise<Result>): Promise<Result> {
+  async #inOrder<Result>(read: (options: () => QueryOptions) => Promise<Result>, turnMsMax?: number): Promise<Result> {
     const endMs = monotonicMs() + requestTimeoutMs
-    const result = this.#lastRead.then(() =>
-      read(() => ({ isRead: true, timeoutMs: Math.max(requestTimeoutMs / 3, endMs - monotonicMs()) })),
-    )
-    this.#lastRead = result.then(
-      () => undefined,
-      () => undefined,
-    )
-    return result
+    const previous = this.#lastRead
+    const { promise, resolve: endTurn } = Promise.withResolvers<void>()
+    this.#lastRead = promise
+    await previous
+    const timer = turnMsMax === undefined ? undefined : setTimeout(endTurn, turnMsMax)
+    try {
+      return await read(() => ({ isRead: true, timeoutMs: Math.max(requestTimeoutMs / 3, endMs - monotonicMs()) }))
+    } finally {
+      clearTimeout(timer)
+      endTurn()
+    }
   }
 }
 

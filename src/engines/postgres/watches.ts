@@ -22,6 +22,7 @@ import { segmentsLength, topicOf } from '../key-hash.ts'
 import type { Database } from './database.ts'
 import { logKeptMs, logRowsPerRead, revisionsKeptMin } from './engine-sql.ts'
 import { isWholeTopic, markOf, unpackMarks, WatchedKeys } from './key-marks.ts'
+import { nextPollMs, pollMsMin, quietPollMs } from './poll-pauses.ts'
 import type { StagingTable } from './staging-table.ts'
 import type { StoredSystem } from './stored-system.ts'
 import { type Answer, byteas, cut, patternOf } from './wire.ts'
@@ -31,10 +32,6 @@ const lookMs = 2_000
 /** A notification counts as lost if it has not come this long after a look has shown its revision. */
 const lateMs = 250
 const rowsPerSweep = 64
-/** The pause between polls grows quickly up to `quietPollMs`, and then within 20 s to its maximum. */
-const pollMsMin = 2
-const quietPollMs = 100
-const pollMsMax = 500
 /** Watches pass over other changes before these fill a read, so that their own next change takes only one. */
 const passedRowsMax = logRowsPerRead - 3 * rowsPerSweep
 /**
@@ -288,8 +285,7 @@ export class Watches {
   async #poll(): Promise<void> {
     // A read is also a poll, and its end starts the next pause.
     if (this.#watches.values().some(({ isBeingRead }) => isBeingRead)) return
-    const pollMs = this.#pollMs
-    this.#pollMs = pollMs < quietPollMs ? Math.min(quietPollMs, pollMs * 1.5) : Math.min(pollMsMax, pollMs * 1.02)
+    this.#pollMs = nextPollMs(this.#pollMs)
     this.#isPolling = true
     // After a failure, the read of the log finds and reports the cause.
     this.#sweep(await this.#system.poll(this.#database).catch(() => Infinity))
@@ -425,9 +421,7 @@ function ownChangesFor(watch: Watch, rounds: readonly RoundResult[]): Logged[] {
       const { kind, key } = write
       if (!covers(watch, key)) continue
       const change: Change =
-        kind === 'put'
-          ? { kind, key, value: new Uint8Array(write.summary ?? write.value), lease: write.lease }
-          : { kind, key }
+        kind === 'put' ? { kind, key, value: new Uint8Array(write.value), lease: write.lease } : { kind, key }
       own.push({ revision, change })
     }
   return own

@@ -16,8 +16,13 @@ const typeIds = { bytea: 17, int8: 20, int4: 23 }
 
 /** The form in which a key is indexed. */
 export function indexed(key: string): string | Buffer {
-  if (key.length * 3 <= indexedBytesMax || Buffer.byteLength(key) <= indexedBytesMax) return key
-  return Buffer.concat([Buffer.from(key).subarray(0, indexedBytesMax), createHash('sha256').update(key).digest()])
+  return shortened(key, indexedBytesMax)
+}
+
+/** A longer text becomes its first bytes and its SHA-256. */
+export function shortened(text: string, bytesMax: number): string | Buffer {
+  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text
+  return Buffer.concat([Buffer.from(text).subarray(0, bytesMax), createHash('sha256').update(text).digest()])
 }
 
 /** A topic as the log has it. */
@@ -126,6 +131,16 @@ export class Answer {
   value(): Uint8Array | undefined {
     const length = this.int()
     return length < 0 ? undefined : new Uint8Array(this.#take(length))
+  }
+
+  rest(): Buffer {
+    return this.#take(this.#bytes.length - this.#at)
+  }
+
+  /** A view of the answer. */
+  bytes(): Buffer | undefined {
+    const length = this.int()
+    return length < 0 ? undefined : this.#take(length)
   }
 
   /** The result of `array_send` for an array of integers. */

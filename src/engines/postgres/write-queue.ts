@@ -8,7 +8,7 @@
 import { randomInt } from 'node:crypto'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Revision } from '../../base/identifiers.ts'
-import { type Done, SharedRevision } from '../../platform/apply-transaction.ts'
+import { SharedRevision } from '../../platform/apply-transaction.ts'
 import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
 import type { Transaction } from '../../platform/engine.ts'
 import type { News, Span } from '../engine-thread.ts'
@@ -17,17 +17,22 @@ import { type Waiting, WaitingWrites } from '../waiting-writes.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
+import { recordsOf } from './runs/records.ts'
+import type { PackedRun } from './runs/rows.ts'
+import { type Commanding, runParametersOf, SharedVersion } from './runs/run-rounds.ts'
+import { answersKeptMs } from './runs/versions-sql.ts'
 import type { StoredSystem } from './stored-system.ts'
 import { Answer } from './wire.ts'
-import { type RoundResult, WriteRequest, writeSql } from './write-request.ts'
-import { KnownValues } from './known-values.ts'
+import { type Answered, type RoundResult, WriteRequest, writeSql } from './write-request.ts'
 
 /** These bound how long a request keeps its locks. */
 const roundsMax = 64
 const itemsMax = 4_096
+const itemsPerRun = 7
 const requestBytesMax = 4 * 1_048_576
 
 interface Write extends CheckedTransaction {
+  readonly transaction: Commanding
   /** No later transaction may share its revision. */
   readonly endsRound: boolean
   /** Set if it comes from a borrowed engine. Two engine objects never share a revision. */
@@ -36,6 +41,11 @@ interface Write extends CheckedTransaction {
 
 /** @param isUnconfirmed - other processes do not know yet that the standby has the commit. */
 type OnWritten = (news: News, isUnconfirmed: boolean, rounds: readonly RoundResult[]) => void
+
+/** @param offers - those of this engine object that the commit wakes. */
+type OnRunsWritten = (version: number, marks: readonly number[], offers: readonly number[], hasStandby: boolean) => void
+
+type RunEffects = [version: number, marks?: number[], offers?: number[], wokenCount?: number, claimed?: Buffer]
 
 /** @returns a positive number that a float8 holds exactly. */
 export function drawId(): number {
@@ -47,8 +57,10 @@ export class WriteQueue {
   readonly #system: StoredSystem
   readonly #database: Database
   readonly #onWritten: OnWritten
+  readonly #onRunsWritten: OnRunsWritten | undefined
   readonly #waiting = new WaitingWrites<Write>(() => this.#sendNext())
-  readonly values: KnownValues = new KnownValues()
+  /** Counts the workers that this writer has woken, so that they take turns. */
+  #wakeTurn = randomInt(2 ** 16)
   #requestCount = 0
   #lastWritten = Infinity
   /**
@@ -58,7 +70,8 @@ export class WriteQueue {
   #expectsOthersUntilMs = 0
   #isEarlierOpen = false
 
-  constructor(system: StoredSystem, database: Database, onWritten: OnWritten) {
+  constructor(system: StoredSystem, database: Database, onWritten: OnWritten, onRunsWritten?: OnRunsWritten) {
+    this.#onRunsWritten = onRunsWritten
     this.#system = system
     this.#database = database
     this.#onWritten = onWritten
@@ -66,7 +79,7 @@ export class WriteQueue {
 
   add<Result>(
     checked: CheckedTransaction,
-    resultOf: (done: Done) => Result,
+    resultOf: (done: Answered) => Result,
     endsRound = false,
     borrower?: object,
   ): Promise<Result> {
@@ -95,6 +108,7 @@ export class WriteQueue {
   #nextRounds(): Transaction[][] {
     const rounds: Transaction[][] = []
     let shared: SharedRevision | undefined
+    let sharedVersion = new SharedVersion()
     let items = 0
     let bytes = 0
     let lastBorrower: object | undefined
@@ -103,14 +117,17 @@ export class WriteQueue {
       if (borrower !== lastBorrower) shared = undefined
       lastBorrower = borrower
       if (items >= itemsMax || (bytes > 0 && bytes + sizeBytes > requestBytesMax)) break
-      if (shared?.admit(transaction) !== true) {
+      if (shared?.admit(transaction) !== true || !sharedVersion.admit(transaction)) {
         if (rounds.length === roundsMax) break
         rounds.push([])
         shared = new SharedRevision()
         shared.admit(transaction)
+        sharedVersion = new SharedVersion()
+        sharedVersion.admit(transaction)
       }
       rounds.at(-1)?.push(transaction)
       items += 1 + (transaction.conditions?.length ?? 0) + transaction.then.length
+      items += itemsPerRun * (transaction.runs?.length ?? 0)
       bytes += sizeBytes
       if (endsRound) shared = undefined
     }
@@ -120,12 +137,13 @@ export class WriteQueue {
   async #write(rounds: readonly Transaction[][], taken: readonly Waiting<Write>[]): Promise<void> {
     const number = ++this.#requestCount
     const marks = packMarks(taken.map(({ write }) => write))
-    const request = new WriteRequest(rounds, this.values)
-    const parameters = request.parameters()
+    const request = new WriteRequest(rounds)
+    const parameters = [...request.parameters(), this.#system.seenVersion, this.#wakeTurn, ...runParametersOf(rounds)]
+    const sentWallMs = Date.now()
     const sentMs = monotonicMs()
     // See "attempt" in `engine-sql.ts`.
     const attemptOf = (isRepeat: boolean): number => {
-      if (isRepeat) return 2
+      if (isRepeat) return Math.max(monotonicMs() - sentMs, Date.now() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
       return this.#isEarlierOpen ? 1 : 0
     }
     const row = await this.#system.call(this.#database, writeSql, (isRepeat) => [
@@ -140,21 +158,22 @@ export class WriteQueue {
     const first = answer.number()
     const hasStandby = answer.int() === 1
     const written = request.resultsOf(answer)
+    const [version, runMarks = [], offers = [], wokenCount = 0, packed] = recordsOf<RunEffects>(answer.rest())[0] ?? []
+    const claimed = packed && recordsOf<PackedRun>(packed)
+    this.#system.seeVersion(version ?? 0)
+    this.#wakeTurn += wokenCount
     const topics = new Set(written.flatMap((round) => [...round.topics]))
     this.#isEarlierOpen = false
     let index = 0
     let span: Span | undefined
-    for (const { revision, results } of written) {
+    for (const { revision, results, command } of written) {
       this.#system.see(revision)
       for (const done of results) {
         const { write, onDone, reject } = taken[index++] as Waiting<Write>
-        const { transaction } = write
-        if (done?.wrote === true) {
-          span = { after: span?.after ?? Math.min(first, revision - 1), upTo: revision }
-          this.values.add(done.succeeded ? transaction.then : (transaction.otherwise ?? []), revision)
-        }
+        if (done?.wrote === true) span = { after: span?.after ?? Math.min(first, revision - 1), upTo: revision }
         if (done === undefined) reject(new CardumenError('lease-lost', 'the lease of a key has ended'))
-        else onDone(done)
+        else if (write.transaction.command === undefined) onDone(done)
+        else onDone({ ...done, answer: command, claimed } as Answered)
       }
     }
     if (span !== undefined) {
@@ -162,6 +181,8 @@ export class WriteQueue {
       this.#expectsOthersUntilMs = span.after > this.#lastWritten ? nowMs + (nowMs - sentMs) / 2 : 0
       this.#lastWritten = span.upTo
     }
+    if (version !== undefined) this.#onRunsWritten?.(version, runMarks, offers, hasStandby)
+    if (version !== undefined && span === undefined) return
     // The next request would confirm this one.
     const isUnconfirmed = hasStandby && topics.size > 0 && this.#waiting.all.length === 0
     this.#onWritten({ topics: [...topics], marks, span }, isUnconfirmed, written)

@@ -4,19 +4,28 @@ import { applyTransaction, type Done, type TransactionTable } from '../../platfo
 import type { Condition, Entry, LeaseId, Operation, Transaction } from '../../platform/engine.ts'
 import { topicOf } from '../key-hash.ts'
 import { partKinds } from './engine-sql.ts'
-import { type KnownValues, sharedEndsOf } from './known-values.ts'
+import type { PackedRun } from './runs/rows.ts'
 import { type Answer, type Bytes, byteas, byteasOrNull, cut, indexed, ints, intsOrNull } from './wire.ts'
 
-export const writeSql = `call @.write(${Array.from({ length: 24 }, (_, index) => `$${index + 1}`).join()},null)`
+export const writeSql = `call @.write(${Array.from({ length: 26 }, (_, index) => `$${index + 1}`).join()},null)`
 
 const conditionCodes = { absent: 0, present: -1, value: -2, impossible: -3 }
 
 type Write = Exclude<Operation, { kind: 'get' }>
 
+export interface Answered extends Done {
+  /** The answer of the transaction's command, if that was executed. */
+  readonly answer?: Buffer | undefined
+  /** The runs that all claims of the request have taken. Unset if the request was repeated. */
+  readonly claimed?: readonly PackedRun[] | undefined
+}
+
 export interface RoundResult {
   readonly revision: Revision
   /** A result is undefined if a put named a lease that has ended. */
   readonly results: readonly (Done | undefined)[]
+  /** The answer of the command that ends the round. */
+  readonly command?: Buffer | undefined
   /** The writes that the log has for this round, in their order. */
   readonly logged: readonly Write[]
   readonly topics: ReadonlySet<string>
@@ -24,7 +33,6 @@ export interface RoundResult {
 
 /** The arrays are the columns of three tables. `engine-sql.ts` describes them; its indexes begin at 1. */
 export class WriteRequest {
-  readonly #known: KnownValues
   readonly #rounds: { transactions: readonly Transaction[]; writesFrom: number; writesTo: number }[] = []
   readonly #ends = [0, 0, 0]
   readonly #steps: number[] = []
@@ -40,18 +48,15 @@ export class WriteRequest {
     keys: [] as Bytes[],
     longKeys: [] as Bytes[],
     values: [] as Bytes[],
-    summaries: [] as Bytes[],
     leases: [] as number[],
   }
   readonly #recreated: number[] = []
-  readonly #patches: number[] = []
 
-  constructor(rounds: readonly (readonly Transaction[])[], known: KnownValues) {
-    this.#known = known
+  constructor(rounds: readonly (readonly Transaction[])[]) {
     for (const round of rounds) this.#addRound(round)
   }
 
-  /** The parameters from `ends` on. */
+  /** The parameters from `ends` to `recreated`. */
   parameters(): Bytes[] {
     const conditions = this.#conditions
     const gets = this.#gets
@@ -70,16 +75,14 @@ export class WriteRequest {
       byteas(writes.keys),
       byteasOrNull(writes.longKeys),
       byteasOrNull(writes.values),
-      byteasOrNull(writes.summaries),
       writes.leases.some((lease) => lease !== 0) ? ints(writes.leases, 'int8') : null,
       intsOrNull(this.#recreated),
-      intsOrNull(this.#patches),
     ]
   }
 
   resultsOf(answer: Answer): RoundResult[] {
     return this.#rounds.map(({ transactions, writesFrom, writesTo }) => {
-      const { head, failed, lost, absent, before } = partsOf(answer)
+      const { head, failed, lost, absent, before, version, command } = partsOf(answer)
       const logged: Write[] = []
       const topics = new Set<string>()
       const writers = new Set<number>()
@@ -92,14 +95,20 @@ export class WriteRequest {
         topics.add(this.#writes.topics[index] as string)
         writers.add(number)
       }
-      const results = transactions.map(({ then, otherwise = [] }, index): Done | undefined => {
+      const results = transactions.map(({ then, otherwise = [], runs }, index): Done | undefined => {
         if (lost.has(index + 1)) return undefined
         const succeeded = !failed.has(index + 1)
-        const done: Done = { kind: 'done', succeeded, wrote: writers.has(index + 1), revision: head }
+        const done: Done = {
+          kind: 'done',
+          succeeded,
+          wrote: writers.has(index + 1),
+          revision: head,
+          version: succeeded && runs !== undefined ? version : undefined,
+        }
         const branch = succeeded ? then : otherwise
         return branch.some(({ kind }) => kind === 'get') ? { ...done, reads: readsOf(branch, before, head) } : done
       })
-      return { revision: head, results, logged, topics }
+      return { revision: head, results, command, logged, topics }
     })
   }
 
@@ -114,7 +123,7 @@ export class WriteRequest {
         conditions.codes.push(codeOf(condition))
         conditions.values.push(condition.kind === 'value' ? condition.equals : null)
       }
-      this.#addBranch(transaction.then, index + 1, transaction.conditions)
+      this.#addBranch(transaction.then, index + 1)
       if (transaction.otherwise !== undefined) this.#addBranch(transaction.otherwise, -index - 1)
     }
     this.#addSteps(writesFrom)
@@ -122,7 +131,7 @@ export class WriteRequest {
     this.#rounds.push({ transactions, writesFrom, writesTo: operations.length })
   }
 
-  #addBranch(branch: readonly Operation[], owner: number, holding: readonly Condition[] = []): void {
+  #addBranch(branch: readonly Operation[], owner: number): void {
     // One statement may write a row only once.
     const lastWrites = new Map<string, number>()
     let deleted: Set<string> | undefined
@@ -138,27 +147,23 @@ export class WriteRequest {
           deleted.add(key)
         }
       } else {
-        this.#addWrite(operation, owner, holding)
+        this.#addWrite(operation, owner)
         if (kind === 'put' && deleted?.has(key) === true) this.#recreated.push(this.#writes.owners.length)
       }
     }
   }
 
-  #addWrite(operation: Write, owner: number, holding: readonly Condition[]): void {
+  #addWrite(operation: Write, owner: number): void {
     const writes = this.#writes
     const short = indexed(operation.key)
     const put = operation.kind === 'put' ? operation : undefined
-    const patch = put && this.#known.patchOf(put, holding)
-    const [first, last] = patch && put.summary ? sharedEndsOf(put.summary, put.value) : [0, 0]
     writes.operations.push(operation)
     writes.topics.push(topicOf(operation.key))
     writes.owners.push(owner)
     writes.keys.push(short)
     writes.longKeys.push(short === operation.key ? null : operation.key)
-    writes.values.push(patch?.rest ?? put?.value ?? null)
-    writes.summaries.push(put?.summary?.subarray(first, put.summary.length - last) ?? null)
+    writes.values.push(put?.value ?? null)
     writes.leases.push(leaseNumberOf(put?.lease))
-    if (patch !== undefined) this.#patches.push(writes.owners.length, patch.at, patch.from, patch.length, first, last)
   }
 
   /** Groups the writes of the last round by their rows in the log. */
@@ -200,6 +205,8 @@ interface Parts {
   /** The deletions that have found no key. */
   readonly absent: ReadonlySet<number>
   readonly before: ReadonlyMap<string, Entry>
+  readonly version: number | undefined
+  readonly command: Buffer | undefined
 }
 
 /** Reads the parts of the next round. */
@@ -207,13 +214,18 @@ function partsOf(answer: Answer): Parts {
   let failed: ReadonlySet<number> = new Set()
   let lost: ReadonlySet<number> = new Set()
   let absent: ReadonlySet<number> = new Set()
+  let version: number | undefined
+  let command: Buffer | undefined
   const before = new Map<string, Entry>()
   for (;;) {
     const kind = answer.int()
-    if (kind === partKinds.revision) return { head: revision(answer.number()), failed, lost, absent, before }
+    if (kind === partKinds.revision)
+      return { head: revision(answer.number()), failed, lost, absent, before, version, command }
     if (kind === partKinds.failed) failed = answer.intSet()
     else if (kind === partKinds.lost) lost = answer.intSet()
     else if (kind === partKinds.absent) absent = answer.intSet()
+    else if (kind === partKinds.version) version = answer.number()
+    else if (kind === partKinds.command) command = answer.bytes()
     else for (const entry of answer.entries()) before.set(entry.key, entry)
   }
 }

@@ -1,0 +1,110 @@
+/**
+ * The limits of queues and groups.
+ *
+ * A *tally* counts the runs of a group that take a place, and has its recent starts and its turns. That of the empty group
+ * counts the whole queue, and has the turns of the runs without a group. Runs are counted only while their queue has a limit.
+ * A *budget* is a tally with its limits, as a routine holds it while it works.
+ */
+
+/** A rate merges the starts within this fraction of its period. */
+const slicesPerPeriod = 64
+
+/** What a run adds to the running, interrupted and kept runs of a queue with `settings`. */
+export function countsSql(run: string, sign: 1 | -1 = 1): string {
+  const counted = [
+    `${run}.state = 'running' and ${run}.is_exempt is null`,
+    `${run}.state = 'ready' and ${run}.is_interrupted and ${run}.is_exempt is null`,
+    `${run}.keeps_slot and settings.keep_slot`,
+  ]
+  return counted.map((condition) => `case when settings.is_limited and ${condition} then ${sign} else 0 end`).join(', ')
+}
+
+/** Whether a budget's concurrency admits no further run. `ignored` interrupted runs do not count. */
+export function isFullSql(budget: string, hasSlot: string, ignored = '0'): string {
+  return `(${budget}.concurrency < 1 + ${budget}.reserved + case
+    when ${hasSlot} then ${budget}.running
+    when settings.keep_slot then greatest(${budget}.running, ${budget}.kept)
+    else ${budget}.running + ${budget}.interrupted - ${ignored} end)`
+}
+
+/** Whether a budget's rate admits no further run. */
+export function isSpentSql(budget: string): string {
+  return `(${budget}.rate_calls < 1 + ${budget}.reserved + ${budget}.started)`
+}
+
+export const budgetRoutines: string = `
+create function @.budget_of(settings @.queues, of_group bytea, clock_ms float8) returns @.budget language plpgsql as $$
+declare budget @.budget; own @.group_limits; expired int;
+begin
+  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns_ms, turn_orders,
+      null::float8, null::float8, null::float8, 0, 0, false
+    into budget from @.tallies where queue = settings.id and group_id = of_group order by version desc limit 1;
+  if not found then
+    budget := row(null, null, 0, 0, 0, of_group, null, null, null, null, null, null, null, 0, 0, false)::@.budget;
+  end if;
+  if of_group = '' then
+    budget.concurrency := settings.concurrency;
+    budget.rate_calls := settings.rate_calls;
+    budget.rate_ms := settings.rate_ms;
+  else
+    if settings.has_group_limits then
+      select * into own from @.group_limits where queue = settings.id and group_id = of_group;
+    end if;
+    budget.concurrency := nullif(coalesce(own.concurrency, settings.group_concurrency), 'Infinity');
+    budget.rate_calls := coalesce(own.rate_calls, settings.group_rate_calls);
+    budget.rate_ms := coalesce(own.rate_ms, settings.group_rate_ms);
+  end if;
+  if budget.rate_ms is not null and budget.starts_ms is not null then
+    expired := width_bucket(clock_ms - budget.rate_ms, budget.starts_ms);
+    budget.starts_ms := budget.starts_ms[expired + 1 :];
+    budget.start_counts := budget.start_counts[expired + 1 :];
+    budget.started := (select coalesce(sum(count), 0) from unnest(budget.start_counts) count);
+  end if;
+  return budget;
+end $$;
+
+create function @.save_tally(of_queue bytea, budget @.budget, new_version bigint) returns void language plpgsql as $$
+begin
+  if budget.version is null then
+    insert into @.tallies values (new_version, budget.forget_ms, budget.running, budget.interrupted, budget.kept, of_queue,
+      budget.group_id, budget.starts_ms, budget.start_counts, budget.turns_ms, budget.turn_orders);
+  else
+    update @.tallies set version = new_version, forget_ms = budget.forget_ms, running = budget.running,
+        interrupted = budget.interrupted, kept = budget.kept, starts_ms = budget.starts_ms, start_counts = budget.start_counts,
+        turns_ms = budget.turns_ms, turn_orders = budget.turn_orders
+      where queue = of_queue and group_id = budget.group_id and version = budget.version;
+  end if;
+end $$;
+
+-- Counts one claim, which also changes the interrupted and the kept runs by these numbers.
+create function @.with_claim(budget @.budget, interrupted int, kept int, clock_ms float8) returns @.budget language plpgsql as $$
+declare last int; slice_ms float8;
+begin
+  budget.running := budget.running + 1;
+  budget.interrupted := budget.interrupted + interrupted;
+  budget.kept := budget.kept + kept;
+  budget.is_changed := true;
+  if budget.rate_ms is null then return budget; end if;
+  budget.started := budget.started + 1;
+  last := cardinality(budget.starts_ms);
+  slice_ms := budget.rate_ms / ${slicesPerPeriod};
+  if floor(budget.starts_ms[last] / slice_ms) >= floor(clock_ms / slice_ms) then
+    budget.starts_ms[last] := greatest(clock_ms, budget.starts_ms[last]);
+    budget.start_counts[last] := budget.start_counts[last] + 1;
+  else
+    budget.starts_ms := budget.starts_ms || clock_ms;
+    budget.start_counts := budget.start_counts || 1;
+  end if;
+  return budget;
+end $$;
+
+-- When a spent rate admits another run. Infinity if the reserved places alone use it up.
+create function @.rate_end(budget @.budget) returns float8 language plpgsql as $$
+begin
+  for nth in 1 .. coalesce(cardinality(budget.starts_ms), 0) loop
+    budget.started := budget.started - budget.start_counts[nth];
+    if not ${isSpentSql('budget')} then return budget.starts_ms[nth] + budget.rate_ms; end if;
+  end loop;
+  return 'Infinity';
+end $$;
+`

@@ -1,0 +1,266 @@
+/**
+ * The choice of one queue's runs for a claim, by the rules at `Offer`.
+ *
+ * It merges the queue's lanes in a sorted *pool* of candidates. A head that leaves the pool is replaced by the next head of
+ * its lane, and a run that is chosen by the next of its line. So the choice reads little more than it takes. A lane is *own*
+ * if it is in the offer's scope. The lanes of other workers matter only in a queue with limits.
+ */
+import { isFullSql, isSpentSql } from './budgets-sql.ts'
+import { behindOthersMs, descendantsSql, isInScopeSql, slotRanks } from './lanes-sql.ts'
+
+/** A choice that meets more blocked groups is cut short, so that it does not keep the runs' lock. They are parked then. */
+const groupsMax = 512
+/** The order of a turn is above every `order` of a run, and grows with the version and within a claim. */
+const firstTurnSql = `${2 ** 53} + new_version * 4096`
+/** A turn is this far ahead of the clocks at most. A waiting head with a later place is not due. */
+const clockSkewMsMax = 1_000
+
+const addToPool = (candidate: string): string => `spot := width_bucket(${candidate}, pool);
+        pool := pool[: spot] || ${candidate} || pool[spot + 1 :];`
+
+/** Fills the pool. Where runs take no turns, all that may be needed of a lane are read at once. */
+const openLanes = `
+  for nth in 1 .. cardinality(lanes) loop
+    this := lanes[nth];
+    if this.is_grouped then
+      if settings.has_group_limits or settings.group_rate_ms is not null then
+        this := @.free_heads(this, '-Infinity', clock_ms);
+        if nth <= own_count then
+          wake_ms := least(wake_ms, (select h.wake_ms from @.heads h where lane = this.id and h.wake_ms > clock_ms
+            and h.wake_ms < ${behindOthersMs} order by h.wake_ms limit 1));
+        end if;
+      end if;
+      select array[(this.rank, place_ms, place_order, age_ms, ordinal, key, group_id, nth, true)::@.candidate] into firsts from @.heads h
+        where lane = this.id and h.wake_ms is null and key is not null and (place_ms, place_order) >= (this.floor_ms, this.floor_order)
+        order by place_ms, place_order, age_ms, ordinal, key limit 1;
+    else
+      firsts := array(select (this.rank, age_ms, ordinal, age_ms, ordinal, key, line, nth, false)::@.candidate from @.live_runs
+        where lane = this.id and line = '' and (age_ms, ordinal) >= (this.floor_ms, this.floor_order)
+        order by age_ms, ordinal, key limit case when has_turns or this.is_waiting then 1 else wanted end);
+    end if;
+    continue when firsts[1] is null;
+    floors[nth] := firsts[1];
+    if pool is null then
+      pool := firsts;
+    else
+      pool := array(select merged from unnest(pool || firsts) merged order by merged);
+    end if;
+  end loop;`
+
+const addNextHead = `
+      select this.rank, place_ms, place_order, age_ms, ordinal, key, group_id, first.lane, true into behind from @.heads h
+        where lane = this.id and h.wake_ms is null and key is not null
+          and (place_ms, place_order, age_ms, ordinal, key) > (first.place_ms, first.place_order, first.age_ms, first.ordinal, first.key)
+        order by place_ms, place_order, age_ms, ordinal, key limit 1;
+      if found then
+        ${addToPool('behind')}
+      end if;
+      first.is_head := false;`
+
+/** Sets `budget` and `nth_group`. The runs without a group have no limits, and their turns are in the queue's budget. */
+const findBudget = `
+      nth_group := array_position(groups, first.line);
+      if first.line = '' then
+        budget := null;
+      elsif nth_group is not null then
+        budget := budgets[nth_group];
+      else
+        is_cut_short := cardinality(groups) - behind_count - whole.reserved >= ${groupsMax};
+        exit when is_cut_short;
+        budget := @.budget_of(settings, first.line, clock_ms);
+        groups := groups || first.line;
+        budgets := budgets || budget;
+        nth_group := cardinality(groups);
+      end if;`
+
+/** A candidate that has come up before its group's turn goes back into the pool. */
+const awaitTurn = `
+        turn_name := int4send(level) || first.line;
+        turn_order := turn_orders[array_position(turn_names, turn_name)];
+        turn_ms := offer.now_ms;
+        if turn_order is null and first.line = '' then
+          turn_ms := whole.turns_ms[level];
+          turn_order := whole.turn_orders[level];
+        end if;
+        if turn_order is not null and (turn_ms, turn_order) > (first.place_ms, first.place_order) then
+          first.place_ms := turn_ms;
+          first.place_order := turn_order;
+          ${addToPool('first')}
+          continue;
+        end if;`
+
+/** Passes over the line unless its group admits a run. The first run of other workers takes a place in its group. */
+const checkGroup = `
+        if is_own and own_count < cardinality(lanes) then
+          if budget.reserved = 0 and @.is_behind(first, lanes[own_count + 1 :], offer.now_ms) then
+            budget.reserved := 1;
+            budgets[nth_group] := budget;
+          end if;
+        end if;
+        if ${isFullSql('budget', 'level < 0')} then
+          if is_own and budget.reserved > 0 then overtakers := overtakers || first; end if;
+          continue;
+        elsif ${isSpentSql('budget')} then
+          if is_own then wake_ms := least(wake_ms, @.rate_end(budget)); end if;
+          -- This head cannot be parked, so a claim that is cut short would meet it again.
+          behind_count := behind_count + budget.reserved;
+          continue;
+        elsif not is_own then
+          budgets[nth_group].reserved := 1;
+        end if;`
+
+/** Counts an own run. If it gives a slot to descendants, they change their lanes, and the choice must begin again. */
+const countRun = `
+        interrupted := 0;
+        kept := 0;
+        if level < 0 or settings.keep_slot then
+          select * into run from @.live_runs where key = first.key;
+          interrupted := -(run.is_interrupted is true)::int;
+          if settings.keep_slot then
+            if not @.inherits_slot(run) then keepers := keepers || run.key; end if;
+            kept := (run.key = any(keepers) is true)::int - (run.keeps_slot is true)::int;
+            if kept <> 0 and exists (select from ${descendantsSql('run')} where below.queue = run.queue) then ancestor := run; end if;
+          end if;
+        end if;
+        whole := @.with_claim(whole, interrupted, kept, clock_ms);
+        if first.line <> '' then
+          budget := @.with_claim(budget, interrupted, kept, clock_ms);
+          budgets[nth_group] := budget;
+        end if;`
+
+/** Sends the group to the back. Only the turn of an own run is stored, and only if named groups may wait for it. */
+const takeTurn = `
+      last_turn := coalesce(last_turn, ${firstTurnSql}) + 1;
+      turn_names := turn_name || turn_names;
+      turn_orders := last_turn || turn_orders;
+      if is_own and first.line <> '' then
+        budget.turns_ms[level] := offer.now_ms;
+        budget.turn_orders[level] := last_turn;
+        budget.is_changed := true;
+        budgets[nth_group] := budget;
+      elsif is_own and has_groups then
+        whole.turns_ms[level] := offer.now_ms;
+        whole.turn_orders[level] := last_turn;
+        whole.is_changed := true;
+      end if;`
+
+const addNextOfLine = `
+      select this.rank, age_ms, ordinal, age_ms, ordinal, key, line, first.lane, false into behind from @.live_runs
+        where lane = this.id and line = first.line and (age_ms, ordinal, key) > (first.age_ms, first.ordinal, first.key)
+        order by age_ms, ordinal, key limit 1;
+      if found then
+        ${addToPool('behind')}
+      end if;`
+
+export const choiceRoutines: string = `
+create function @.others_of(offer @.offer) returns @.scope[] language sql immutable
+  return array(select other from jsonb_populate_recordset(null::@.scope, offer.others) other);
+
+-- How many places under a queue's limits each scope may take.
+create function @.places_of(scopes @.scope[], lanes @.lanes[]) returns float8[] language plpgsql as $$
+declare other @.scope; places float8[];
+begin
+  foreach other in array scopes loop
+    places := places || (select greatest(other.slots - count(*), case when bool_or(run.queue = lanes[1].queue) then 0 else 1 end)
+      from (select module, route, case when is_exempt then '' else queue end as queue from @.live_runs where state = 'running') run
+      where exists (select from unnest(lanes) l where ${isInScopeSql('other', 'l')}) and ${isInScopeSql('other', 'run')});
+  end loop;
+  return places;
+end $$;
+
+-- Whether one of these lanes has a due run of the candidate's group that goes before it.
+create function @.is_behind(first @.candidate, lanes @.lanes[], now_ms float8) returns bool language plpgsql as $$
+begin
+  return exists (select from unnest(lanes) l,
+    lateral (select * from @.heads where queue = l.queue and group_id = first.line and lane = l.id order by version desc limit 1) head
+    where head.key is not null and (not l.is_waiting or head.age_ms <= now_ms)
+      and (l.rank, head.age_ms, head.ordinal, head.key) < (first.rank, first.age_ms, first.ordinal, first.key));
+end $$;
+
+-- The interrupted runs of a queue that are in none of these lanes, so no live worker takes them.
+create function @.stranded_of(of_queue bytea, served @.lanes[]) returns int language plpgsql as $$
+begin
+  return (select count(*) from @.lanes l, lateral (select from @.live_runs where lane = l.id and is_interrupted offset 0) runs
+    where l.queue = of_queue and l.rank < ${slotRanks} and l.id <> all(array(select id from unnest(served))));
+end $$;
+
+-- Chooses up to "wanted" runs. "lanes" begins with the own ones. The columns of the result are:
+-- - "keys", of which the "keepers" keep a slot, and the "ancestor" whose descendants must be reviewed;
+-- - the budgets of the "whole" queue and of the groups that it has met;
+-- - "floors", the first candidate of each lane that has one;
+-- - "overtakers", the candidates that only an earlier run of other workers blocks;
+-- - "wake_ms", when time alone may allow another run.
+create function @.choose_runs(offer @.offer, settings @.queues, lanes @.lanes[], own_count int, has_groups bool, wanted int,
+  new_version bigint, clock_ms float8)
+returns @.choice language plpgsql as $$
+declare
+  keys bytea[]; keepers bytea[]; ancestor @.live_runs; whole @.budget; budgets @.budget[];
+  floors @.candidate[]; overtakers @.candidate[]; wake_ms float8; is_cut_short bool;
+  has_turns bool := has_groups or own_count < cardinality(lanes);
+  pool @.candidate[]; firsts @.candidate[]; first @.candidate; behind @.candidate; spot int;
+  this @.lanes; is_own bool; level int; run @.live_runs; interrupted int; kept int;
+  groups bytea[]; nth_group int; budget @.budget; behind_count int; ignored_count int;
+  turn_names bytea[]; turn_orders bigint[]; turn_name bytea; turn_ms float8; turn_order bigint; last_turn bigint;
+  others @.scope[]; places float8[]; taker int;
+begin
+  ${openLanes}
+  if pool is not null and (has_groups or settings.is_limited) then
+    whole := @.budget_of(settings, '', clock_ms);
+    ignored_count := case when whole.interrupted > 0 then @.stranded_of(settings.id, lanes) else 0 end;
+    behind_count := 0;
+  end if;
+  while cardinality(pool) > 0 loop
+    first := pool[1];
+    pool := pool[2 :];
+    this := lanes[first.lane];
+    is_own := first.lane <= own_count;
+    if not is_own then
+      exit when not exists (select from unnest(pool) where lane <= own_count);
+      if others is null then
+        others := @.others_of(offer);
+        places := @.places_of(others, lanes[own_count + 1 :]);
+      end if;
+      taker := (select min(ordinality) from unnest(others) with ordinality other
+        where places[ordinality] >= 1 and ${isInScopeSql('other', 'this')});
+      continue when taker is null;
+    end if;
+    if first.is_head then
+      if not this.is_waiting or first.age_ms <= offer.now_ms or first.place_ms <= greatest(offer.now_ms, clock_ms) + ${clockSkewMsMax} then
+        ${addNextHead}
+      end if;
+    end if;
+    if this.is_waiting and first.age_ms > offer.now_ms then
+      if is_own then wake_ms := least(wake_ms, first.age_ms); end if;
+      continue;
+    end if;
+
+    if has_turns or settings.is_limited then
+      level := this.rank - ${slotRanks};
+      exit when ${isFullSql('whole', 'level < 0', 'ignored_count')};
+      if ${isSpentSql('whole')} then
+        wake_ms := least(wake_ms, @.rate_end(whole));
+        exit;
+      end if;
+      if has_turns and level >= 0 then ${awaitTurn}
+      end if;
+      ${findBudget}
+      if budget.concurrency is not null or budget.rate_ms is not null then ${checkGroup}
+      end if;
+      if not is_own then
+        places[taker] := places[taker] - 1;
+        whole.reserved := whole.reserved + 1;
+        -- An interrupted run must not count twice.
+        if level < 0 then ignored_count := ignored_count + 1; end if;
+      elsif settings.is_limited then ${countRun}
+      end if;
+      if has_turns and level >= 0 then ${takeTurn}
+      end if;
+    end if;
+    if is_own then keys := keys || first.key; end if;
+    exit when cardinality(keys) = wanted or ancestor.id is not null;
+    if has_turns or this.is_waiting then ${addNextOfLine}
+    end if;
+  end loop;
+  return (keys, keepers, ancestor, whole, budgets, floors, overtakers, wake_ms, is_cut_short)::@.choice;
+end $$;
+`

@@ -1,0 +1,31 @@
+/**
+ * A *mark* is a hash of something that a process may wait for. Each commit of runs records its marks, and a collision only
+ * wakes a process early. Marks are stored, so they must not change.
+ */
+
+/** A process is notified of marks on the channel with this prefix and its writer's id. */
+export const channelPrefix = 'cardumen_'
+
+/** These are added to the mark of a run, which itself says that the run has a new version. */
+export const endOffset = 1
+export const removalOffset = 2
+/** Some run was given a deadline. */
+export const deadlineMark = 3
+/** Some queue has recorded an ending. */
+export const endingMark = 7
+
+/** The upper 30 bits of FNV-1a over the UTF-16 units. */
+export function markOf(text: string): number {
+  let hash = 0x81_1c_9d_c5
+  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01_00_01_93)
+  return hash & ~3
+}
+
+export function partMarkOf(key: string, name: string): number {
+  return markOf(`${key}\0${name}`)
+}
+
+/** A worker of the module may get a run. */
+export function workMarkOf(module: string): number {
+  return markOf(`\0${module}`)
+}

@@ -1,0 +1,261 @@
+/** The run store on PostgreSQL. Its writes wait in the engine's queue, and its reads use the engine's connections. */
+import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
+import type { Condition } from '../../../platform/engine.ts'
+import {
+  type Claimed,
+  type CountedFact,
+  type Ending,
+  endingsKeptMs,
+  type FinishedState,
+  type Offer,
+  type PartName,
+  type PartRange,
+  type QueueChange,
+  type QueueSettings,
+  type RunCount,
+  type RunEntry,
+  type RunPage,
+  type RunPart,
+  type RunSelector,
+  type RunStore,
+  type Subject,
+} from '../../../platform/run-store.ts'
+import type { Database } from '../database.ts'
+import { type Asked, ReadBatches } from '../read-batches.ts'
+import type { StoredSystem } from '../stored-system.ts'
+import { byteasOrNull } from '../wire.ts'
+import type { WriteQueue } from '../write-queue.ts'
+import type { Answered } from '../write-request.ts'
+import { claimCommand, queueCommand } from './commands.ts'
+import { allPartsQuery, bound, countQuery, endingsQuery, endOf, findQuery, limitOf, type Query } from './queries.ts'
+import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
+import { indexedName, jsonBytes, jsonNumber, recordOf, recordsOf } from './records.ts'
+import { entriesOf, entryOf, namedPartsOf, type PackedRun, partsOf } from './rows.ts'
+import type { Command } from './run-rounds.ts'
+import type { RunWaits } from './run-waits.ts'
+
+const queuesPerQuery = 1_000
+
+interface Found {
+  readonly version: number
+  readonly runs: ReadonlyMap<string, RunEntry>
+  readonly pages: readonly (Buffer | undefined)[]
+}
+
+export interface RunStoreParts {
+  readonly system: StoredSystem
+  readonly database: Database
+  readonly writes: WriteQueue
+  readonly waits: RunWaits
+  /** Throws if the engine has ended. */
+  readonly checkOpen: () => void
+}
+
+export class PostgresRunStore implements RunStore {
+  readonly #engine: RunStoreParts
+  readonly #batches = new ReadBatches<object, Found>((asked) => this.#read(asked))
+
+  constructor(engine: RunStoreParts) {
+    this.#engine = engine
+  }
+
+  async claim(offer: Offer): Promise<Claimed> {
+    if (offer.runsMax === 0) {
+      await this.#execute(undefined)
+      return { runs: [], retryInMs: undefined }
+    }
+    const { waits, system } = this.#engine
+    const known = waits.knownOffer(offer)
+    known.wokenVersion = 0
+    const { answer, claimed } = await this.#execute(claimCommand(offer, known.id, waits.listener), [
+      { kind: 'present', key: offer.whilePresent },
+    ])
+    const [version = system.seenVersion, retryMs = Infinity, visits] =
+      recordsOf<[number, number?, Buffer?]>(answer)[0] ?? []
+    known.claimedVersion = version
+    const chosen = recordsOf<[number, Buffer[]]>(visits).flatMap(([version, keys]) =>
+      keys.map((key) => ({ version, key })),
+    )
+    const runs = inTurns(matching(chosen, claimed ?? (await this.#readClaimed(chosen))))
+    if (runs.length < chosen.length) return { runs, retryInMs: 0 }
+    const isFinal = runs.length === offer.runsMax || retryMs === Infinity
+    return { runs, retryInMs: isFinal ? undefined : Math.max(0, retryMs - offer.nowMs) }
+  }
+
+  async read(keys: readonly string[]): Promise<readonly RunEntry[]> {
+    this.#engine.checkOpen()
+    if (keys.length === 0) return []
+    const batch = this.#batches.open()
+    for (const key of keys) batch.keys.add(key)
+    const { runs } = await batch.promise
+    return keys.flatMap((key) => runs.get(key) ?? [])
+  }
+
+  async parts(key: string, range: PartRange): Promise<readonly RunPart[]> {
+    this.#engine.checkOpen()
+    const batch = this.#batches.open()
+    const index = batch.ranges.push({ key: jsonBytes(indexedName(key)), ...packedRange(range) }) - 1
+    return partsOf((await batch.promise).pages[index])
+  }
+
+  async allParts(after: PartName | undefined, partsMax: number): Promise<readonly (RunPart & PartName)[]> {
+    return namedPartsOf((await this.#query(allPartsQuery(after, partsMax))).packed)
+  }
+
+  async find(filter: RunSelector, page: RunPage): Promise<readonly RunEntry[]> {
+    const runs = entriesOf((await this.#query(findQuery(filter, page))).packed)
+    const lastKey = runs[page.runsMax - 1]?.key
+    if (page.by !== 'key' || lastKey === undefined || indexedName(lastKey) === lastKey) return runs
+    const sorted = entriesOf((await this.#query(findQuery(filter, page, lastKey))).packed)
+    // Runs may have left between the two statements, and a short page would be taken for the last.
+    return sorted.length === page.runsMax ? sorted : await this.find(filter, page)
+  }
+
+  async count(filter: RunSelector, by: readonly CountedFact[], runsMax = Infinity): Promise<readonly RunCount[]> {
+    const { packed } = await this.#query(countQuery(filter, by, runsMax))
+    return recordsOf<[number, number | undefined, ...(Buffer | string | undefined)[]]>(packed).map(
+      ([count, firstDueMs, ...facts]) => ({
+        ...Object.fromEntries(by.map((name, index) => [name, facts[index]?.toString()])),
+        count,
+        firstDueMs,
+      }),
+    )
+  }
+
+  async removeExpired(untilMs: number, runsMax: number): Promise<number> {
+    const { answer } = await this.#execute({
+      kind: 'remove-expired',
+      until_ms: jsonNumber(untilMs),
+      runs_max: limitOf(runsMax),
+    })
+    return recordOf<[number]>(answer)[0]
+  }
+
+  async latestVersion(): Promise<number> {
+    this.#engine.checkOpen()
+    return (await this.#batches.open().promise).version
+  }
+
+  async queues(ids: readonly string[]): Promise<readonly QueueSettings[]> {
+    const found = new Map<string, QueueSettings>()
+    for (let first = 0; first < ids.length; first += queuesPerQuery) {
+      const some = ids.slice(first, first + queuesPerQuery)
+      const { packed } = await this.#query(
+        (bind) => `select ${packedQueueSql} as packed from @.queues q where id in (${some.map(bind).join()})`,
+      )
+      for (const queue of recordsOf<PackedQueue>(packed)) found.set(queue[0].toString(), settingsOf(queue))
+    }
+    return ids.map((id) => found.get(id) ?? { limits: {}, groupLimits: [], pausedUntilMs: undefined })
+  }
+
+  async changeQueue(id: string, change: QueueChange): Promise<void> {
+    await this.#execute(queueCommand(id, change))
+  }
+
+  async endings(
+    queue: string,
+    cursor?: number,
+  ): Promise<{ readonly endings: readonly Ending[]; readonly cursor: number }> {
+    const { version, packed } = await this.#query(endingsQuery(queue, cursor))
+    const [followedMs = 0, keptAfter = Infinity, pageEnd, page] =
+      recordsOf<[number, number, number?, Buffer?]>(packed)[0] ?? []
+    if (cursor !== undefined && cursor < keptAfter)
+      throw new CardumenError(
+        'compacted',
+        `The endings of the queue ${queue} after version ${cursor} are no longer kept.`,
+      )
+    if (followedMs < endingsKeptMs) {
+      await this.#execute({ kind: 'follow', id: jsonBytes(queue) })
+      if (cursor === undefined) return { endings: [], cursor: this.#engine.system.seenVersion }
+    }
+    const endings = recordsOf<[Buffer, FinishedState, number]>(page).map(([key, state, atMs]) => ({
+      key: key.toString(),
+      state,
+      atMs,
+    }))
+    return { endings, cursor: pageEnd ?? version }
+  }
+
+  until(subject: Subject, signal: Signal): Promise<void> {
+    return this.#engine.waits.until(subject, signal)
+  }
+
+  #execute(command: Command | undefined, conditions: readonly Condition[] = []): Promise<Answered> {
+    this.#engine.checkOpen()
+    const transaction = { conditions, then: [], command }
+    return this.#engine.writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
+  }
+
+  /** The stored answer of a repeated claim has only keys. */
+  async #readClaimed(chosen: readonly Chosen[]): Promise<PackedRun[]> {
+    if (chosen.length === 0) return []
+    try {
+      const [, live] = await this.#readRuns(
+        chosen.map(({ key }) => key),
+        [],
+      )
+      return recordsOf<PackedRun>(live)
+    } catch (error) {
+      throw isCardumenError(error) ? restated(error, { executed: 'unknown' }) : error
+    }
+  }
+
+  async #read({ keys, ranges }: Asked<object>): Promise<Found> {
+    const [version, live, ended, pages = []] = await this.#readRuns(Array.from(keys, indexedName), ranges)
+    return { version, runs: new Map([...entriesOf(live), ...entriesOf(ended)].map((run) => [run.key, run])), pages }
+  }
+
+  #readRuns(
+    keys: readonly (string | Buffer)[],
+    ranges: readonly object[],
+  ): Promise<[number, Buffer?, Buffer?, Buffer[]?]> {
+    const values = [byteasOrNull(keys), ranges.length > 0 ? JSON.stringify(ranges) : null]
+    return this.#engine.system.readRuns(this.#engine.database, 'select @.read_runs($1,$2,$3,$4,$5) answer', values)
+  }
+
+  async #query(query: Query): Promise<{ readonly version: number; readonly packed: Buffer | undefined }> {
+    const { system, database, checkOpen } = this.#engine
+    checkOpen()
+    const { sql, values } = bound(query, 3)
+    const whole = `select record_send(row(@.shown_version($1, $2, $3), (select string_agg(packed, '') from (${sql}) found))) answer`
+    const [version, packed] = await system.readRuns<[number, Buffer?]>(database, whole, values, true)
+    return { version, packed }
+  }
+}
+
+/** A run as the answer of a claim names it. */
+interface Chosen {
+  readonly version: number
+  readonly key: Buffer
+}
+
+type ClaimedRun = Claimed['runs'][number]
+
+/** Leaves out a run that has changed since its claim. */
+function matching(chosen: readonly Chosen[], found: readonly PackedRun[]): ClaimedRun[] {
+  const nameOf = (version: number, key: string | Buffer): string => `${version} ${Buffer.from(key).toString('latin1')}`
+  const byName = new Map(found.map((run) => [nameOf(run[1], indexedName(run[0].toString())), run]))
+  return chosen.flatMap(({ version, key }) => {
+    const run = byName.get(nameOf(version, key))
+    return run === undefined ? [] : { ...entryOf(run), parts: run[2] && partsOf(run[2]) }
+  })
+}
+
+/** The server takes several turns of a queue at once. This restores the order of one run from each. */
+function inTurns(runs: readonly ClaimedRun[]): ClaimedRun[] {
+  const queues = Map.groupBy(runs, ({ facts }) => (facts.isExempt ? '' : facts.queue))
+  const turns = [...queues.values()].flatMap((ofQueue) => ofQueue.map((run, turn) => ({ run, turn })))
+  return turns.sort((left, right) => left.turn - right.turn).map(({ run }) => run)
+}
+
+function packedRange(range: PartRange): object {
+  if ('names' in range) return { names: [...new Set(range.names)].map((name) => jsonBytes(indexedName(name))) }
+  const start = Buffer.from(range.prefix)
+  const next = Buffer.from(range.after === undefined ? '' : `${range.after}\0`)
+  return {
+    first_name: jsonBytes(next.compare(start) > 0 ? next : start),
+    end_name: jsonBytes(endOf(range.prefix)),
+    parts_max: limitOf(range.partsMax),
+  }
+}

@@ -1,0 +1,43 @@
+/** Reads the settings of queues from their rows. */
+import type { GroupLimits, QueueLimits, QueueSettings, Rate } from '../../../platform/run-store.ts'
+import { recordsOf } from './records.ts'
+import { readClockMsSql } from './rows.ts'
+
+/** Packs the row `q` as a `PackedQueue`. */
+export const packedQueueSql: string = `record_send(row(q.id, q.held_until_ms,
+  case when q.paused_until_ms > ${readClockMsSql} then q.paused_until_ms end, q.keep_slot,
+  array[q.concurrency, q.rate_calls, q.rate_ms], array[q.group_concurrency, q.group_rate_calls, q.group_rate_ms],
+  (select string_agg(record_send(row(coalesce(long_group, group_id), array[concurrency, rate_calls, rate_ms])), ''
+    order by coalesce(long_group, group_id)) from @.group_limits where queue = q.id)))`
+
+type PackedLimits = readonly [concurrency?: number, calls?: number, perMs?: number]
+
+export type PackedQueue = readonly [
+  id: Buffer,
+  heldUntilMs: number | undefined,
+  pausedUntilMs: number | undefined,
+  keepSlot: boolean | undefined,
+  ofQueue: PackedLimits,
+  ofEachGroup: PackedLimits,
+  groups: Buffer | undefined,
+]
+
+export function settingsOf([, , pausedUntilMs, keepSlot, ofQueue, ofEachGroup, groups]: PackedQueue): QueueSettings {
+  const { concurrency: perGroup, rate: ratePerGroup } = limitsOf(ofEachGroup)
+  const limits: QueueLimits = {
+    ...limitsOf(ofQueue),
+    ...(perGroup !== undefined && { perGroup }),
+    ...(ratePerGroup !== undefined && { ratePerGroup }),
+    ...(keepSlot !== undefined && { keepSlot }),
+  }
+  const groupLimits = recordsOf<[Buffer, PackedLimits]>(groups).map(([group, own]) => ({
+    group: group.toString(),
+    ...limitsOf(own),
+  }))
+  return { limits, groupLimits, pausedUntilMs }
+}
+
+function limitsOf([concurrency, calls, perMs]: PackedLimits): GroupLimits {
+  const rate: Rate | undefined = calls === undefined || perMs === undefined ? undefined : { calls, perMs }
+  return { ...(concurrency !== undefined && { concurrency }), ...(rate !== undefined && { rate }) }
+}

@@ -1,0 +1,22 @@
+/** All routines of the run store. `tables-sql.ts` and `versions-sql.ts` have the ideas that they share. */
+import { budgetRoutines } from './budgets-sql.ts'
+import { choiceRoutines } from './choice-sql.ts'
+import { claimRoutines } from './claim-sql.ts'
+import { laneRoutines } from './lanes-sql.ts'
+import { queueRoutines } from './queues-sql.ts'
+import { readRoutines } from './read-sql.ts'
+import { versionRoutines } from './versions-sql.ts'
+import { waitRoutines } from './waits-sql.ts'
+import { writeRoutines } from './write-sql.ts'
+
+export const runRoutines: string = [
+  versionRoutines,
+  budgetRoutines,
+  laneRoutines,
+  writeRoutines,
+  queueRoutines,
+  choiceRoutines,
+  claimRoutines,
+  waitRoutines,
+  readRoutines,
+].join('')

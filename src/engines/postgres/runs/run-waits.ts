@@ -1,0 +1,335 @@
+/**
+ * The calls of `until` of one engine object. `waits-sql.ts` is the server's side.
+ *
+ * A new subject is checked once. From then on, its wait ends when a later commit has one of its marks. This process learns
+ * the marks from its own requests, from notifications, and from a poll.
+ */
+import { randomInt } from 'node:crypto'
+import { BoundedMap } from '../../../base/bounded-map.ts'
+import type { Signal } from '../../../base/signal.ts'
+import type { Offer, Subject } from '../../../platform/run-store.ts'
+import { monotonicMs } from '../../monotonic.ts'
+import type { Database } from '../database.ts'
+import { nextPollMs, pollMsMin, quietPollMs } from '../poll-pauses.ts'
+import type { StoredSystem } from '../stored-system.ts'
+import { intsOrNull } from '../wire.ts'
+import { deadlineMark, endingMark, endOffset, markOf, partMarkOf, removalOffset, workMarkOf } from './marks.ts'
+import { indexedName, jsonBytes, jsonNumber } from './records.ts'
+import { waitsRenewedMs } from './versions-sql.ts'
+
+/** The pause between polls while notifications arrive, or while only deadlines are awaited. */
+const slowPollMs = 1_000
+/** A quiet store is only asked for its version. After this many such polls, one also checks that the system is still open. */
+const shortPollsMax = 16
+const subjectsPerCheckMax = 1_024
+/** With more marks, a poll reads those of all commits. */
+const polledMarksMax = 64
+const offersMax = 4_096
+
+/** All offers of one worker and scope. */
+export interface KnownOffer {
+  /** Above all marks, so that a notification can list both. */
+  readonly id: number
+  readonly mark: number
+  claimedVersion: number
+  wokenVersion: number
+}
+
+interface Wait {
+  readonly subject: Subject
+  readonly marks: readonly number[]
+  readonly offer: KnownOffer | undefined
+  /** The subject did not hold at this version. Unset until it is checked. */
+  since: number | undefined
+  /** The latest version that is known to have one of the marks. */
+  markedVersion: number
+  readonly end: () => void
+}
+
+export class RunWaits {
+  readonly #system: StoredSystem
+  readonly #database: Database
+  readonly #writer: number
+  readonly #onError: (error: unknown) => void
+  readonly #waits = new Set<Wait>()
+  readonly #byMark = new Map<number, Set<Wait>>()
+  readonly #unchecked = new Set<Wait>()
+  readonly #offers = new BoundedMap<string, KnownOffer>(offersMax)
+  /** The marks that this process has in `run_waits`, and those of them that it no longer needs. */
+  readonly #registered = new Set<number>()
+  readonly #dropped = new Set<number>()
+  #renewedAtMs = monotonicMs()
+  #timer: NodeJS.Timeout | undefined
+  #pollAtMs = Infinity
+  #pollMs = pollMsMin
+  #shortPollsLeft = 0
+  #isListening = false
+  #isChecking = false
+  #isPolling = false
+  #isClosed = false
+
+  constructor(system: StoredSystem, database: Database, writer: number, onError: (error: unknown) => void) {
+    this.#system = system
+    this.#database = database
+    this.#writer = writer
+    this.#onError = onError
+  }
+
+  /** Unset while no notifications arrive. */
+  get listener(): number | undefined {
+    return this.#isListening ? this.#writer : undefined
+  }
+
+  knownOffer({ worker, whilePresent, module, queues, routes }: Offer): KnownOffer {
+    const name = JSON.stringify([worker, whilePresent, module, queues, routes])
+    const known = this.#offers.get(name) ?? {
+      id: randomInt(2 ** 32, 2 ** 48),
+      mark: workMarkOf(module),
+      claimedVersion: 0,
+      wokenVersion: 0,
+    }
+    this.#offers.set(name, known)
+    return known
+  }
+
+  until(subject: Subject, signal: Signal): Promise<void> {
+    const offer = subject.kind === 'work' ? this.knownOffer(subject.offer) : undefined
+    const isWoken = offer !== undefined && offer.wokenVersion > offer.claimedVersion
+    if (this.#isClosed || signal.aborted || isWoken) return Promise.resolve()
+    return new Promise((resolve) => {
+      const end = (): void => {
+        signal.removeEventListener('abort', end)
+        this.#remove(wait)
+        resolve()
+      }
+      const wait: Wait = {
+        subject,
+        marks: marksOf(subject),
+        offer,
+        since: offer?.claimedVersion,
+        markedVersion: 0,
+        end,
+      }
+      signal.addEventListener('abort', end)
+      this.#waits.add(wait)
+      for (const mark of wait.marks) this.#byMark.set(mark, (this.#byMark.get(mark) ?? new Set()).add(wait))
+      if (offer === undefined) this.#checkSoon(wait)
+      this.#pollMs = Math.min(this.#pollMs, quietPollMs)
+      this.#pollLater()
+    })
+  }
+
+  /** Call this after a commit of this engine object. Other members are likely to respond, so polling speeds up. */
+  onWritten(version: number, marks: readonly number[], offers: readonly number[]): void {
+    for (const mark of marks) this.#onMark(mark, version, !this.#isListening)
+    for (const id of offers) this.#wake(id, version)
+    if (marks.length > 0) this.#pollMs = pollMsMin
+    this.#pollLater()
+  }
+
+  /** Any role may send a notification. A false one only ends waits early. */
+  onNotified(payload: string): void {
+    const [version = 0, ...items] = payload.split(',').map(Number)
+    if (items.length === 0) this.#pollLater(0)
+    for (const item of items) {
+      if (item >= 2 ** 32) this.#wake(item, version)
+      else this.#onMark(item, version, false)
+    }
+  }
+
+  /** Notifications begin or cease to arrive. A worker claims again, which tells the server. */
+  setListening(isListening: boolean): void {
+    if (isListening === this.#isListening) return
+    this.#isListening = isListening
+    this.#renew()
+    for (const { id } of this.#offers.values()) this.#wake(id, Infinity)
+    this.#pollLater()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+    for (const wait of this.#waits) wait.end()
+  }
+
+  #remove(wait: Wait): void {
+    this.#waits.delete(wait)
+    this.#unchecked.delete(wait)
+    for (const mark of wait.marks) {
+      const waits = this.#byMark.get(mark)
+      if (waits?.delete(wait) !== true || waits.size > 0) continue
+      this.#byMark.delete(mark)
+      if (this.#registered.has(mark)) this.#dropped.add(mark)
+    }
+  }
+
+  #wake(id: number, version: number): void {
+    const offer = this.#offers.values().find((known) => known.id === id)
+    if (offer === undefined || version <= offer.claimedVersion) return
+    offer.wokenVersion = Math.max(offer.wokenVersion, version)
+    for (const wait of this.#byMark.get(offer.mark) ?? []) if (wait.offer === offer) wait.end()
+  }
+
+  /** @param isPolled - workers and deadlines do not react to each commit while notifications arrive. */
+  #onMark(mark: number, version: number, isPolled: boolean): void {
+    for (const wait of this.#byMark.get(mark) ?? []) {
+      const { kind } = wait.subject
+      if (!isPolled && !isNotified(wait)) continue
+      wait.markedVersion = Math.max(wait.markedVersion, version)
+      if (version <= (wait.since ?? Infinity)) continue
+      // These marks stand for all deadlines, and for all queues.
+      if (kind === 'deadline' || kind === 'ending') this.#checkSoon(wait)
+      else wait.end()
+    }
+  }
+
+  /** Registers all marks again. A follower of endings must call `endings`, or its queue would stop recording. */
+  #renew(): void {
+    this.#renewedAtMs = monotonicMs()
+    this.#registered.clear()
+    for (const wait of this.#waits) {
+      if (wait.subject.kind === 'ending') wait.end()
+      else if (this.#isListening && isNotified(wait)) this.#checkSoon(wait)
+    }
+  }
+
+  #checkSoon(wait: Wait): void {
+    wait.since = undefined
+    this.#unchecked.add(wait)
+    void this.#checkAll()
+  }
+
+  /** After a failure, the next poll continues. */
+  async #checkAll(): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
+    try {
+      while (this.#unchecked.size > 0) {
+        // Callers that were just answered get the chance to join.
+        await new Promise((resolve) => setImmediate(resolve))
+        if (this.#unchecked.size > 0) await this.#check([...this.#unchecked.values().take(subjectsPerCheckMax)])
+      }
+    } catch (error) {
+      this.#onFailed(error)
+    }
+    this.#isChecking = false
+  }
+
+  async #check(waits: readonly Wait[]): Promise<void> {
+    const wanted = new Set(this.#isListening ? waits.filter(isNotified).flatMap(({ marks }) => marks) : [])
+    const added = [...wanted].filter((mark) => !this.#registered.has(mark))
+    const dropped = [...this.#dropped].filter((mark) => !this.#byMark.has(mark))
+    this.#dropped.clear()
+    for (const mark of dropped) this.#registered.delete(mark)
+    // If this request fails, the next one only reads, and the poll serves these marks.
+    for (const mark of added) this.#registered.add(mark)
+    for (const wait of waits) wait.markedVersion = 0
+    const subjects = JSON.stringify(waits.map(({ subject }, index) => ({ index, ...packedSubject(subject) })))
+    const values = [subjects, this.#writer, intsOrNull(added), intsOrNull(dropped)]
+    const [version, held = []] = await this.#system.readRuns<[number, number[]?]>(
+      this.#database,
+      'call @.await_runs($1,$2,$3,$4,$5,$6,$7,null)',
+      values,
+    )
+    for (const index of held) waits[index]?.end()
+    for (const wait of waits) {
+      if (wait.markedVersion > version) continue
+      wait.since = version
+      this.#unchecked.delete(wait)
+    }
+  }
+
+  /** Schedules the next poll, unless one comes sooner. */
+  #pollLater(pauseMs: number = this.#pauseMs): void {
+    const atMs = monotonicMs() + pauseMs
+    if (this.#waits.size === 0 || this.#isPolling || this.#pollAtMs <= atMs) return
+    clearTimeout(this.#timer)
+    this.#pollAtMs = atMs
+    this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref()
+  }
+
+  get #pauseMs(): number {
+    return this.#isListening || this.#waits.size === this.#byMark.get(deadlineMark)?.size ? slowPollMs : this.#pollMs
+  }
+
+  async #poll(): Promise<void> {
+    this.#isPolling = true
+    this.#pollAtMs = Infinity
+    this.#pollMs = nextPollMs(this.#pollMs)
+    if (monotonicMs() - this.#renewedAtMs > waitsRenewedMs) this.#renew()
+    void this.#checkAll()
+    await this.#readMarks().catch((error: unknown) => this.#onFailed(error))
+    this.#isPolling = false
+    this.#pollLater()
+  }
+
+  async #readMarks(): Promise<void> {
+    const polled = [...this.#waits].filter(({ since }) => since !== undefined)
+    const since = polled.reduce((least, wait) => Math.min(least, wait.since ?? least), Infinity)
+    if (polled.length === 0 || (await this.#isStillAt(since))) return
+    const marks = new Set(polled.flatMap((wait) => wait.marks))
+    const wanted = marks.size > polledMarksMax ? null : intsOrNull([...marks])
+    const [version, isComplete, found = [], versions = []] = await this.#system.readRuns<
+      [number, boolean, number[]?, number[]?]
+    >(this.#database, 'select @.marks_since($1,$2,$3,$4,$5) answer', [since, wanted])
+    this.#shortPollsLeft = version === since ? shortPollsMax : 0
+    if (found.some((mark) => marks.has(mark))) this.#pollMs = pollMsMin
+    for (const [index, mark] of found.entries()) this.#onMark(mark, versions[index] as number, true)
+    for (const wait of polled) {
+      if (wait.since === undefined || !this.#waits.has(wait)) continue
+      if (isComplete) wait.since = Math.max(wait.since, version)
+      else if (wait.offer === undefined) this.#checkSoon(wait)
+      else wait.end()
+    }
+  }
+
+  async #isStillAt(version: number): Promise<boolean> {
+    if (this.#pauseMs < quietPollMs || this.#shortPollsLeft-- <= 0) return false
+    // After a failure, the read of the marks finds and reports the cause.
+    return (await this.#system.poll(this.#database, 'poll_runs').catch(() => undefined)) === version
+  }
+
+  #onFailed(error: unknown): void {
+    this.#pollMs = Math.max(this.#pollMs, quietPollMs)
+    if (!this.#isClosed) this.#onError(error)
+  }
+}
+
+function isNotified({ subject }: Wait): boolean {
+  return subject.kind !== 'work' && subject.kind !== 'deadline'
+}
+
+function marksOf(subject: Subject): number[] {
+  switch (subject.kind) {
+    case 'work':
+      return [workMarkOf(subject.offer.module)]
+    case 'end':
+      return [markOf(subject.key) + endOffset]
+    case 'change':
+      if (subject.part === undefined) return [markOf(subject.key)]
+      return [partMarkOf(subject.key, subject.part), markOf(subject.key) + removalOffset]
+    case 'deadline':
+      return [deadlineMark]
+    case 'ending':
+      return [endingMark]
+  }
+}
+
+/** For `check_subjects`. Work is never checked, since its claim has done that. */
+function packedSubject(subject: Subject): object {
+  const { kind } = subject
+  switch (kind) {
+    case 'work':
+      return { kind }
+    case 'end':
+      return { kind, name: jsonBytes(indexedName(subject.key)), number: jsonNumber(subject.version) }
+    case 'change': {
+      const part = subject.part && jsonBytes(indexedName(subject.part))
+      return { kind, name: jsonBytes(indexedName(subject.key)), part, number: jsonNumber(subject.version) }
+    }
+    case 'deadline':
+      return { kind, number: jsonNumber(subject.beforeMs) }
+    case 'ending':
+      return { kind, name: jsonBytes(subject.queue), number: subject.cursor }
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * The tables and types of the run store. Texts are `bytea`, since they may contain NUL and must sort by their code points.
+ *
+ * An old snapshot, as of `pg_dump`, keeps every dead row and its index entries. So no lookup of a job's path may pass over
+ * those of earlier jobs. A scan of a queue begins at its lane's *floor*. A row that changes with each job has its version
+ * at the end of its primary key, and is read from the highest version down.
+ */
+import { vacuumed } from '../settings-sql.ts'
+
+/** An index entry holds a key and a group. A longer text is indexed by this many bytes and its SHA-256. */
+export const nameBytesMax = 1_024
+export const pinBytesMax = 256
+
+export const runTableNames: readonly string[] = [
+  '@.live_runs',
+  '@.ended_runs',
+  '@.run_inputs',
+  '@.run_parts',
+  '@.queues',
+  '@.group_limits',
+  '@.lanes',
+  '@.heads',
+  '@.tallies',
+  '@.endings',
+  '@.run_commits',
+  '@.version_gaps',
+  '@.idle_offers',
+  '@.run_waits',
+]
+
+export const latestVersionSql = '(select version from @.run_commits order by version desc limit 1)'
+
+/** What a put sets. What a step changes comes last, so that the write-ahead log leaves out the rest. */
+export const putColumns = {
+  started_at_ms: 'float8 not null',
+  at_ms: 'float8 not null',
+  ordinal: 'bigint not null',
+  due_ms: 'float8',
+  age_ms: 'float8',
+  deadline_ms: 'float8',
+  expires_ms: 'float8',
+  attempt: 'float8',
+  priority: 'int not null',
+  work_mark: 'int not null',
+  is_interrupted: 'bool',
+  keeps_slot: 'bool',
+  is_exempt: 'bool',
+  state: 'text collate "C" not null',
+  module: 'bytea not null',
+  function_name: 'bytea not null',
+  route: 'bytea not null',
+  queue: 'bytea not null',
+  group_id: 'bytea not null',
+  long_group: 'bytea',
+  lane: 'bytea',
+  line: 'bytea',
+  owner: 'bytea',
+  pin: 'bytea',
+  flag: 'text collate "C"',
+  failure: 'bytea',
+  tags: 'bytea[]',
+  tag_marks: 'int[]',
+  is_marked: 'bool',
+  claim_label: 'bytea',
+  version: 'bigint not null',
+  details: 'bytea not null',
+} as const
+
+const runColumns = Object.entries(putColumns).map(([name, type]) => `${name} ${type}`)
+
+const sparseIndexes = (table: string): string => `
+create index on ${table} (deadline_ms) where deadline_ms is not null;
+create index on ${table} (expires_ms) where expires_ms is not null;
+create index on ${table} (flag, key) where flag is not null;
+create index on ${table} (work_mark, substring(pin, 1, ${pinBytesMax})) where pin is not null;
+create index on ${table} using gin (tag_marks) with (gin_pending_list_limit = 256) where tag_marks is not null;`
+
+const runs = `
+-- A "long_" column has the whole text if its indexed form is cut. "lane", "line" and "age_ms" are set while a claim may
+-- take the run, now or later. The line is the group in which the run waits.
+create table @.live_runs (id bigint not null, mark int not null, key bytea primary key, long_key bytea, ${runColumns.join(', ')})
+  with (fillfactor = 70, ${vacuumed});
+create index on @.live_runs (lane, line, age_ms, ordinal, key) where lane is not null;
+create index on @.live_runs (state, queue, at_ms);
+${sparseIndexes('@.live_runs')}
+
+-- Finished runs have their own table, so that the table that changes stays small and is quick to vacuum.
+create table @.ended_runs (like @.live_runs, primary key (key)) with (${vacuumed});
+create index on @.ended_runs (at_ms);
+create index on @.ended_runs (state, queue, at_ms);
+${sparseIndexes('@.ended_runs')}
+
+-- Ids grow, so new inputs and parts share the last pages of their indexes, whatever their keys are.
+create table @.run_inputs (run bigint primary key, version bigint not null, input bytea not null) with (${vacuumed});
+create table @.run_parts (run bigint, version bigint not null, name bytea, long_name bytea, value bytea not null, primary key (run, name))
+  with (${vacuumed});
+do $$ begin
+  alter table @.run_inputs alter input set compression lz4;
+  alter table @.run_parts alter value set compression lz4;
+  alter table @.live_runs alter details set compression lz4;
+  alter table @.ended_runs alter details set compression lz4;
+exception when feature_not_supported then null;
+end $$;
+`
+
+const queues = `
+-- "is_limited" is set if the queue or one of its groups has a limit. All endings after the version "endings_after" are kept.
+create table @.queues (id bytea primary key, is_limited bool not null default false, has_group_limits bool not null default false,
+  concurrency float8, rate_calls float8, rate_ms float8, group_concurrency float8, group_rate_calls float8, group_rate_ms float8,
+  keep_slot bool, paused_until_ms float8, held_until_ms float8, followed_until_ms float8, endings_after bigint);
+create table @.group_limits (queue bytea, group_id bytea, long_group bytea, concurrency float8, rate_calls float8, rate_ms float8,
+  primary key (queue, group_id));
+create table @.endings (queue bytea, version bigint, position int, key bytea not null, state text not null, at_ms float8 not null,
+  recorded_ms float8 not null, primary key (queue, version, position)) with (${vacuumed});
+
+-- "lanes-sql.ts" explains these three tables.
+create table @.lanes (version bigint not null, floor_ms float8 not null, floor_order bigint not null, wake_ms float8, work_mark int not null,
+  rank int not null, is_grouped bool not null, is_waiting bool not null, queue bytea, id bytea, module bytea not null, route bytea not null,
+  blockers bytea[], primary key (queue, id)) with (fillfactor = 50, ${vacuumed});
+create index on @.lanes (work_mark, queue) where wake_ms is null;
+create index on @.lanes (work_mark, wake_ms) where wake_ms is not null;
+
+create table @.heads (version bigint, place_ms float8, place_order bigint, age_ms float8, ordinal bigint, wake_ms float8,
+  queue bytea, group_id bytea, lane bytea, key bytea, primary key (queue, group_id, lane, version)) with (${vacuumed});
+create index on @.heads (lane, place_ms, place_order, age_ms, ordinal, key) where wake_ms is null and key is not null;
+create index on @.heads (lane, wake_ms) where wake_ms is not null;
+
+-- The arrays of turns are indexed by priority. Nothing needs the row after "forget_ms".
+create table @.tallies (version bigint, forget_ms float8, running int not null, interrupted int not null, kept int not null,
+  queue bytea, group_id bytea, starts_ms float8[], start_counts int[], turns_ms float8[], turn_orders bigint[],
+  primary key (queue, group_id, version)) with (${vacuumed});
+create index on @.tallies (forget_ms) where forget_ms is not null;
+`
+
+const commits = `
+-- A row for each request that has changed the store, under its last version. The answer serves a repeated request.
+create table @.run_commits (version bigint primary key, at timestamptz not null default clock_timestamp(), writer bigint, seq bigint,
+  is_async bool not null default false, marks int[], answer bytea) with (${vacuumed});
+insert into @.run_commits (version) values (1);
+-- The versions strictly between these were skipped. A client that has seen one has seen history that is lost.
+create table @.version_gaps (after bigint not null, before bigint primary key);
+-- A version that the synchronous standby is known to have.
+create sequence @.settled_version minvalue 0;
+grant select on @.settled_version to public;
+
+create type @.scope as (module bytea, has_only_queues bool, queues bytea[], has_only_routes bool, routes bytea[], slots float8);
+
+-- "waits-sql.ts" explains these two tables.
+create table @.idle_offers (id bigint, listener bigint not null, work_mark int, is_idle bool not null, present_key bytea not null,
+  scope @.scope not null, primary key (work_mark, id)) with (fillfactor = 30, ${vacuumed});
+create table @.run_waits (listener bigint, at timestamptz not null default clock_timestamp(), mark int, primary key (mark, listener))
+  with (${vacuumed});
+`
+
+const types = `
+-- The parts of a request, which arrive as JSON. "details", "input" and "value" are indexes of the request's array of bytes.
+create type @.part_write as (name bytea, long_name bytea, mark int, version bigint, value int);
+create type @.run_write as (transaction int, key bytea, if_version bigint, if_owner bytea, if_parts @.part_write[], needs_run bool,
+  put @.live_runs, details int, input int, parts @.part_write[], removes bool);
+-- "commander" is the transaction whose conditions the command needs.
+create type @.run_round as (writes @.run_write[], command jsonb, commander int);
+create type @.offer as (id bigint, listener bigint, scope @.scope, work_mark int, worker bytea, present_key bytea, now_ms float8,
+  runs_max int, after_queue bytea, others jsonb, label bytea, marked bytea[]);
+
+-- What a request has done so far. "woken" has a lane for each worker to wake, and "claimed" the runs that its claims return.
+create type @.run_effects as (version bigint, failed int[], marks int[], woken @.lanes[], answer bytea, claimed bytea);
+-- What a write adds to the counts of a group, and the age of a run that has entered the group's line.
+create type @.move as (queue bytea, group_id bytea, running int, interrupted int, kept int, age_ms float8);
+-- A tally with its limits. "reserved" counts the places that the current claim leaves to other workers.
+create type @.budget as (version bigint, forget_ms float8, running int, interrupted int, kept int, group_id bytea,
+  starts_ms float8[], start_counts int[], turns_ms float8[], turn_orders bigint[],
+  concurrency float8, rate_calls float8, rate_ms float8, started int, reserved int, is_changed bool);
+-- Candidates compare in the order of a claim. "lane" is an index of the claim's array of lanes.
+create type @.candidate as (rank int, place_ms float8, place_order bigint, age_ms float8, ordinal bigint, key bytea, line bytea,
+  lane int, is_head bool);
+create type @.choice as (keys bytea[], keepers bytea[], ancestor @.live_runs, whole @.budget, budgets @.budget[],
+  floors @.candidate[], overtakers @.candidate[], wake_ms float8, is_cut_short bool);
+`
+
+export const runTables: string = runs + queues + commits + types

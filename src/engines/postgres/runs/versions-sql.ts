@@ -1,0 +1,144 @@
+/**
+ * How the writes of runs are ordered, and what a client may learn of them.
+ *
+ * A request with runs holds the *runs' lock* while it works, so versions are in the order of the commits, and limits are
+ * counted exactly. If it meets another request, it commits asynchronously and waits for the disk without the lock. A client
+ * that reads such a commit, or one that the standby may lack, makes a commit of its own first.
+ *
+ * The order of locks is: the runs' lock, the writers' turn, keys, revisions (`commit-order-sql.ts`). A request that writes no
+ * key shares the turn and the keys that it reads, and needs no revision. So the turn alone excludes all writers of runs.
+ */
+import { endingsKeptMs } from '../../../platform/run-store.ts'
+import { asOwner, callerSql, runsLock, tidyLock, turnLock } from '../commit-order-sql.ts'
+import { byIndex, clockMsSql, hasStandbySql, skippedSql } from '../settings-sql.ts'
+import { latestVersionSql, runTableNames } from './tables-sql.ts'
+
+/** A request can find its lost answer for this long, and among this many versions whatever the server's clock says. */
+export const answersKeptMs = 120_000
+const versionsKeptMin = 1_000
+/** A listener renews its rows in `run_waits` at this interval. */
+export const waitsRenewedMs = 120_000
+const tidiedRowsMax = 1_000
+
+export const versionVariables = 'last_version bigint; is_unflushed bool; is_version_lost bool;'
+/** Sets `last_version`, and `is_unflushed` if that may not be on disk. Fails if `seen_version` was lost. */
+export const findVersion = `select c.version, c.is_async and c.version > seen_version,
+      c.version < seen_version or exists (select from @.version_gaps where before > seen_version and after < seen_version)
+    into last_version, is_unflushed, is_version_lost from @.run_commits c order by c.version desc limit 1;
+  if is_version_lost then
+    raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
+  end if;`
+
+export const versionRoutines: string = `
+-- Returns the latest version to a reader, whose transaction then ends only when that is durable. It refuses like "head".
+create function @.shown_version(system_id text, seen bigint, seen_version bigint) returns bigint
+language plpgsql stable set enable_seqscan = off set jit = off as $$
+declare
+  ${versionVariables}
+  head bigint := @.head(system_id, seen);
+begin
+  ${findVersion}
+  if (is_unflushed or ${hasStandbySql}) and last_version > greatest(seen_version, pg_sequence_last_value('@.settled_version'), 1) then
+    perform @.flush();
+  end if;
+  return last_version;
+end $$;
+
+-- Records that the standby has this version, unless a failover has lost it.
+create function @.confirm_version(system_id text, seen bigint, seen_version bigint) returns bytea ${asOwner} as $$
+declare ${versionVariables}
+begin
+  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then raise insufficient_privilege; end if;
+  perform @.head(system_id, seen);
+  ${findVersion}
+  perform setval('@.settled_version', greatest(seen_version, pg_sequence_last_value('@.settled_version')));
+  perform set_config('synchronous_commit', 'off', true);
+  return record_send(row(seen_version));
+end $$;
+
+-- Skips the versions that a lost primary may have given out. The caller has the turn.
+create function @.skip_versions() returns void language sql as $$
+  with gap as (
+    insert into @.version_gaps select version, version + ${skippedSql('at')} from @.run_commits where version = ${latestVersionSql}
+    returning before)
+  insert into @.run_commits (version) select before from gap;
+$$;
+
+-- Makes all later versions greater than this number.
+create function @.raise_versions(above bigint) returns void language plpgsql as $$
+begin
+  perform pg_advisory_xact_lock(${turnLock});
+  insert into @.run_commits (version) select above where above > ${latestVersionSql};
+end $$;
+
+-- Empties the store. A client that has seen any earlier version finds its history lost.
+create function @.clear_runs() returns void language plpgsql as $$
+declare next_version bigint;
+begin
+  perform pg_advisory_xact_lock(${turnLock});
+  if (select incarnation from @.system) <> @.incarnation() then perform @.skip_versions(); end if;
+  next_version := ${latestVersionSql} + 1;
+  truncate ${runTableNames.join(', ')};
+  insert into @.run_commits (version) values (next_version);
+  insert into @.version_gaps values (0, next_version);
+end $$;
+
+-- Removes some of the groups that nothing needs any more, and returns whether more may be left.
+create function @.forget_groups(clock_ms float8) returns bool language plpgsql ${byIndex} as $$
+declare tally @.tallies; forgotten int := 0;
+begin
+  for tally in select * from @.tallies where forget_ms < clock_ms - ${answersKeptMs} order by forget_ms limit ${tidiedRowsMax} loop
+    delete from @.heads where queue = tally.queue and group_id = tally.group_id;
+    delete from @.tallies where queue = tally.queue and group_id = tally.group_id and version = tally.version;
+    forgotten := forgotten + 1;
+  end loop;
+  return forgotten = ${tidiedRowsMax};
+end $$;
+
+-- Removes old answers, endings, groups and waits. The large deletions do not hold the runs' lock.
+-- "ahead_ms" moves the clock forward.
+create procedure @.tidy_runs(ahead_ms float8) language plpgsql as $$
+declare
+  clock_ms float8 := ${clockMsSql} + ahead_ms;
+  clock timestamptz := to_timestamp(clock_ms / 1000);
+  trimmed_queues bytea[]; trimmed_versions bigint[]; has_more bool := true;
+begin
+  call @.begin_tidying();
+  delete from @.run_commits where version < least(${latestVersionSql} - ${versionsKeptMin},
+    (select version from @.run_commits where abs(extract(epoch from clock - at)) * 1000 < ${answersKeptMs} order by version limit 1));
+  -- An answer may name keys, which a quiet system must not keep.
+  update @.run_commits set answer = null where answer is not null and at < clock - interval '${2 * answersKeptMs} ms';
+  delete from @.run_waits where ctid = any(array(
+    select ctid from @.run_waits where at < clock - interval '${3 * waitsRenewedMs} ms' for update skip locked));
+  select array_agg(queue), array_agg(version) into trimmed_queues, trimmed_versions
+    from (select queue, max(version) as version from @.endings where recorded_ms < clock_ms - ${endingsKeptMs} group by queue) old;
+  while has_more loop
+    call @.begin_tidying();
+    perform pg_advisory_xact_lock(${runsLock}), pg_advisory_xact_lock_shared(${turnLock});
+    has_more := @.forget_groups(clock_ms);
+  end loop;
+  update @.queues set endings_after = greatest(endings_after, old.version)
+    from unnest(trimmed_queues, trimmed_versions) old(queue, version) where id = old.queue;
+  delete from @.queues where not is_limited and keep_slot is null and greatest(paused_until_ms, held_until_ms, followed_until_ms, 0) < clock_ms;
+  delete from @.idle_offers where (select revision from @.kv where k = present_key) is null;
+  call @.begin_tidying();
+  delete from @.endings e using unnest(trimmed_queues, trimmed_versions) old(queue, version)
+    where e.queue = old.queue and e.version <= old.version;
+  commit;
+end $$;
+
+-- Begins a transaction whose loss does no harm, so it waits for no disk.
+create procedure @.begin_hint() language plpgsql as $$
+begin
+  commit;
+  set transaction isolation level read committed;
+  set local synchronous_commit = off;
+end $$;
+
+-- Members tidy one at a time. This lock precedes all others.
+create procedure @.begin_tidying() language plpgsql as $$
+begin
+  call @.begin_hint();
+  perform pg_advisory_xact_lock(${tidyLock});
+end $$;
+`

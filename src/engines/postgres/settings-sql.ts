@@ -1,0 +1,22 @@
+/** The settings and expressions that the SQL of the keys and of the runs share. */
+
+export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
+export const clockMsSql = `floor(date_part('epoch', clock_timestamp()) * 1000)`
+
+/** Tables are tiny when their plans are made, and must be read by index when they are large. */
+export const byIndex = `set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+  set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan`
+export const vacuumed = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = false,
+  toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_cost_delay = 0, toast.vacuum_truncate = false`
+
+const skippedPerSecond = 20_000
+const skippedMax = 2 ** 28
+
+/**
+ * How many revisions or versions are skipped after a start of the server or a restore. They are more than a lost primary
+ * can have given out since the last commit.
+ */
+export function skippedSql(committedAt: string): string {
+  const idleSeconds = `greatest(0, extract(epoch from clock_timestamp() - ${committedAt}))`
+  return `least(${skippedMax}, ${skippedPerSecond} * (60 + ${idleSeconds}))::bigint`
+}
