@@ -190,6 +190,7 @@ export interface Scope {
  * by priority and *age*: `dueMs`, `order`, key. The others follow by priority, then by the later of their age and their
  * group's *turn*, and then by age. Claiming one of those sets the turn of its group at its priority: to `nowMs`, behind
  * all ages and earlier turns of that time. A turn may be forgotten when no run with a `dueMs` is left to wait for it.
+ * Only the first 1,024 bytes of a key are sure to count for its age.
  *
  * **Limits** hold for the queue and for each group. A run is passed over if it would exceed one.
  * - A rate counts every claim, by the store's clock. It may merge the claims of 1/64 of its period into the latest.

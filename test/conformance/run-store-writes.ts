@@ -154,7 +154,7 @@ export function describeWrites(bed: RunBed): void {
       const page = { by: 'key', after: { key: long }, runsMax: 3 } as const
       assert.deepEqual(keysOf(await bed.store.find({ prefix: long }, page)), texts.slice(1, 4))
       assert.deepEqual(keysOf(await bed.store.find({}, { by: 'atMs', runsMax: 10 })), texts)
-      assert.deepEqual(await bed.claim(), texts)
+      assert.deepEqual(new Set(await bed.claim()), new Set(texts))
       const parts = texts.map((text) => ({ name: `sent/${text}`, value }))
       const version = await bed.write({ ...bed.creation('a'), parts: parts.toReversed() })
       assertSame(

@@ -47,6 +47,11 @@ const leaveQueue = `
       if settings.is_limited or old.line <> '' then
         moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, null)::@.move;
       end if;
+      if old.lane is not null then
+        -- The lane may be parked until a time that only this run has needed.
+        update @.lanes set wake_ms = null where queue = case when old.is_exempt then '' else old.queue end and id = old.lane
+          and nullif(wake_ms, 'Infinity') is not null;
+      end if;
       if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
         ancestors := ancestors || old;
       end if;`
