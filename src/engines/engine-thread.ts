@@ -14,6 +14,7 @@ import { parentPort, Worker } from 'node:worker_threads'
 import { isUnexpected } from '../base/background-errors.ts'
 import type { Done } from '../platform/apply-transaction.ts'
 import type { LeaseId, Transaction } from '../platform/engine.ts'
+import type { Offer, QueueChange } from '../platform/run-store.ts'
 import type { TimeSample } from '../platform/system-time.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
@@ -31,6 +32,7 @@ const youngMegabytesMax = { commits: 12, leases: 1 }
 /** Only tasks and transactions get an answer. After `close`, the thread exits. */
 export type Request =
   | LeaseTask
+  | RunTask
   | PackedTransactions
   | StandingRequest
   | { readonly kind: 'suspect'; readonly id: LeaseId }
@@ -39,20 +41,38 @@ export type Request =
 export type RequestedTask =
   | { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number }
   | LeaseTask
+  | RunTask
+
+/** For a thread that writes the run store. */
+interface RunTask {
+  readonly kind: 'runs'
+  readonly request: RunRequest
+}
+
+export type RunRequest =
+  | { readonly kind: 'claim'; readonly offer: Offer }
+  | { readonly kind: 'change-queue'; readonly queue: string; readonly change: QueueChange }
+  | { readonly kind: 'remove-expired'; readonly untilMs: number; readonly runsMax: number }
+  | { readonly kind: 'follow'; readonly queue: string }
 
 export type LeaseTask =
   /** The thread keeps the lease's expiry time up to date in `deadline` (`threaded-engine.ts`). */
   | { readonly kind: 'grant-lease'; readonly id: LeaseId; readonly ttlMs: number; readonly deadline: SharedArrayBuffer }
   | { readonly kind: 'revoke-lease'; readonly id: LeaseId }
 
-export type Answer = Done | { readonly kind: 'failed'; readonly failure: Failure }
+interface TaskDone extends Done {
+  /** What a `RunRequest` has returned. */
+  readonly result?: unknown
+}
+
+export type Answer = TaskDone | { readonly kind: 'failed'; readonly failure: Failure }
 
 /** A revision stands for the usual answer, since a number costs far less to clone than an object. */
 type PackedAnswer = Answer | Revision
 
 export function packAnswer(answer: Answer): PackedAnswer {
   const isUsual = answer.kind === 'done' && answer.succeeded && answer.wrote && answer.reads === undefined
-  return isUsual ? answer.revision : answer
+  return isUsual && answer.result === undefined ? answer.revision : answer
 }
 
 function unpackAnswer(packed: PackedAnswer): Answer {
@@ -145,7 +165,7 @@ export interface EngineThreadEvents {
 
 interface Outstanding {
   readonly sizeBytes: number
-  readonly resultOf: (done: Done) => unknown
+  readonly resultOf: (done: TaskDone) => unknown
   resolve(result: unknown): void
   readonly reject: (error: CardumenError) => void
 }
@@ -186,7 +206,7 @@ export class EngineThread {
     this.#events = events
   }
 
-  ask<Result>(task: RequestedTask, sizeBytes: number, resultOf: (done: Done) => Result): Promise<Result> {
+  ask<Result>(task: RequestedTask, sizeBytes: number, resultOf: (done: TaskDone) => Result): Promise<Result> {
     if (this.#failure !== undefined) return Promise.reject(restated(this.#failure, { executed: 'no' }))
     const refusal = overloadOf(this.#outstanding.length, this.#outstandingBytes + sizeBytes)
     if (refusal !== undefined) return Promise.reject(refusal)

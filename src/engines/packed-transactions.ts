@@ -3,12 +3,13 @@
  * buffer with all values. Cloning an object for each operation would cost more than committing it.
  */
 import type { CheckedTransaction } from '../platform/checked-transaction.ts'
-import type { Condition, Operation } from '../platform/engine.ts'
+import type { Condition, Operation, Transaction } from '../platform/engine.ts'
+import type { RunFacts, RunWrite } from '../platform/run-store.ts'
 
 type Item = Condition | Operation
 
 const kinds: readonly Item['kind'][] = ['put', 'delete', 'get', 'absent', 'present', 'revision', 'value']
-const noLease = -1
+const noText = -1
 const none: readonly never[] = []
 const sharedBytes = 131_072
 
@@ -17,6 +18,12 @@ export interface PackedTransactions {
   readonly fields: Float64Array
   readonly text: string
   readonly values: Uint8Array
+}
+
+/** Travels as JSON in the text. Each number in place of bytes says where they end in the buffer. */
+interface PackedRunWrite extends Omit<RunWrite, 'put' | 'parts'> {
+  readonly put?: { readonly facts: RunFacts; readonly details: number; readonly input?: number | undefined } | undefined
+  readonly parts?: readonly { readonly name: string; readonly value?: number | undefined }[] | undefined
 }
 
 export class TransactionPacker {
@@ -39,6 +46,8 @@ export class TransactionPacker {
     this.#addItems(transaction.conditions)
     this.#addItems(transaction.then)
     this.#addItems(transaction.otherwise)
+    const runs = transaction.runs?.map((write) => this.#packRunWrite(write))
+    this.#fields.push(runs === undefined ? noText : this.#addText(JSON.stringify(runs)))
   }
 
   flush(): void {
@@ -57,9 +66,25 @@ export class TransactionPacker {
     for (const item of items) {
       fields.push(kinds.indexOf(item.kind), this.#addText(item.key))
       if (item.kind === 'put')
-        fields.push(this.#addValue(item.value), item.lease === undefined ? noLease : this.#addText(item.lease))
+        fields.push(this.#addValue(item.value), item.lease === undefined ? noText : this.#addText(item.lease))
       else if (item.kind === 'value') fields.push(this.#addValue(item.equals))
       else if (item.kind === 'revision') fields.push(item.equals)
+    }
+  }
+
+  #packRunWrite({ key, ifVersion, ifOwner, ifParts, removes, put, parts }: RunWrite): PackedRunWrite {
+    return {
+      key,
+      ifVersion,
+      ifOwner,
+      ifParts: ifParts?.map(({ name, version }) => ({ name, version })),
+      removes,
+      put: put && {
+        facts: put.facts,
+        details: this.#addValue(put.details),
+        input: put.input && this.#addValue(put.input),
+      },
+      parts: parts?.map(({ name, value }) => ({ name, value: value && this.#addValue(value) })),
     }
   }
 
@@ -78,11 +103,12 @@ export class TransactionPacker {
 export function unpackTransactions({ fields, text, values }: PackedTransactions): CheckedTransaction[] {
   let at = 0
   let usedBytes = 0
-  const nextValue = (): Uint8Array => values.subarray(usedBytes, (usedBytes = fields[at++] as number))
+  const valueUpTo = (end: number): Uint8Array => values.subarray(usedBytes, (usedBytes = end))
+  const nextValue = (): Uint8Array => valueUpTo(fields[at++] as number)
   let textAt = 0
   const nextText = (): string | undefined => {
     const end = fields[at++] as number
-    return end === noLease ? undefined : text.slice(textAt, (textAt = end))
+    return end === noText ? undefined : text.slice(textAt, (textAt = end))
   }
   const nextItem = (): unknown => {
     const kind = kinds[fields[at++] as number]
@@ -99,10 +125,27 @@ export function unpackTransactions({ fields, text, values }: PackedTransactions)
     return items
   }
   const unpacked: CheckedTransaction[] = []
-  while (at < fields.length)
+  while (at < fields.length) {
+    const sizeBytes = fields[at++] as number
+    const onKeys: Transaction = { conditions: nextItems(), then: nextItems(), otherwise: nextItems() }
+    const runs = nextText()
     unpacked.push({
-      sizeBytes: fields[at++] as number,
-      transaction: { conditions: nextItems(), then: nextItems(), otherwise: nextItems() },
+      sizeBytes,
+      transaction: runs === undefined ? onKeys : { ...onKeys, runs: unpackRuns(runs, valueUpTo) },
     })
+  }
   return unpacked
+}
+
+function unpackRuns(json: string, valueUpTo: (end: number) => Uint8Array): RunWrite[] {
+  const optional = (end: number | undefined): Uint8Array | undefined => (end === undefined ? undefined : valueUpTo(end))
+  return (JSON.parse(json) as PackedRunWrite[]).map(({ key, ifVersion, ifOwner, ifParts, removes, put, parts }) => ({
+    key,
+    ifVersion,
+    ifOwner,
+    ifParts,
+    removes,
+    put: put && { facts: put.facts, details: valueUpTo(put.details), input: optional(put.input) },
+    parts: parts?.map(({ name, value }) => ({ name, value: optional(value) })),
+  }))
 }

@@ -25,6 +25,14 @@ export interface TransactionTable {
   advance(): Revision
 }
 
+/** The runs, as seen inside a commit, in an engine where their versions are revisions. */
+export interface RunTransactionTable {
+  /** Whether all their conditions hold. */
+  accepts(writes: readonly RunWrite[]): boolean
+  /** Follows `accepts` of the same writes. */
+  apply(writes: readonly RunWrite[]): void
+}
+
 export interface Done {
   readonly kind: 'done'
   readonly succeeded: boolean
@@ -60,8 +68,10 @@ export function applyTransaction(
   transaction: Transaction,
   table: TransactionTable,
   isLease: (id: LeaseId) => boolean,
+  runTable?: RunTransactionTable,
 ): Done | LeaseLost {
-  const succeeded = (transaction.conditions ?? []).every((condition) => holds(condition, table))
+  const { conditions = [], runs = [] } = transaction
+  const succeeded = conditions.every((condition) => holds(condition, table)) && (runTable?.accepts(runs) ?? true)
   const operations = succeeded ? transaction.then : (transaction.otherwise ?? [])
   const lost = operations.find(
     (operation) => operation.kind === 'put' && operation.lease !== undefined && !isLease(operation.lease),
@@ -73,7 +83,8 @@ export function applyTransaction(
     }
   }
   const reads: (Entry | undefined)[] = []
-  let wrote = false
+  let wrote = succeeded && runs.some(changesRun)
+  if (wrote) runTable?.apply(runs)
   for (const operation of operations) wrote = operate(operation, table, reads) || wrote
   const revision = wrote ? table.advance() : table.revision
   return reads.length === 0

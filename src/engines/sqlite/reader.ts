@@ -10,6 +10,7 @@ import { type Revision, revision as revisionOf } from '../../base/identifiers.ts
 import { errorOf } from '../engine-thread.ts'
 import { passedChangesMax, pulledBytesMax, pulledChangesMax } from './bounds.ts'
 import { Connection } from './connection.ts'
+import { Queries } from './runs/queries.ts'
 import { failureOf, isBusy } from './sqlite-failure.ts'
 import type { StateFiles } from './state-folder.ts'
 import { countersOf, readEntry } from './store.ts'
@@ -80,6 +81,7 @@ const sql = {
 
 export class Reader {
   readonly #connection: Connection
+  readonly #queries = new Queries((text) => this.#connection.columns(text))
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4))
   readonly #lastRevision = (): number => countersOf(this.#connection).revision
 
@@ -121,6 +123,11 @@ export class Reader {
         return entriesOf(rows)
       })
     })
+  }
+
+  /** Reads the run store at one moment. `read` may be repeated. */
+  query<Result>(read: (queries: Queries) => Result): Result {
+    return this.#inSnapshot(() => read(this.#queries))
   }
 
   /** The sequence number of the last change, whatever its key. */

@@ -12,6 +12,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { isPostgresAddress } from '../engine-address.ts'
 import type { Moved } from '../transfer.ts'
 import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
+import { runTables } from './runs/tables.ts'
 
 export const formatVersion = 1
 /** SQLite's `application_id`: "Cdmn". */
@@ -143,6 +144,7 @@ function create(database: DatabaseSync, path: string): void {
 
 export function createTables(database: DatabaseSync, systemId: string, revision: number): void {
   database.exec(tables)
+  database.exec(runTables)
   database.prepare('INSERT INTO counters VALUES (?, ?, 0, ?, 0, 0)').run(systemId, revision, revision)
   database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatVersion}`)
 }

@@ -27,6 +27,8 @@ import { openWaitMsDefault } from './bounds.ts'
 import { followerMark } from './generations.ts'
 import { nodeSqlite } from './node-sqlite.ts'
 import { Reader } from './reader.ts'
+import { RunWaits } from './runs/run-waits.ts'
+import { SqliteRunStore } from './runs/sqlite-run-store.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { stateFiles, type StateFiles } from './state-folder.ts'
 import { Watches } from './watches.ts'
@@ -72,7 +74,9 @@ export async function openSqliteEngine(options: OpenOptions): Promise<SqliteEngi
 }
 
 export class SqliteEngine extends ThreadedEngine implements Engine {
+  readonly runs: SqliteRunStore
   readonly #reader: Reader
+  readonly #runWaits: RunWaits
   readonly #watches: Watches
 
   /** Use `openSqliteEngine`. */
@@ -82,6 +86,8 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     super(systemId, thread)
     this.#reader = reader
     this.#watches = new Watches(reader, files.bell)
+    this.#runWaits = new RunWaits(reader, files.bell)
+    this.runs = new SqliteRunStore(reader, thread, this.#runWaits, () => this.checkOpen())
   }
 
   async get(key: string): Promise<Entry | undefined> {
@@ -119,7 +125,8 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     { transaction, sizeBytes }: CheckedTransaction,
     resultOf: (done: Done) => Result,
   ): Promise<Result> {
-    return this.thread.ask({ kind: 'transact', transaction, sizeBytes }, sizeBytes, resultOf)
+    const withVersion = transaction.runs && ((done: Done): Result => resultOf({ ...done, version: done.revision }))
+    return this.thread.ask({ kind: 'transact', transaction, sizeBytes }, sizeBytes, withVersion ?? resultOf)
   }
 
   protected drawLeaseId(): LeaseId {
@@ -128,6 +135,7 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
 
   protected async finish(): Promise<void> {
     this.#watches.close()
+    this.#runWaits.close()
     // Closed before the writer's connection: the last one to close cleans up, which a read-only connection cannot do.
     this.#reader.close()
     await this.thread.close()
@@ -136,10 +144,12 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   /** The file is released, so that it can be opened again. */
   protected onFailed(error: CardumenError): void {
     this.#watches.close(error)
+    this.#runWaits.close()
     this.#reader.close()
   }
 
   protected override onCommitted(): void {
     this.#watches.onRing()
+    this.#runWaits.onRing()
   }
 }

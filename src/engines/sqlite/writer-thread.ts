@@ -191,7 +191,7 @@ class WriterThread {
     })
     this.#report({ kind: 'answers', answers: answers.map(packAnswer) })
     if (changed) this.#bell.ring()
-    if (taken.some((task) => task.kind !== 'transact')) this.#onLeasesChanged()
+    if (taken.some((task) => task.kind === 'grant-lease' || task.kind === 'revoke-lease')) this.#onLeasesChanged()
   }
 
   #onLeasesChanged(): void {

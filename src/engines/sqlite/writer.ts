@@ -20,6 +20,7 @@ import { LogFile } from './log-file.ts'
 import { diskFull, failureOf, isBusy, isFailedSync, isInputOutput, refusal, unlessBusy } from './sqlite-failure.ts'
 import { Rescue } from './rescue.ts'
 import { Room } from './room.ts'
+import { needsRoom, RunWriter } from './runs/run-writer.ts'
 import { Store } from './store.ts'
 import type { WriterPriority } from './writer-priority.ts'
 
@@ -36,7 +37,7 @@ type Synchronous = 'FULL' | 'NORMAL'
 export interface Committed {
   /** One per task. */
   readonly answers: readonly Answer[]
-  /** Whether keys changed. */
+  /** Whether keys, runs or queues changed. */
   readonly changed: boolean
 }
 
@@ -46,6 +47,7 @@ const leaseLost = refusal('lease-lost', 'the lease has ended')
 export class Writer {
   readonly #connection: Connection
   readonly #store: Store
+  readonly #runs: RunWriter
   readonly #leases: Leases
   readonly #priority: WriterPriority
   readonly #room: Room
@@ -61,6 +63,7 @@ export class Writer {
   constructor(connection: Connection, leases: Leases, priority: WriterPriority) {
     this.#connection = connection
     this.#store = new Store(connection)
+    this.#runs = new RunWriter(connection, this.#store)
     this.#leases = leases
     this.#priority = priority
     this.#room = new Room(connection.files.folder, connection.files.ballast)
@@ -185,7 +188,7 @@ export class Writer {
   }
 
   /**
-   * Whether the last commit is permanently part of the state. A commit that changed no key cannot be recognised in a
+   * Whether the last commit is permanently part of the state. A commit without a revision cannot be recognised in a
    * copy, but is safe to repeat.
    */
   #isKept(changed: boolean): boolean {
@@ -214,8 +217,10 @@ export class Writer {
     const nowMs = monotonicMs()
     const hasRoom = this.#room.isEnough() || this.#room.canReuse(spaceOf(this.#connection).freeBytes)
     this.#store.begin()
+    this.#runs.begin()
     const answers = tasks.map((task) => this.#applyTransaction(task, nowMs, hasRoom))
     const changed = this.#store.finish()
+    this.#runs.finish()
     try {
       this.#connection.statement('COMMIT').run()
       this.#unlock()
@@ -259,7 +264,18 @@ export class Writer {
     switch (task.kind) {
       case 'transact':
         if (!hasRoom && putsAnything(task.transaction)) return { kind: 'failed', failure: diskFull }
-        return applyTransaction(task.transaction, store, (id) => this.#leases.row(id) !== undefined)
+        return applyTransaction(
+          task.transaction,
+          store,
+          (id) => this.#leases.row(id) !== undefined,
+          task.transaction.runs && this.#runs.table,
+        )
+      case 'runs': {
+        if (!hasRoom && needsRoom(task.request)) return { kind: 'failed', failure: diskFull }
+        const before = store.revision
+        const result = this.#runs.execute(task.request)
+        return { kind: 'done', succeeded: true, wrote: store.revision > before, revision: store.revision, result }
+      }
       case 'grant-lease':
         return this.#leases.grant(task.id, task.ttlMs, nowMs)
           ? this.#done()

@@ -15,6 +15,7 @@ import {
   type Turn,
 } from './lines.ts'
 import { OtherWorkers, sumOf } from './other-workers.ts'
+import { stoppedUntilMsOf } from './queue-state.ts'
 import { type ClaimSource, earlierOf, never, type QueueSource, type Wake, wholeQueue } from './source.ts'
 
 export interface Chosen<Run> {
@@ -65,7 +66,7 @@ export class QueueChoice<Run extends Candidate> {
   }
 
   *runs(): Generator<Chosen<Run>, void> {
-    const stoppedUntilMs = Math.max(this.queue.state.pausedUntilMs, this.queue.state.heldUntilMs)
+    const stoppedUntilMs = stoppedUntilMsOf(this.queue.state)
     if (stoppedUntilMs > this.#offer.nowMs) this.#wakeAt({ ...never, dueMs: stoppedUntilMs })
     else {
       this.#lendSlots()

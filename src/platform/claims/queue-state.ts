@@ -1,10 +1,13 @@
 /** What a store keeps of a queue beside its runs, and how a `QueueChange` changes it. */
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { GroupLimits, QueueChange, QueueLimits, QueueSettings } from '../run-store.ts'
 
 export interface QueueState {
   readonly limits: QueueLimits
   readonly pausedUntilMs: number
   readonly heldUntilMs: number
+  /** Why the limits cannot be read. Any claim might exceed them, so the queue stands still until they are set again. */
+  readonly flaw?: 'state-damaged' | 'state-newer'
 }
 
 export type StateChange = Extract<QueueChange, { readonly kind: 'limit' | 'pause' | 'resume' | 'hold' }>
@@ -14,7 +17,7 @@ export const unchangedQueue: QueueState = { limits: {}, pausedUntilMs: 0, heldUn
 export function changedQueue(state: QueueState, change: StateChange): QueueState {
   switch (change.kind) {
     case 'limit':
-      return { ...state, limits: change.limits }
+      return { limits: change.limits, pausedUntilMs: state.pausedUntilMs, heldUntilMs: state.heldUntilMs }
     case 'pause':
       return { ...state, pausedUntilMs: Math.max(state.pausedUntilMs, change.untilMs) }
     case 'resume':
@@ -25,15 +28,32 @@ export function changedQueue(state: QueueState, change: StateChange): QueueState
 }
 
 /** The changes that give a new queue this state. */
-export function changesOf({ limits, pausedUntilMs, heldUntilMs }: QueueState): QueueChange[] {
+export function changesOf({ limits, pausedUntilMs, heldUntilMs, flaw }: QueueState): QueueChange[] {
+  if (flaw !== undefined) return [{ kind: 'pause', untilMs: Infinity }]
   const changes: QueueChange[] = [{ kind: 'limit', limits }]
   if (pausedUntilMs > 0) changes.push({ kind: 'pause', untilMs: pausedUntilMs })
   if (heldUntilMs > 0) changes.push({ kind: 'hold', untilMs: heldUntilMs })
   return changes
 }
 
-export function settingsOf(state: QueueState, groupLimits: QueueSettings['groupLimits'], nowMs: number): QueueSettings {
-  const { limits, pausedUntilMs } = state
+export function stoppedUntilMsOf({ pausedUntilMs, heldUntilMs, flaw }: QueueState): number {
+  return flaw === undefined ? Math.max(pausedUntilMs, heldUntilMs) : Infinity
+}
+
+/** @throws CardumenError `state-damaged`, `state-newer`. */
+export function settingsOf(
+  id: string,
+  state: QueueState,
+  groupLimits: QueueSettings['groupLimits'],
+  nowMs: number,
+): QueueSettings {
+  const { limits, pausedUntilMs, flaw } = state
+  if (flaw === 'state-newer')
+    throw new CardumenError(
+      flaw,
+      `A newer version of cardumen wrote the limits of the queue ${id}; upgrade this program.`,
+    )
+  if (flaw !== undefined) throw new CardumenError(flaw, `The limits of the queue ${id} are malformed; set them again.`)
   return { limits, groupLimits, pausedUntilMs: pausedUntilMs > nowMs ? pausedUntilMs : undefined }
 }
 

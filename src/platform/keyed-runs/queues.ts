@@ -11,7 +11,7 @@ import type { Writes } from './writes.ts'
 
 export async function readQueue(keys: Keys, id: string): Promise<QueueSettings> {
   const [[row], groupLimits] = await Promise.all([keys.read([below(prefixes.queue, id)]), readGroupLimits(keys, id)])
-  return settingsOf(queueStateOf(row?.value), groupLimits, keys.clock.wallMs())
+  return settingsOf(id, queueStateOf(row?.value), groupLimits, keys.clock.wallMs())
 }
 
 async function readGroupLimits(keys: Keys, id: string): Promise<QueueSettings['groupLimits']> {

@@ -56,11 +56,12 @@ export function startsRowOf(value: Uint8Array | undefined): StartsRow | undefine
   return Array.isArray(row?.starts) ? row : undefined
 }
 
-/** A queue whose limits cannot be read counts as paused, since any claim might exceed them. */
 export function queueStateOf(value: Uint8Array | undefined): QueueState {
   if (value === undefined) return unchangedQueue
   const state = contentOf<QueueState>(value)
-  return state?.limits === undefined ? { ...unchangedQueue, pausedUntilMs: Infinity } : state
+  if (state?.limits !== undefined) return state
+  const isNewer = attempt(() => (decode(value) as [number])[0] > format)
+  return { ...unchangedQueue, flaw: isNewer ? 'state-newer' : 'state-damaged' }
 }
 
 /** Stands for facts that cannot be read, so that the run can be listed, put and removed. */

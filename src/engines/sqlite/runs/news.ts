@@ -1,0 +1,41 @@
+/**
+ * What each of the latest commits has changed, so that a process with thousands of waits checks only a few of them.
+ * A commit adds one row with the hashes of its *topics*. Topics with the same hash cost a needless check.
+ */
+import type { Subject } from '../../../platform/run-store.ts'
+import { hashOf } from '../../key-hash.ts'
+import type { Queries } from './queries.ts'
+
+const commitsKept = 256
+const trimmedAtOnce = 64
+
+const sql = {
+  append: 'INSERT INTO run_news (topics) VALUES (?)',
+  trim: 'DELETE FROM run_news WHERE sequence <= ?',
+  last: 'SELECT max(sequence) FROM run_news',
+  after: 'SELECT sequence, topics FROM run_news WHERE sequence > ? ORDER BY sequence',
+}
+
+export function topicOf(kind: Subject['kind'] | 'removal', name = '', part = ''): number {
+  return hashOf(`${kind} ${name} ${part}`)
+}
+
+export function appendNews(queries: Queries, topics: ReadonlySet<number>): void {
+  const sequence = queries.insert(sql.append, [...topics].join())
+  if (sequence % trimmedAtOnce === 0) queries.run(sql.trim, sequence - commitsKept)
+}
+
+export function lastNews(queries: Queries): number {
+  return queries.value<number>(sql.last) ?? 0
+}
+
+/** `topics` is undefined if some of the news is no longer kept. */
+export function newsAfter(
+  queries: Queries,
+  sequence: number,
+): { readonly last: number; readonly topics: ReadonlySet<number> | undefined } {
+  const rows = queries.rows<[number, string]>(sql.after, sequence)
+  const last = rows.at(-1)?.[0] ?? sequence
+  const isComplete = last - sequence === rows.length
+  return { last, topics: isComplete ? new Set(rows.flatMap(([, topics]) => topics.split(',').map(Number))) : undefined }
+}

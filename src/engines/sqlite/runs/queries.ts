@@ -1,0 +1,61 @@
+/** Runs the statements of the run store. A row is a list of its columns. */
+import type { SQLInputValue, StatementSync } from 'node:sqlite'
+
+export class Queries {
+  readonly #statementOf: (sql: string) => StatementSync
+
+  /** @param statementOf - returns a statement whose rows are lists. */
+  constructor(statementOf: (sql: string) => StatementSync) {
+    this.#statementOf = statementOf
+  }
+
+  row<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row | undefined {
+    return this.#statementOf(sql).get(...values) as Row | undefined
+  }
+
+  rows<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row[] {
+    return this.#statementOf(sql).all(...values) as unknown as Row[]
+  }
+
+  /** The first column of the first row. Undefined for NULL too. */
+  value<Value>(sql: string, ...values: SQLInputValue[]): Value | undefined {
+    return this.row<[Value | null]>(sql, ...values)?.[0] ?? undefined
+  }
+
+  /** For a query whose only column is JSON. Some versions of Node end a text at a NUL, so users' texts are read as JSON. */
+  parsed<Item>(sql: string, ...values: SQLInputValue[]): Item[] {
+    return this.rows<[string]>(sql, ...values).map(([json]) => JSON.parse(json) as Item)
+  }
+
+  /** Reads growing pages, so that no statement stays open. The query ends with `paged`. */
+  *lazily<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Generator<Row, void> {
+    let offset = 0
+    for (;;) {
+      const rowsMax = Math.max(2, offset)
+      const rows = this.rows<Row>(sql, ...values, rowsMax, offset)
+      yield* rows
+      if (rows.length < rowsMax) return
+      offset += rowsMax
+    }
+  }
+
+  run(sql: string, ...values: SQLInputValue[]): void {
+    this.#statementOf(sql).run(...values)
+  }
+
+  /** Returns the id of the new row. */
+  insert(sql: string, ...values: SQLInputValue[]): number {
+    return Number(this.#statementOf(sql).run(...values).lastInsertRowid)
+  }
+}
+
+/** Without the plus, SQLite plans the statement again whenever the parameter is bound. */
+export const limited = 'LIMIT +?'
+export const paged = 'LIMIT +? OFFSET +?'
+/** An empty array may be bound as NULL. */
+export const bytesParameter = "coalesce(?, x'')"
+
+/** The value for `limited`, also for Infinity. */
+export function limitOf(rowsMax: number): number {
+  return Math.min(rowsMax, Number.MAX_SAFE_INTEGER)
+}

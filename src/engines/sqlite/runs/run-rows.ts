@@ -1,0 +1,154 @@
+/** Reads runs and their parts, and converts between facts and columns. */
+import type { SQLInputValue } from 'node:sqlite'
+import { attempt } from '../../../base/thrown.ts'
+import type { Candidate } from '../../../platform/claims/lines.ts'
+import type { PartName, PartRange, RunEntry, RunFacts, RunPart } from '../../../platform/run-store.ts'
+import { prefixRange } from '../reader.ts'
+import { limited, limitOf, type Queries } from './queries.ts'
+
+export interface StoredRun extends Candidate {
+  readonly id: number
+  readonly version: number
+}
+
+/** Read as one JSON array. */
+const exactColumns = {
+  state: 'state',
+  module: 'module',
+  functionName: 'function_name',
+  route: 'route',
+  queue: 'queue',
+  group: 'group_name',
+  priority: 'priority',
+  order: 'position',
+  owner: 'owner',
+  pin: 'pin',
+  flag: 'flag',
+  attempt: 'attempt',
+  failure: 'failure',
+} as const
+const switchColumns = { isInterrupted: 'is_interrupted', keepsSlot: 'keeps_slot', isExempt: 'is_exempt' } as const
+/** JSON would round their fractions. */
+const timeColumns = {
+  startedAtMs: 'started_at_ms',
+  atMs: 'at_ms',
+  dueMs: 'due_ms',
+  deadlineMs: 'deadline_ms',
+  expiresMs: 'expires_ms',
+} as const
+
+/** In the order of `valuesOf`. */
+export const columnOf: Readonly<Record<keyof RunFacts, string>> = {
+  ...exactColumns,
+  ...switchColumns,
+  ...timeColumns,
+  tags: 'tags',
+}
+
+const exactFacts = Object.keys(exactColumns) as (keyof typeof exactColumns)[]
+const switchFacts = Object.keys(switchColumns) as (keyof typeof switchColumns)[]
+const timeFacts = Object.keys(timeColumns) as (keyof typeof timeColumns)[]
+
+export const runColumns: string = `json_array(id, version, key, tags, ${Object.values({ ...exactColumns, ...switchColumns }).join(', ')}),
+  ${Object.values(timeColumns).join(', ')}`
+export type RunRow = readonly [json: string, ...times: unknown[]]
+
+const bytesColumns = "CAST(details AS BLOB), CAST(coalesce((SELECT input FROM run_inputs WHERE run = id), '') AS BLOB)"
+const entryColumns = `${bytesColumns}, json_quote(claim_label), is_marked, ${runColumns}`
+type EntryRow = readonly [details: Uint8Array, input: Uint8Array, label: string, isMarked: number | null, ...RunRow]
+
+const partColumns = 'json_quote(name), run_parts.version, CAST(run_parts.value AS BLOB)'
+type PartRow = readonly [name: string, version: number, value: Uint8Array]
+
+const parts = 'runs CROSS JOIN run_parts ON run = runs.id'
+const sql = {
+  run: `SELECT ${runColumns} FROM runs WHERE key = ?`,
+  entry: `SELECT ${entryColumns} FROM runs WHERE key = ?`,
+  entryById: `SELECT ${entryColumns} FROM runs WHERE id = ?`,
+  bytes: `SELECT ${bytesColumns}, EXISTS (SELECT 1 FROM run_parts WHERE run = id) FROM runs WHERE id = ?`,
+  version: 'SELECT version FROM runs WHERE key = ?',
+  latestVersion: 'SELECT revision FROM counters',
+  keepsSlot: 'SELECT keeps_slot AND queue = ? FROM runs WHERE key = ?',
+  partVersion: `SELECT run_parts.version FROM ${parts} WHERE key = ? AND name = ?`,
+  namedParts: `SELECT ${partColumns} FROM ${parts} WHERE key = ? AND name IN (SELECT value FROM json_each(?)) ORDER BY name`,
+  partsBetween: `SELECT ${partColumns} FROM ${parts} WHERE key = ? AND name >= ? AND name < ? ORDER BY name ${limited}`,
+  partsAfter: `SELECT json_quote(key), ${partColumns} FROM ${parts}
+    WHERE key >= ? AND name > iif(key = ?, ?, '') ORDER BY key, name ${limited}`,
+}
+
+export function valuesOf(facts: RunFacts): SQLInputValue[] {
+  const values: SQLInputValue[] = []
+  for (const name of exactFacts) values.push(facts[name] ?? null)
+  for (const name of switchFacts) values.push(facts[name] ? 1 : 0)
+  for (const name of timeFacts) values.push(facts[name] ?? null)
+  values.push(facts.tags === undefined ? null : JSON.stringify(facts.tags))
+  return values
+}
+
+export function runOf([json, ...times]: RunRow): StoredRun {
+  const [id, version, key, tags, ...values] = JSON.parse(json) as [number, number, string, string | null, ...unknown[]]
+  const facts: Partial<Record<keyof RunFacts, unknown>> = {}
+  for (const [index, name] of exactFacts.entries()) if (values[index] !== null) facts[name] = values[index]
+  for (const [index, name] of timeFacts.entries()) if (times[index] !== null) facts[name] = times[index]
+  for (const [index, name] of switchFacts.entries()) if (values[exactFacts.length + index] === 1) facts[name] = true
+  if (tags !== null) facts.tags = attempt(() => (JSON.parse(tags) as unknown[]).map(String))
+  return { id, version, key, facts: facts as RunFacts }
+}
+
+export function readRun(queries: Queries, key: string): StoredRun | undefined {
+  const row = queries.row<RunRow>(sql.run, key)
+  return row && runOf(row)
+}
+
+export function readEntry(queries: Queries, keyOrId: string | number): RunEntry | undefined {
+  const row = queries.row<EntryRow>(typeof keyOrId === 'string' ? sql.entry : sql.entryById, keyOrId)
+  if (row === undefined) return undefined
+  const [details, input, label, isMarked, ...rest] = row
+  const { key, version, facts } = runOf(rest)
+  const entry: RunEntry = { key, version, facts, details, input }
+  return isMarked === null
+    ? entry
+    : { ...entry, claim: { label: JSON.parse(label) as string, isMarked: isMarked === 1 } }
+}
+
+export function readBytes(
+  queries: Queries,
+  { id }: StoredRun,
+): Pick<RunEntry, 'details' | 'input'> & { readonly hasParts: boolean } {
+  const [details, input, hasParts] = queries.row(sql.bytes, id) as [Uint8Array, Uint8Array, number]
+  return { details, input, hasParts: hasParts === 1 }
+}
+
+/** 0 if the run or its part is absent. */
+export function readVersion(queries: Queries, key: string, part?: string): number {
+  return (
+    (part === undefined
+      ? queries.value<number>(sql.version, key)
+      : queries.value<number>(sql.partVersion, key, part)) ?? 0
+  )
+}
+
+export function readLatestVersion(queries: Queries): number {
+  return queries.value<number>(sql.latestVersion) ?? 0
+}
+
+export function keepsSlotIn(queries: Queries, queue: string, key: string): boolean {
+  return queries.value(sql.keepsSlot, queue, key) === 1
+}
+
+export function readParts(queries: Queries, key: string, range: PartRange): RunPart[] {
+  if ('names' in range) return queries.rows<PartRow>(sql.namedParts, key, JSON.stringify(range.names)).map(partOf)
+  const { low, high } = prefixRange(range.prefix, range.after)
+  return queries.rows<PartRow>(sql.partsBetween, key, low, high, limitOf(range.partsMax)).map(partOf)
+}
+
+export function readAllParts(queries: Queries, after: PartName | undefined, partsMax: number): (RunPart & PartName)[] {
+  const { key: lastKey = '', name: lastName = '' } = after ?? {}
+  return queries
+    .rows<[string, ...PartRow]>(sql.partsAfter, lastKey, lastKey, lastName, limitOf(partsMax))
+    .map(([key, ...part]) => ({ key: JSON.parse(key) as string, ...partOf(part) }))
+}
+
+function partOf([name, version, value]: PartRow): RunPart {
+  return { name: JSON.parse(name) as string, value, version }
+}

@@ -1,0 +1,162 @@
+/** The calls of `until`. After a commit, it reads the news once, and checks only the waits whose topics have changed. */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
+import { hostClock } from '../../../os/clock.ts'
+import { never } from '../../../platform/claims/source.ts'
+import { type Prospects, WorkWaits } from '../../../platform/claims/work-waits.ts'
+import type { Offer, Subject } from '../../../platform/run-store.ts'
+import { watchPollMs } from '../bounds.ts'
+import { listenToDoorbell } from '../doorbell.ts'
+import type { Reader } from '../reader.ts'
+import { hasEndingAfter } from './endings.ts'
+import { lastNews, newsAfter, topicOf } from './news.ts'
+import type { Queries } from './queries.ts'
+import { readVersion } from './run-rows.ts'
+import { chooseInTables } from './table-choice.ts'
+import { rivalsOf } from './waiting-workers.ts'
+
+/** A preview that passes more blocked lines and lanes than this asks for a claim, which parks them. */
+const unparkedMax = 16
+/** After a failed read, all waits end this much later. Their callers then get the error from a read of their own. */
+const failedWaitMs = 250
+/** The turns within a preview are behind all stored ones. */
+const previewVersion = 2 ** 40
+
+const sql = {
+  continues: `SELECT 1 FROM runs LEFT JOIN run_inputs ON run = id
+    WHERE key = ? AND state IN ('ready', 'running', 'waiting') AND coalesce(run_inputs.version, 0) <= ?`,
+  deadlineBefore: 'SELECT 1 FROM runs INDEXED BY runs_by_deadline WHERE deadline_ms < ?',
+}
+
+type RunSubject = Exclude<Subject, { readonly kind: 'work' }>
+
+interface Wait {
+  readonly subject: RunSubject
+  readonly end: () => void
+}
+
+export class RunWaits {
+  readonly work: WorkWaits
+  readonly #reader: Reader
+  readonly #bellPath: string
+  readonly #byTopic = new Map<number, Set<Wait>>()
+  /** The last news that was handed out. Undefined if some may have passed while nothing waited. */
+  #sequence: number | undefined
+  #stopListening: (() => void) | undefined
+  #failureTimer: NodeJS.Timeout | undefined
+  #isClosed = false
+
+  constructor(reader: Reader, bellPath: string) {
+    this.#reader = reader
+    this.#bellPath = bellPath
+    this.work = new WorkWaits(hostClock, {
+      preview: (offer, runsMax) => this.#preview(offer, runsMax),
+      rivalsOf: (offer) => this.#read((queries) => rivalsOf(queries, offer)) ?? [],
+    })
+  }
+
+  until(subject: Subject, signal: Signal): Promise<void> {
+    if (this.#isClosed || signal.aborted) return Promise.resolve()
+    this.#stopListening ??= listenToDoorbell(this.#bellPath, () => this.onRing(), watchPollMs)
+    this.#sequence ??= this.#read(lastNews)
+    if (subject.kind === 'work') return this.work.until(subject.offer, signal)
+    return this.#read((queries) => holds(queries, subject)) ? Promise.resolve() : this.#wait(subject, signal)
+  }
+
+  /** Call it when something may have been committed. */
+  onRing(): void {
+    if (this.#byTopic.size === 0 && this.work.isEmpty) this.#sequence = undefined
+    const after = this.#sequence
+    if (after === undefined) return
+    const news = this.#read((queries) => {
+      const { last, topics } = newsAfter(queries, after)
+      const ended = this.#waitsFor(topics ?? this.#byTopic.keys()).filter(({ subject }) => holds(queries, subject))
+      return { last, ended, concernsWork: topics?.has(topicOf('work')) ?? true }
+    })
+    if (news === undefined) return
+    this.#sequence = news.last
+    for (const { end } of news.ended) end()
+    if (news.concernsWork) this.work.onChanged()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#stopListening?.()
+    this.#endAll()
+  }
+
+  #wait(subject: RunSubject, signal: Signal): Promise<void> {
+    const topics = topicsOf(subject)
+    return new Promise((resolve) => {
+      const end = (): void => {
+        for (const topic of topics) {
+          const waits = this.#byTopic.get(topic)
+          waits?.delete(wait)
+          if (waits?.size === 0) this.#byTopic.delete(topic)
+        }
+        signal.removeEventListener('abort', end)
+        resolve()
+      }
+      const wait: Wait = { subject, end }
+      for (const topic of topics) this.#byTopic.set(topic, (this.#byTopic.get(topic) ?? new Set<Wait>()).add(wait))
+      signal.addEventListener('abort', end)
+    })
+  }
+
+  #waitsFor(topics: Iterable<number>): Wait[] {
+    const waits = new Set<Wait>()
+    for (const topic of topics) for (const wait of this.#byTopic.get(topic) ?? []) waits.add(wait)
+    return [...waits]
+  }
+
+  #preview(offer: Offer, runsMax: number): ReturnType<Prospects['preview']> {
+    const choice = this.#read((queries) =>
+      chooseInTables({ queries, offer, clockMs: Date.now(), canWake: false }, previewVersion, runsMax),
+    )
+    if (choice === undefined) return { runs: [], wake: never }
+    return choice.blockedLines.length + choice.blockedLanes.length > unparkedMax ? undefined : choice
+  }
+
+  #read<Result>(read: (queries: Queries) => Result): Result | undefined {
+    try {
+      return this.#reader.query(read)
+    } catch (error) {
+      if (!isCardumenError(error)) throw error
+      this.#failureTimer ??= setTimeout(() => this.#endAll(), failedWaitMs).unref()
+      return undefined
+    }
+  }
+
+  #endAll(): void {
+    clearTimeout(this.#failureTimer)
+    this.#failureTimer = undefined
+    for (const { end } of this.#waitsFor(this.#byTopic.keys())) end()
+    this.work.endAll()
+  }
+}
+
+function topicsOf(subject: RunSubject): readonly number[] {
+  switch (subject.kind) {
+    case 'end':
+      return [topicOf('end', subject.key), topicOf('removal', subject.key)]
+    case 'change':
+      return [topicOf('change', subject.key, subject.part), topicOf('removal', subject.key)]
+    case 'deadline':
+      return [topicOf('deadline')]
+    case 'ending':
+      return [topicOf('ending', subject.queue)]
+  }
+}
+
+function holds(queries: Queries, subject: RunSubject): boolean {
+  switch (subject.kind) {
+    case 'end':
+      return queries.row(sql.continues, subject.key, subject.version) === undefined
+    case 'change':
+      return readVersion(queries, subject.key, subject.part) !== subject.version
+    case 'deadline':
+      return queries.row(sql.deadlineBefore, subject.beforeMs) !== undefined
+    case 'ending':
+      return hasEndingAfter(queries, subject.queue, subject.cursor)
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * The run store on the writer thread. Its requests share the engine's commits.
+ *
+ * Whatever changes a run or a queue advances the revision, by which a commit is recognised in a copy of the file. A claim
+ * that gets nothing may park lines without that, since it is safe to repeat and to lose.
+ */
+import { countedStartsOf, retryInMsOf } from '../../../platform/claims/choice.ts'
+import type { Chosen } from '../../../platform/claims/queue-choice.ts'
+import type { LastClaim } from '../../../platform/claims/work-waits.ts'
+import {
+  type Claimed,
+  claimedPartBytesMax,
+  claimedPartsMax,
+  type Offer,
+  type QueueChange,
+  type RunPart,
+} from '../../../platform/run-store.ts'
+import type { RunRequest } from '../../engine-thread.ts'
+import { monotonicMs } from '../../monotonic.ts'
+import type { Connection } from '../connection.ts'
+import type { Store } from '../store.ts'
+import { follow, removeOldEndings } from './endings.ts'
+import { topicOf } from './news.ts'
+import { limited, limitOf, Queries } from './queries.ts'
+import { changeQueue, countStarts, removeOldStarts } from './queue-rows.ts'
+import { readBytes, readParts, runColumns, runOf, type RunRow, type StoredRun } from './run-rows.ts'
+import { RunTable } from './run-table.ts'
+import { chooseInTables } from './table-choice.ts'
+import { noteClaim, removeAbsentWorkers } from './waiting-workers.ts'
+
+const sweepEveryMs = 10_000
+const sweptRowsMax = 1_024
+
+const sql = {
+  expired: `SELECT ${runColumns} FROM runs INDEXED BY runs_by_expiry WHERE expires_ms <= ? AND flag IS NULL
+    ORDER BY expires_ms ${limited}`,
+  hasFewParts: `SELECT count(*) <= ${claimedPartsMax} AND total(size) <= ${claimedPartBytesMax}
+    FROM (SELECT length(value) AS size FROM run_parts WHERE run = ? LIMIT ${claimedPartsMax + 1})`,
+}
+
+/** Undefined if no choice was made. */
+export type ClaimResult = (Claimed & LastClaim) | undefined
+
+export function needsRoom(request: RunRequest): boolean {
+  if (request.kind === 'claim') return request.offer.runsMax > 0
+  return request.kind === 'change-queue' && request.change.kind !== 'forget' && request.change.kind !== 'resume'
+}
+
+export class RunWriter {
+  readonly #queries: Queries
+  readonly #store: Store
+  #table: RunTable | undefined
+  #sweptMs = -Infinity
+
+  constructor(connection: Connection, store: Store) {
+    this.#queries = new Queries((text) => connection.columns(text))
+    this.#store = store
+  }
+
+  /** The table of the current commit. */
+  get table(): RunTable {
+    this.#table ??= new RunTable(this.#queries, this.#store)
+    return this.#table
+  }
+
+  /** Call it after BEGIN: it discards what an earlier attempt has noted. */
+  begin(): void {
+    this.#table = undefined
+  }
+
+  /** Call it before COMMIT, after the keys are written. */
+  finish(): void {
+    if (this.#table === undefined) return
+    this.#table.finish()
+    if (monotonicMs() - this.#sweptMs >= sweepEveryMs) this.#sweep()
+  }
+
+  execute(request: RunRequest): unknown {
+    switch (request.kind) {
+      case 'claim':
+        return this.#claim(request.offer)
+      case 'change-queue':
+        return this.#changeQueue(request.queue, request.change)
+      case 'remove-expired':
+        return this.#removeExpired(request.untilMs, request.runsMax)
+      case 'follow':
+        follow(this.#queries, request.queue, this.#store.advance(), Date.now())
+        return this.#store.revision
+    }
+  }
+
+  #claim(offer: Offer): ClaimResult {
+    if (offer.runsMax === 0 || this.#store.revisionOf(offer.whilePresent) === undefined) return undefined
+    const queries = this.#queries
+    const { lines, version } = this.table
+    const clockMs = Date.now()
+    lines.flush()
+    const choice = chooseInTables({ queries, offer, clockMs, canWake: true }, version, offer.runsMax)
+    const runs = choice.runs.map((chosen) => this.#take(offer, chosen))
+    for (const starts of countedStartsOf(choice.runs)) countStarts(queries, starts, clockMs)
+    lines.flush()
+    for (const { line, wake } of choice.blockedLines) lines.parkLine(line, wake)
+    for (const { lane, wake } of choice.blockedLanes) lines.parkLane(lane, wake)
+    noteClaim(queries, offer, runs.length, version)
+    if (runs.length > 0) this.#store.advance()
+    return {
+      runs,
+      clockMs,
+      retryInMs: runs.length < offer.runsMax ? retryInMsOf(choice.wake, offer, clockMs) : undefined,
+    }
+  }
+
+  #take({ label, marked }: Offer, { run, facts, line, turn }: Chosen<StoredRun>): Claimed['runs'][number] {
+    const { table } = this
+    const claim = { label, isMarked: marked.includes(facts.functionName) }
+    table.claim(run, facts, claim)
+    if (turn !== undefined) table.lines.setTurn(line, turn)
+    const { details, input, hasParts } = readBytes(this.#queries, run)
+    return {
+      key: run.key,
+      version: table.version,
+      facts,
+      details,
+      input,
+      claim,
+      parts: hasParts ? this.#fewPartsOf(run) : [],
+    }
+  }
+
+  #fewPartsOf({ id, key }: StoredRun): readonly RunPart[] | undefined {
+    if (this.#queries.value(sql.hasFewParts, id) !== 1) return undefined
+    return readParts(this.#queries, key, { prefix: '', partsMax: claimedPartsMax })
+  }
+
+  #changeQueue(queue: string, change: QueueChange): void {
+    changeQueue(this.#queries, queue, change)
+    this.table.lines.onQueueChanged(queue, 'group' in change ? change.group : undefined)
+    this.table.topics.add(topicOf('work'))
+    this.#store.advance()
+  }
+
+  #removeExpired(untilMs: number, runsMax: number): number {
+    const { table } = this
+    const rows = this.#queries.rows<RunRow>(sql.expired, untilMs, limitOf(runsMax))
+    for (const row of rows) table.remove(runOf(row))
+    if (rows.length > 0) this.#store.advance()
+    return rows.length
+  }
+
+  /** If rows are left, the next commit continues. */
+  #sweep(): void {
+    removeAbsentWorkers(this.#queries)
+    const counts = [removeOldStarts, removeOldEndings].map((remove) => remove(this.#queries, Date.now(), sweptRowsMax))
+    if (!counts.includes(sweptRowsMax)) this.#sweptMs = monotonicMs()
+  }
+}

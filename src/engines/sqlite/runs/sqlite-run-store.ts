@@ -1,0 +1,119 @@
+/** The run store of the embedded engine on the main thread. It reads the file itself, and sends writes to `run-writer.ts`. */
+import type { Signal } from '../../../base/signal.ts'
+import { factsAt } from '../../../platform/claims/lines.ts'
+import { settingsOf } from '../../../platform/claims/queue-state.ts'
+import type {
+  Claimed,
+  CountedFact,
+  Offer,
+  PartName,
+  PartRange,
+  QueueChange,
+  QueueSettings,
+  RunCount,
+  RunEntry,
+  RunPage,
+  RunPart,
+  RunSelector,
+  RunStore,
+  Subject,
+} from '../../../platform/run-store.ts'
+import type { EngineThread, RunRequest } from '../../engine-thread.ts'
+import type { Reader } from '../reader.ts'
+import { needsFollowing, readEndings } from './endings.ts'
+import type { Queries } from './queries.ts'
+import { readAllGroupLimits, readQueueState } from './queue-rows.ts'
+import { readAllParts, readEntry, readLatestVersion, readParts } from './run-rows.ts'
+import type { RunWaits } from './run-waits.ts'
+import type { ClaimResult } from './run-writer.ts'
+import { countRuns, findIds } from './search.ts'
+
+export class SqliteRunStore implements RunStore {
+  readonly #reader: Reader
+  readonly #thread: EngineThread
+  readonly #waits: RunWaits
+  readonly #checkOpen: () => void
+
+  constructor(reader: Reader, thread: EngineThread, waits: RunWaits, checkOpen: () => void) {
+    this.#reader = reader
+    this.#thread = thread
+    this.#waits = waits
+    this.#checkOpen = checkOpen
+  }
+
+  async claim(offer: Offer): Promise<Claimed> {
+    const result = await this.#ask<ClaimResult>({ kind: 'claim', offer })
+    if ((result?.runs.length ?? 0) < offer.runsMax)
+      this.#waits.work.onClaimed(offer, result && { retryInMs: result.retryInMs, clockMs: result.clockMs })
+    return { runs: result?.runs ?? [], retryInMs: result?.retryInMs }
+  }
+
+  read(keys: readonly string[]): Promise<readonly RunEntry[]> {
+    return this.#query((queries) => entriesAt(queries, keys, Date.now()))
+  }
+
+  parts(key: string, range: PartRange): Promise<readonly RunPart[]> {
+    return this.#query((queries) => readParts(queries, key, range))
+  }
+
+  allParts(after: PartName | undefined, partsMax: number): Promise<readonly (RunPart & PartName)[]> {
+    return this.#query((queries) => readAllParts(queries, after, partsMax))
+  }
+
+  find(filter: RunSelector, page: RunPage): Promise<readonly RunEntry[]> {
+    const nowMs = Date.now()
+    return this.#query((queries) => entriesAt(queries, findIds(queries, filter, page, nowMs), nowMs))
+  }
+
+  count(filter: RunSelector, by: readonly CountedFact[], runsMax: number = Infinity): Promise<readonly RunCount[]> {
+    return this.#query((queries) => countRuns(queries, filter, by, runsMax, Date.now()))
+  }
+
+  async removeExpired(untilMs: number, runsMax: number): Promise<number> {
+    return this.#ask({ kind: 'remove-expired', untilMs, runsMax })
+  }
+
+  latestVersion(): Promise<number> {
+    return this.#query(readLatestVersion)
+  }
+
+  queues(ids: readonly string[]): Promise<readonly QueueSettings[]> {
+    return this.#query((queries) =>
+      ids.map((id) => settingsOf(id, readQueueState(queries, id), readAllGroupLimits(queries, id), Date.now())),
+    )
+  }
+
+  async changeQueue(queue: string, change: QueueChange): Promise<void> {
+    await this.#ask({ kind: 'change-queue', queue, change: structuredClone(change) })
+  }
+
+  async endings(queue: string, cursor?: number): ReturnType<RunStore['endings']> {
+    this.#checkOpen()
+    // Nothing is awaited first, so the cursor is from before all later writes of this engine object.
+    const needsWrite = this.#reader.query((queries) => needsFollowing(queries, queue, Date.now()))
+    const followedAt = needsWrite ? await this.#ask<number>({ kind: 'follow', queue }) : undefined
+    if (cursor === undefined) return { endings: [], cursor: followedAt ?? (await this.latestVersion()) }
+    return this.#query((queries) => readEndings(queries, queue, cursor, readLatestVersion(queries)))
+  }
+
+  until(subject: Subject, signal: Signal): Promise<void> {
+    return this.#waits.until(subject, signal)
+  }
+
+  async #query<Result>(read: (queries: Queries) => Result): Promise<Result> {
+    this.#checkOpen()
+    return this.#reader.query(read)
+  }
+
+  #ask<Result>(request: RunRequest): Promise<Result> {
+    this.#checkOpen()
+    return this.#thread.ask({ kind: 'runs', request }, 0, ({ result }) => result as Result)
+  }
+}
+
+function entriesAt(queries: Queries, keysOrIds: readonly (string | number)[], nowMs: number): RunEntry[] {
+  return keysOrIds.flatMap((each) => {
+    const entry = readEntry(queries, each)
+    return entry === undefined ? [] : { ...entry, facts: factsAt(entry.facts, nowMs) }
+  })
+}
