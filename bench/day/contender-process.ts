@@ -16,6 +16,7 @@ const contenders = {
   SQLite: async () => (await import('./cardumen.ts')).open(setup),
   'Graphile Worker': async () => (await import('./graphile-worker.ts')).open(setup, 'plain'),
   'Graphile Worker with batching': async () => (await import('./graphile-worker.ts')).open(setup, 'batching'),
+  'bare tables': async () => (await import('./bare-tables.ts')).open(setup),
   BullMQ: async () => (await import('./bullmq.ts')).open(setup),
   DBOS: async () => (await import('./dbos.ts')).open(setup),
 }

@@ -5,6 +5,9 @@ import type { Job, Payload } from './job.ts'
 export interface Variant {
   readonly hasLimits?: boolean
   readonly hasClosedPorts?: boolean
+  readonly hasPooler?: boolean
+  /** Every job is in one of so many groups. By default, half of the jobs are in one of 50. */
+  readonly groups?: number
   readonly roundTripMs?: number
   readonly workers?: number
 }
@@ -33,6 +36,8 @@ export interface SampleHooks {
   before?(meanJobMs: number): Promise<unknown>
   after?(): Promise<unknown>
 }
+
+export const WORKERS = 2
 
 /** The slots of all workers together. */
 export const SLOTS = 40

@@ -5,7 +5,7 @@ import { monotonicMs } from '../harness/monotonic.ts'
 import { residentMb, treeCpuMs } from '../harness/processes.ts'
 import { Remote } from '../harness/remote.ts'
 import { percentile, sorted } from '../harness/statistics.ts'
-import { type Setup, SLOTS } from './contender.ts'
+import { type Setup, SLOTS, WORKERS } from './contender.ts'
 import type { ContenderMethods, ContenderName } from './contender-process.ts'
 import { checkExecutions, type Execution, executionCount, idealMs, type Job } from './job.ts'
 import { postAtFullSpeed, postSteadily } from './requests.ts'
@@ -31,7 +31,6 @@ type Process = Remote<ContenderMethods>
 
 const script = new URL('./contender-process.ts', import.meta.url)
 const environment = { NODE_COMPILE_CACHE: fileURLToPath(new URL('../../build/bench-cache', import.meta.url)) }
-const WORKERS = 2
 const POLL_MS = 3
 const STALL_MS_MAX = 30_000
 

@@ -40,13 +40,19 @@ export interface Execution {
   readonly beganAtMs: number
 }
 
-export function drawJobs(seed: string, count: number, durationsMs: Range, hasSteps = false): Job[] {
+export function drawJobs(seed: string, count: number, durationsMs: Range, hasSteps = false, groups?: number): Job[] {
   return Array.from({ length: count }, (_, index) =>
-    drawJob(`${seed}-${index}`, durationsMs, hasSteps, index < count * DELAYABLE_SHARE),
+    drawJob(`${seed}-${index}`, durationsMs, hasSteps, index < count * DELAYABLE_SHARE, groups),
   )
 }
 
-function drawJob(key: string, durationsMs: Range, hasSteps: boolean, isDelayable: boolean): Job {
+function drawJob(
+  key: string,
+  durationsMs: Range,
+  hasSteps: boolean,
+  isDelayable: boolean,
+  groups: number | undefined,
+): Job {
   const bytes = (topic: string, outputLength: number): Buffer =>
     createHash('shake128', { outputLength }).update(`${key} ${topic}`).digest()
   const below = (topic: string, end: number): number => bytes(topic, 4).readUInt32BE() % end
@@ -63,7 +69,7 @@ function drawJob(key: string, durationsMs: Range, hasSteps: boolean, isDelayable
     },
     tag: oneIn('tag', 5) ? `campaign-${below('tag', TAGS)}` : undefined,
     priority: oneIn('priority', 5) ? (within('priority', [2, 3]) as 2 | 3) : undefined,
-    group: oneIn('group', 2) ? `tenant-${below('group', GROUPS)}` : undefined,
+    group: groups !== undefined || oneIn('group', 2) ? `tenant-${below('group', groups ?? GROUPS)}` : undefined,
     delayMs: isDelayable && oneIn('delay', 10) ? within('delay', [10, 100]) : undefined,
   }
 }

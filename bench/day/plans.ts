@@ -39,6 +39,7 @@ export interface Plan {
 }
 
 const BATCHING = 'Graphile Worker with batching'
+const FLOOR = 'bare tables'
 const GRAPHILE = ['Graphile Worker', BATCHING] as const
 const PEERS = [...GRAPHILE, 'BullMQ'] as const
 
@@ -52,7 +53,7 @@ const MEDIAN_WAIT: RowPlan = { what: 'the wait at 100 jobs a second, median', lo
 export const PLANS: Readonly<Record<string, Plan>> = {
   jobs: {
     variant: {},
-    contenders: [...ENGINES, ...PEERS],
+    contenders: [...ENGINES, FLOOR, ...PEERS],
     warmUp: { ...END_TO_END, jobs: 3_000 },
     rows: [
       {
@@ -95,7 +96,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
   },
   steps: {
     variant: {},
-    contenders: [...ENGINES, 'DBOS'],
+    contenders: [...ENGINES, FLOOR, 'DBOS'],
     warmUp: { ...END_TO_END, hasSteps: true },
     rows: [
       {
@@ -132,11 +133,28 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     warmUp: END_TO_END,
     rows: [longBacklog({ PostgreSQL: { atLeast: 0.45, goal: 0.95 } }), MEDIAN_WAIT],
   },
-  'eight-workers': {
-    variant: { workers: 8 },
-    contenders: [...ENGINES, BATCHING, 'BullMQ'],
+  'ten-workers': {
+    variant: { workers: 10 },
+    contenders: [...ENGINES, FLOOR, 'Graphile Worker', 'BullMQ'],
+    warmUp: { ...END_TO_END, jobs: 3_000 },
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.24 }, SQLite: { atLeast: 0.36 } }), MEDIAN_WAIT],
+  },
+  'many-groups': {
+    variant: { hasLimits: true, groups: 500, roundTripMs: 2 },
+    contenders: ['PostgreSQL', 'BullMQ'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.24 }, SQLite: { atLeast: 0.36 } })],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.42, goal: 0.9 } })],
+  },
+  pooler: {
+    variant: { hasPooler: true },
+    contenders: ['PostgreSQL', 'BullMQ'],
+    warmUp: { ...END_TO_END, jobs: 3_000 },
+    rows: [
+      { what: 'end to end', load: END_TO_END, field: 'perSecond' },
+      { what: 'a backlog of 5 ms jobs', load: SHORT, field: 'perSecond' },
+      longBacklog({}),
+      MEDIAN_WAIT,
+    ],
   },
   limits: {
     variant: { hasLimits: true },

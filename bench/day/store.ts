@@ -4,6 +4,7 @@ import { postgresMissing } from '../durable/postgres.ts'
 import { redisMissing, startRedis } from '../durable/redis.ts'
 import type { Context } from '../harness/suite.ts'
 import { startServer } from '../postgres/server.ts'
+import type { Variant } from './contender.ts'
 import type { ContenderName } from './contender-process.ts'
 
 export interface Store {
@@ -23,7 +24,7 @@ export async function startStore(
   stack: AsyncDisposableStack,
   context: Context,
   name: ContenderName,
-  roundTripMs: number | undefined,
+  { roundTripMs, hasPooler }: Variant,
 ): Promise<Store | string> {
   const addressOf = async (port: number): Promise<string> => {
     if (roundTripMs === undefined) return `127.0.0.1:${port}`
@@ -40,7 +41,9 @@ export async function startStore(
   const server = stack.use(await startServer(context, SETTINGS))
   if (server === undefined) return postgresMissing
   return {
-    url: `postgres://admin@${await addressOf(server.port)}/app?sslmode=disable`,
+    url: hasPooler
+      ? server.urlAt(await server.pooler())
+      : `postgres://admin@${await addressOf(server.port)}/app?sslmode=disable`,
     pid: server.pid,
     async analyse() {
       const tables = await server.sql<{ name: string }>('select relid::regclass as name from pg_stat_user_tables')

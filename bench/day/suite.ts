@@ -6,6 +6,7 @@ import { canObserve } from '../harness/processes.ts'
 import { interleave } from '../harness/rounds.ts'
 import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
 import type { ContenderName } from './contender-process.ts'
+import type { Variant } from './contender.ts'
 import { Deployment, type Sample } from './deployment.ts'
 import { drawJobs } from './job.ts'
 import { ENGINES, type Load, type Plan, PLANS } from './plans.ts'
@@ -18,6 +19,7 @@ const CONTENDER_WORDS: Readonly<Record<ContenderName, string>> = {
   SQLite: 'sqlite',
   'Graphile Worker': 'graphile',
   'Graphile Worker with batching': 'graphile-batching',
+  'bare tables': 'floor',
   BullMQ: 'bullmq',
   DBOS: 'dbos',
 }
@@ -46,18 +48,18 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
   const samplers = new Map<string, () => Promise<Sample>>()
   for (const name of contenders) {
     progress.say(`warming up ${name}`)
-    const store = await startStore(stack, context, name, plan.variant.roundTripMs)
+    const store = await startStore(stack, context, name, plan.variant)
     if (typeof store === 'string') {
       skipped.push(`${name}: ${store}`)
       continue
     }
     const home = join(name === 'SQLite' ? diskFolder : folder, 'state')
     const deployment = await Deployment.start(stack, name, store, { ...plan.variant, url: store.url, home, library })
-    const warmUp = samplerOf(name, deployment, { ...plan.warmUp, name: 'warm-up' }, scale)
+    const warmUp = samplerOf(name, deployment, { ...plan.warmUp, name: 'warm-up' }, scale, plan.variant)
     await warmUp()
     for (const load of loads)
       if (load.hasSteps || name !== 'DBOS')
-        samplers.set(sampleName(load, name), samplerOf(name, deployment, load, scale))
+        samplers.set(sampleName(load, name), samplerOf(name, deployment, load, scale, plan.variant))
   }
 
   const names = loads.flatMap((load) => contenders.map((name) => sampleName(load, name)))
@@ -69,12 +71,18 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
 }
 
 /** The load and the round make the seed, so all contenders get the same jobs. */
-function samplerOf(name: ContenderName, deployment: Deployment, load: Load, scale: number): () => Promise<Sample> {
+function samplerOf(
+  name: ContenderName,
+  deployment: Deployment,
+  load: Load,
+  scale: number,
+  { groups }: Variant,
+): () => Promise<Sample> {
   let round = 0
   return async () => {
     round++
     const seed = `${load.name}-${load.hasSteps ? 'workflow' : 'job'}-${round}`
-    const jobs = drawJobs(seed, Math.ceil(load.jobs * scale), load.durationsMs, load.hasSteps)
+    const jobs = drawJobs(seed, Math.ceil(load.jobs * scale), load.durationsMs, load.hasSteps, groups)
     try {
       return await deployment.sample(jobs, load.arrival)
     } catch (cause) {

@@ -85,7 +85,7 @@ function takes(trips: number, what: string, measure: Measure): void {
 }
 
 describe('sequential round trips', () => {
-  takes(4, 'from a message of another member to the next step', async (system, work, world) => {
+  takes(3, 'from a message of another member to the next step', async (system, work, world) => {
     const run = await work.receive.start()
     await world.sleep(10 * tripMs)
     const sentAtMs = system.internals.member.clock.wallMs()
