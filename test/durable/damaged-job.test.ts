@@ -4,7 +4,7 @@ import { globSync } from 'node:fs'
 import { DatabaseSync } from 'node:sqlite'
 import { it } from 'node:test'
 import { defineWork, join } from '../../src/cardumen.ts'
-import { unreadableRows } from '../../src/services/durable/runs/read/inspect.ts'
+import { removeDamagedRow, unreadableRows } from '../../src/services/durable/runs/read/inspect.ts'
 import { firstCaseOnly } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -12,21 +12,22 @@ const work = defineWork('mail', { send: (to: string) => to })
 const effort = firstCaseOnly()
 const damages = {
   details: "update runs set details = substr(details, 1, 5) where key = 'one'",
-  arguments: "update runs set input = substr(input, 1, 5) where key = 'one'",
+  arguments: "update run_inputs set input = substr(input, 1, 5) where run = (select id from runs where key = 'one')",
+}
+
+async function storeJobsAndDamage(home: string, sql: string): Promise<void> {
+  await using system = await join({ home })
+  const queue = system.queue('/queues/mails', { concurrency: 1 })
+  for (const key of ['one', 'two', 'three']) await system.open(work).send.with({ queue, key }).start(key)
+  await system.close()
+  using database = new DatabaseSync(globSync(`${home}/**/*.{sqlite,db}`)[0] ?? assert.fail())
+  assert.equal(database.prepare(sql).run().changes, 1)
 }
 
 for (const [name, sql] of Object.entries(damages))
   it(`a job whose ${name} are cut short does not hold up the jobs behind it`, effort(), async () => {
     using home = temporaryFolder()
-    {
-      await using before = await join({ home: home.path })
-      const queue = before.queue('/queues/mails', { concurrency: 1 })
-      for (const key of ['one', 'two', 'three']) await before.open(work).send.with({ queue, key }).start(key)
-    }
-    {
-      using database = new DatabaseSync(globSync(`${home.path}/**/*.{sqlite,db}`)[0] ?? assert.fail())
-      assert.equal(database.prepare(sql).run().changes, 1)
-    }
+    await storeJobsAndDamage(home.path, sql)
     await using system = await join({ home: home.path })
     await system.serve(work)
     assert.equal(await system.runs.get('three').result({ timeoutMs: 60_000 }), 'three')
@@ -37,3 +38,16 @@ for (const [name, sql] of Object.entries(damages))
     await system.runs.get('one').cancel({ force: true })
     assert.partialDeepStrictEqual(await system.queue('/queues/mails').describe(), { ready: 0, running: 0, failed: 0 })
   })
+
+it('a queue continues once its damaged limits are removed', effort(), async () => {
+  using home = temporaryFolder()
+  await storeJobsAndDamage(home.path, 'update run_queues set limits = substr(limits, 1, 5)')
+  await using system = await join({ home: home.path })
+  await system.serve(work)
+  const [damaged] = await Array.fromAsync(unreadableRows(system.internals.member))
+  assert.equal(damaged?.holds, 'the limits of a queue')
+  assert.equal((await system.queue('/queues/mails').describe()).ready, 3)
+  for (const wasDamaged of [true, false])
+    assert.equal(await removeDamagedRow(system.internals, damaged.row), wasDamaged)
+  assert.equal(await system.runs.get('three').result({ timeoutMs: 60_000 }), 'three')
+})

@@ -27,7 +27,7 @@ import {
   withItems,
 } from '../state/output-rows.ts'
 import { partsBelow } from '../state/parts.ts'
-import { generationOf, type RunRow } from '../state/rows.ts'
+import { generationOf, runIdOf, type RunRow } from '../state/rows.ts'
 import { PendingOutput } from './pending-output.ts'
 
 /** An item waits at least `holdMs`. Commits that carry only output are at least `everyMs` apart. */
@@ -135,7 +135,7 @@ export class OutputRecord {
   async #currentHead(): Promise<Head> {
     const { row, context } = this.#owner
     this.#head ??= row.hasOutput === true ? await context.retry(() => this.#readHead()) : firstHead
-    return inGeneration(this.#head, generationOf(row))
+    return { ...inGeneration(this.#head, generationOf(row)), runId: runIdOf(row) }
   }
 
   /** A damaged head must not stop the run, so it is rebuilt from the rows of the streams. */

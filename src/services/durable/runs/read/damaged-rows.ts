@@ -17,12 +17,14 @@ import {
   flawOf,
   foundPages,
   hasEnded,
+  isUnreadable,
   outcomeIdOf,
   readRun,
   runOf,
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { queueTablePrefix } from './run-filter.ts'
 import { awaitedKeysOf } from './stuck-children.ts'
 import { enter } from '../state/transitions.ts'
 
@@ -54,7 +56,7 @@ const partTables: readonly Table[] = [
   ],
 ]
 const keyTables: readonly Table[] = [
-  ['queues/', 'the path of a queue', decodeRow],
+  [queueTablePrefix, 'the path of a queue', decodeRow],
   ['schedule/row/', 'a schedule', decodeRow],
   ['object/row/', 'the state of an object', decodeRow],
 ]
@@ -75,6 +77,10 @@ export async function* unreadableRows(member: Parts['member']): AsyncGenerator<U
   }
   for (const [prefix] of keyTables)
     for await (const entries of scanner.pages(prefix)) yield* entries.flatMap((entry) => judged(entry) ?? [])
+  for await (const entries of scanner.pages(queueTablePrefix)) {
+    const looks = entries.map(({ key }) => judgedLimits(member.engine, key.slice(queueTablePrefix.length)))
+    yield* (await Promise.all(looks)).filter((flaw) => flaw !== undefined)
+  }
 }
 
 /**
@@ -83,6 +89,8 @@ export async function* unreadableRows(member: Parts['member']): AsyncGenerator<U
  */
 export async function removeDamagedRow(parts: Parts, row: string): Promise<boolean> {
   const { engine } = parts.member
+  const [, queue] = /^queue\/([^/]+)\/limits$/.exec(row) ?? []
+  if (queue !== undefined) return await removeDamagedLimits(engine, queue)
   const { key, part } = attempt(() => parseRowName(row)) ?? {}
   if (key !== undefined)
     return await (part === undefined ? removeDamagedRun(parts, key, engine) : removeDamagedPart(parts, key, part))
@@ -92,6 +100,12 @@ export async function removeDamagedRow(parts: Parts, row: string): Promise<boole
     const removal: RunChange = { conditions: [asRead(row, entry)], then: [{ kind: 'delete', key: row }] }
     if ((await engine.transact(removal)).succeeded) return true
   }
+}
+
+async function removeDamagedLimits(engine: Engine, queue: string): Promise<boolean> {
+  if (!isDamage(await judgedLimits(engine, queue))) return false
+  await engine.runs.changeQueue(queue, { kind: 'limit', limits: {} })
+  return true
 }
 
 async function removeDamagedPart(parts: Parts, key: string, name: string): Promise<boolean> {
@@ -156,15 +170,33 @@ function isDamage(flaw: UnreadableRow | undefined): boolean {
 }
 
 function judgedRun(entry: RunEntry): UnreadableRow | undefined {
-  return unreadableBy(rowNameOf(entry.key), 'a run', () => runOf(entry))
+  return unreadableBy(
+    rowNameOf(entry.key),
+    'a run',
+    flawOf(() => runOf(entry)),
+  )
+}
+
+async function judgedLimits(engine: Engine, queue: string): Promise<UnreadableRow | undefined> {
+  try {
+    await engine.runs.queues([queue])
+    return undefined
+  } catch (error) {
+    if (!isUnreadable(error)) throw error
+    return unreadableBy(`queue/${queue}/limits`, 'the limits of a queue', error)
+  }
 }
 
 function judged(row: Row): UnreadableRow | undefined {
   const [, holds = '', read] = [...partTables, ...keyTables].find(([prefix]) => row.key.startsWith(prefix)) ?? []
-  return unreadableBy(row.key, holds, () => read?.(row))
+  return unreadableBy(
+    row.key,
+    holds,
+    flawOf(() => read?.(row)),
+  )
 }
 
-function unreadableBy(row: string, holds: string, read: () => unknown): UnreadableRow | undefined {
-  const code = flawOf(read)?.code
+function unreadableBy(row: string, holds: string, flaw: CardumenError | undefined): UnreadableRow | undefined {
+  const code = flaw?.code
   return code === 'state-damaged' || code === 'state-newer' ? { row, holds, code } : undefined
 }

@@ -52,8 +52,6 @@ interface Page<Item> {
   readonly head: Head | undefined
   /** The run that is being read. Other runs may have had the same key. */
   readonly run: StoredRun
-  /** A part with at most this version belongs to that run, and not to a later one with its key. */
-  readonly ownVersion: number
   readonly hasMore: boolean
   readonly sizeBytes: number
 }
@@ -126,13 +124,14 @@ export async function* pagesOf<Item>(
       const { counts } = watch
       const { engine } = member
       if (last?.counts.ends === counts.ends) {
-        const page = await readPage(engine, stream, last, after)
+        const page = await readPage(engine, stream, last.run, after)
         // A run that had ended may have been retried since, which matters only for the last page.
         if (page.hasMore || !follow || !isFinal(page.run)) return { ...page, counts }
+        if ((await existingRun(engine, key)).version === page.run.version) return { ...page, counts }
       }
       const run = await (last === undefined ? find() : existingRun(engine, key))
       const restart = restartWith(run, last?.run ?? run, after)
-      return { ...(restart ?? (await readPage(engine, stream, { run, ownVersion: run.version }, after))), counts }
+      return { ...(restart ?? (await readPage(engine, stream, run, after))), counts }
     })
   }
   // Readers that begin together all join before the first of them reads.
@@ -168,20 +167,14 @@ function restartWith(latest: StoredRun, known: StoredRun, offset: number): Page<
   if (runIdOf(latest.row) === runIdOf(known.row)) return undefined
   if (offset !== 0 && offset !== known.row.instance)
     throw new CardumenError('run-unknown', 'The run was removed, and another has taken its key.')
-  return { items: [], after: 0, head: undefined, run: latest, ownVersion: latest.version, hasMore: true, sizeBytes: 0 }
+  return { items: [], after: 0, head: undefined, run: latest, hasMore: true, sizeBytes: 0 }
 }
 
 /**
- * The run was read before the head, so the head is final if the run has ended. The chunks are read last, beginning with
- * the one that the reader has finished. If that is still the run's own, so is all the rest. Otherwise the run is read again.
+ * The run was read before the head, so the head is final if the run has ended. A part belongs to that run, and not to
+ * a later one with its key, if it is no newer than the run or than a head with the run's id. Otherwise the run is read again.
  */
-async function readPage(
-  engine: Engine,
-  stream: Stream,
-  known: Pick<Page<unknown>, 'run' | 'ownVersion'>,
-  offset: number,
-): Promise<Page<unknown>> {
-  const { run } = known
+async function readPage(engine: Engine, stream: Stream, run: StoredRun, offset: number): Promise<Page<unknown>> {
   const { key, row } = run
   const base = row.instance ?? 0
   const asked = offset === 0 ? 0 : offset - base
@@ -189,19 +182,16 @@ async function readPage(
   const head = storedHead && attempt(() => headOf(rowOfPart(key, storedHead)))
   const last = head?.[stream].last ?? (row.hasOutput === true || storedHead !== undefined ? undefined : 0)
   const after = stream === 'events' && asked >= 0 ? Math.max(asked, head?.gapAt ?? 0) : asked
-  const range = {
-    prefix: streamPrefixOf(stream),
-    after: chunkPartOf(stream, Math.max(0, after - 1)),
-    partsMax: chunksPerPage,
-  }
-  const chunks = last === 0 ? [] : await engine.runs.parts(key, range)
-  const isEmpty = last === 0 && after === 0
-  if (!isEmpty && (chunks[0]?.version ?? Infinity) > known.ownVersion) {
+  const range = { prefix: streamPrefixOf(stream), after: chunkPartOf(stream, after), partsMax: chunksPerPage }
+  const chunks = after === last ? [] : await engine.runs.parts(key, range)
+  const ownVersion = Math.max(run.version, head?.runId === runIdOf(row) ? (storedHead?.version ?? 0) : 0)
+  const isOwn =
+    after === last ? (storedHead?.version ?? 0) <= ownVersion : (chunks[0]?.version ?? Infinity) <= ownVersion
+  if (!isOwn) {
     const restart = restartWith(await existingRun(engine, key), run, offset)
     if (restart !== undefined) return restart
   }
-  const unread = chunks.filter((chunk) => lastOffsetOf(chunk) > after)
-  const page = consecutive(key, unread, after)
+  const page = consecutive(key, chunks, after)
   const end = page.after + page.items.length
   if (after < 0 || after > (last ?? Infinity)) {
     const valid = last === 0 || base === 0 ? `at most ${last}` : `from ${base + 1} to ${base + (last ?? end)}`
@@ -209,9 +199,8 @@ async function readPage(
   }
   const isBehind = last === undefined ? page.items.length > 0 : end < last
   if (isBehind && page.items.length === 0) throw missingRow(rowNameOf(key, chunkPartOf(stream, last ?? 0)))
-  const ownVersion = Math.max(known.ownVersion, chunks.at(-1)?.version ?? 0)
-  const sizeBytes = unread.reduce((sum, { value }) => sum + value.length, 0)
-  return { items: page.items, after: base + page.after, head, run, ownVersion, hasMore: isBehind, sizeBytes }
+  const sizeBytes = chunks.reduce((sum, { value }) => sum + value.length, 0)
+  return { items: page.items, after: base + page.after, head, run, hasMore: isBehind, sizeBytes }
 }
 
 /** Stops before a gap or a row that cannot be read, so that the caller gets all items before it. */

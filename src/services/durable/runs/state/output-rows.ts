@@ -33,6 +33,8 @@ export interface Extent {
 
 export interface Head extends Readonly<Record<Stream, Extent>> {
   readonly kind: 'output'
+  /** Tells a reader that no other run has taken the key. Unset in the head of a converted run. */
+  readonly runId?: string
   /** `open` is about this generation of the run. */
   readonly generation: number
   readonly open: readonly string[] | 'all'
