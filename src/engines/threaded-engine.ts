@@ -9,6 +9,7 @@ import type { Revision } from '../base/identifiers.ts'
 import { changesRun, type Done } from '../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkLeaseTtl, checkTransaction, copied } from '../platform/checked-transaction.ts'
 import type { Lease, LeaseId, Operation, StandingWrite, Transaction, TransactionResult } from '../platform/engine.ts'
+import { withRunMentions } from '../platform/run-mentions.ts'
 import type { EngineThread, News } from './engine-thread.ts'
 import { monotonicMs } from './monotonic.ts'
 import { SharedStandingWrite } from './standing-writes.ts'
@@ -165,7 +166,7 @@ export abstract class ThreadedEngine {
       this.checkOpen()
       const checked = checkTransaction(transaction)
       if (transaction.then.some(isWrite) || transaction.runs?.some(changesRun)) this.#writeCount++
-      return this.commit(checked, resultOf)
+      return this.commit(withRunMentions(checked), resultOf)
     } catch (error) {
       return Promise.reject(error)
     }

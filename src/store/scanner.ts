@@ -4,6 +4,7 @@ import type { Signal } from '../base/signal.ts'
 import type { Member } from '../kernel/member.ts'
 import { sleep } from '../kernel/sleep.ts'
 import type { Entry } from '../platform/engine.ts'
+import type { PartName, RunEntry, RunPart } from '../platform/run-store.ts'
 
 /** Larger pages are faster, but make the heap grow. */
 const smallRowsPerPage = 128
@@ -43,6 +44,27 @@ export class Scanner {
       const last = entries.at(-1)?.key ?? ''
       const prefix = skippedAt(last)
       after = prefix === undefined ? last : `${prefix}~`
+    }
+  }
+
+  async *runs(): AsyncGenerator<RunEntry> {
+    for (let after: RunEntry | undefined; ; ) {
+      await this.pause()
+      const page = { by: 'key', after: after && { key: after.key }, runsMax: smallRowsPerPage } as const
+      const runs = await this.#member.engine.runs.find({}, page)
+      yield* runs
+      if (runs.length < page.runsMax) return
+      after = runs.at(-1)
+    }
+  }
+
+  async *runParts(): AsyncGenerator<RunPart & PartName> {
+    for (let after: PartName | undefined; ; ) {
+      await this.pause()
+      const parts = await this.#member.engine.runs.allParts(after, smallRowsPerPage)
+      yield* parts
+      after = parts.at(-1)
+      if (after === undefined) return
     }
   }
 

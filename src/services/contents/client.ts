@@ -20,9 +20,10 @@ import type { Condition, Operation } from '../../platform/engine.ts'
 import type { OpenBucket } from '../../platform/object-store.ts'
 import { Scanner } from '../../store/scanner.ts'
 import { blockBytes } from '../members/content-operations.ts'
-import { collect, existingKeys, wasJustCollected } from './collect.ts'
+import { collect, wasJustCollected } from './collect.ts'
 import { Copies, copiesDefault } from './copies.ts'
 import { checkDigest, Draft, draftsFolder } from './draft.ts'
+import { existingHolders, holderExists } from './holders.ts'
 import {
   blockCountOf,
   checkValueSize,
@@ -50,6 +51,7 @@ import { contentMissing, Reader } from './reader.ts'
 import type { SharedStore, SharedStoreParts } from './shared-store.ts'
 import type { Upload } from './upload.ts'
 
+export { holderExists } from './holders.ts'
 export { Draft } from './draft.ts'
 export { dataBytesOf, encodeIndex } from './layers.ts'
 export { LocalStore } from './local-store.ts'
@@ -329,7 +331,7 @@ export class Contents {
     let last: { readonly digest: string; readonly isFound: boolean } | undefined
     for await (const entries of new Scanner(this.#member).pages(holdPrefix)) {
       const stored = entries.flatMap((entry) => decodeHold(entry) ?? []).filter(({ isStored }) => isStored)
-      const holders = await existingKeys(
+      const holders = await existingHolders(
         engine,
         stored.map(({ holder }) => holder),
       )
@@ -348,7 +350,7 @@ export class Contents {
           last = { digest, isFound: isInStore === true || (await this.#isFound(hold, isElsewhere)) }
         }
         // The holder may have gone meanwhile, and its content with it.
-        if (last.isFound || (await engine.get(hold.holder)) !== undefined) yield { ...hold, isFound: last.isFound }
+        if (last.isFound || (await holderExists(engine, hold.holder))) yield { ...hold, isFound: last.isFound }
       }
     }
   }

@@ -10,13 +10,14 @@
  * that the engine is asked about.
  */
 import { countBelow } from '../../base/binary-search.ts'
-import { entriesAt } from '../../kernel/engine-rows.ts'
+import { asRead } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Clock } from '../../platform/clock.ts'
 import { type ContentFiles, digestInName, isDigest } from '../../platform/content-files.ts'
-import type { Engine, Entry } from '../../platform/engine.ts'
+import type { Entry } from '../../platform/engine.ts'
 import { Scanner } from '../../store/scanner.ts'
 import { draftsFolder } from './draft.ts'
+import { absenceOf, existingHolders } from './holders.ts'
 import { decodeHold, draftLifeMs, type ContentHold, holdKey, holdPrefix } from './interface.ts'
 import { type LocalStore, pendingFolder, pendingSinceMs, sumsFolder } from './local-store.ts'
 
@@ -75,10 +76,6 @@ export async function wasJustCollected(files: ContentFiles, clock: Clock, within
   return stamp !== undefined && Math.abs(clock.wallMs() - stamp.modifiedMs) < withinMs
 }
 
-export async function existingKeys(engine: Engine, keys: readonly string[]): Promise<Set<string>> {
-  return new Set((await entriesAt(engine, keys)).map(({ key }) => key))
-}
-
 /** The hold of a file is written with its holder, so it needs no grace. If a deletion fails, the next pass repeats it. */
 export async function withoutAbandoned(
   { engine, clock }: Collector,
@@ -89,7 +86,7 @@ export async function withoutAbandoned(
     const isDue = hold !== undefined && (hold.isFile === true || Math.abs(clock.wallMs() - hold.atMs) >= graceMs)
     return isDue ? { entry, holder: hold.holder } : []
   })
-  const holders = await existingKeys(
+  const holders = await existingHolders(
     engine,
     due.map(({ holder }) => holder),
   )
@@ -98,11 +95,10 @@ export async function withoutAbandoned(
     due.filter(({ holder }) => !holders.has(holder)),
     holdsPerDeletionMax,
   )) {
+    const { conditions, runs } = absenceOf(page.map(({ holder }) => holder))
     const { succeeded } = await engine.transact({
-      conditions: page.flatMap(({ entry: { key, revision }, holder }) => [
-        { kind: 'absent', key: holder } as const,
-        { kind: 'revision', key, equals: revision } as const,
-      ]),
+      conditions: [...conditions, ...page.map(({ entry }) => asRead(entry.key, entry))],
+      runs,
       then: page.map(({ entry: { key } }) => ({ kind: 'delete', key })),
     })
     if (succeeded) for (const { entry } of page) deleted.add(entry)

@@ -1,10 +1,10 @@
 /**
  * Finds the files that the system names.
  *
- * The roots are all rows of the engine outside the directory, and the large values that they hold. A directory counts
+ * The roots are all rows of the engine outside the directory, the runs, and the large values that they hold. A directory counts
  * only if a root or another directory that counts names it, so cycles do not keep themselves. Pages are read at different
  * moments, and a capability may move from a row that was not read yet into one that was. So a watch runs from before the
- * first page, and everything that is written meanwhile is a root too.
+ * first page, and everything that is written meanwhile is a root too. `run-mentions.ts` shows that watch the runs.
  */
 import { fromBase64Url, toBase64Url } from '../../../base/base64url.ts'
 import { concatBytes, fromHex } from '../../../base/bytes.ts'
@@ -16,7 +16,9 @@ import { objectStart } from '../../../kernel/capabilities/capability.ts'
 import { newerRow } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry } from '../../../platform/engine.ts'
-import type { Contents } from '../../contents/client.ts'
+import { keyedRunsPrefix } from '../../../platform/keyed-runs/layout.ts'
+import { runMentionsKey } from '../../../platform/run-mentions.ts'
+import { type Contents, holderExists } from '../../contents/client.ts'
 import { decodeHold, type ContentHold, holdKey, holdPrefix } from '../../contents/interface.ts'
 import {
   decodeRemovedRow,
@@ -111,8 +113,9 @@ export class Marking {
    */
   async markNamed(): Promise<void> {
     this.#onDirectory(rootObject, named)
-    for await (const entry of this.#scanner.allExcept([holdPrefix, recordPrefix, removedPrefix, rowsPrefix]))
-      this.#onRow(entry)
+    const skipped = [holdPrefix, recordPrefix, removedPrefix, rowsPrefix, runMentionsKey, keyedRunsPrefix]
+    for await (const entry of this.#scanner.allExcept(skipped)) this.#onRow(entry)
+    await this.#markRuns()
     for await (const entries of this.#scanner.pages(holdPrefix)) {
       for (const entry of entries) this.#onRow(entry)
       await this.#readOn()
@@ -146,6 +149,18 @@ export class Marking {
     } while (await this.#readOn())
   }
 
+  async #markRuns(): Promise<void> {
+    for await (const { key, facts, input, details } of this.#scanner.runs()) {
+      for (const name of [key, facts.group, ...(facts.tags ?? [])]) this.#onName(name)
+      this.#onBytes(input, named)
+      this.#onBytes(details, named)
+    }
+    for await (const { name, value } of this.#scanner.runParts()) {
+      this.#onName(name)
+      this.#onBytes(value, named)
+    }
+  }
+
   async #watch(): Promise<void> {
     const options = { from: revision(this.fromRevision + 1), signal: this.#watching.signal }
     try {
@@ -168,7 +183,11 @@ export class Marking {
       return
     }
     this.#onBytes(value, key.startsWith(removedPrefix) ? removed : named)
-    if (key.includes('cap:')) this.#onBytes(toUtf8(key), named)
+    this.#onName(key)
+  }
+
+  #onName(name: string): void {
+    if (name.includes('cap:')) this.#onBytes(toUtf8(name), named)
   }
 
   #onBytes(bytes: Uint8Array, level: Level): void {
@@ -227,8 +246,8 @@ export class Marking {
       return true
     } catch (error) {
       if (!isCardumenError(error) || error.code === 'cancelled') throw error
-      const isNeeded = (await this.#parts.member.engine.get(hold.holder)) && (await this.#holdAt(key))
-      if (isNeeded === undefined) return false
+      const hasHolder = await holderExists(this.#parts.member.engine, hold.holder)
+      if (!hasHolder || (await this.#holdAt(key)) === undefined) return false
       const message = `The large value of the row ${hold.holder} may name files, and cannot be read. ${error.message}`
       throw restated(error, { message })
     }

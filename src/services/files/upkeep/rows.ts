@@ -6,6 +6,7 @@
  *     file-upkeep/repaired                 the last complete pass of repair
  *     file-upkeep/short                    the contents that the last pass of repair has left with too few copies
  *     file-upkeep/barrier                  empty; a pass writes it to learn how far its watch has come
+ *     file-upkeep/mentioned                the capabilities last written to a run (`src/platform/run-mentions.ts`)
  *     file-upkeep/grace                    the time of grace, if it was set
  *     file-upkeep/bandwidth                the limit of the repair, if it was set
  *     file-upkeep/dropping                 empty; its revision is the fence of the drops of surplus copies

@@ -1,0 +1,68 @@
+/**
+ * Shows the collector of files the capabilities that are written to runs. The collector watches the engine's log, which
+ * runs bypass. So a transaction whose runs mention a capability also puts the mentions under one key.
+ *
+ * A *mention* is the beginning of a capability, as bytes or in base64: the version, a random port of 16 bytes, and an
+ * object number of 16 bytes whose first 9 are zero. It grants nothing. Other data that looks like one costs only the put.
+ */
+import { concatBytes } from '../base/bytes.ts'
+import { toUtf8 } from '../base/text.ts'
+import type { CheckedTransaction } from './checked-transaction.ts'
+import type { RunWrite } from './run-store.ts'
+
+/** Only its changes count. The value that remains keeps no file. */
+export const runMentionsKey = 'file-upkeep/mentioned'
+
+const letterA = 0x41
+const shapes = [
+  { first: 1, zero: 0, zerosStart: 17, zerosEnd: 26, length: 33 },
+  { first: letterA, zero: letterA, zerosStart: 23, zerosEnd: 34, length: 44 },
+] as const
+/** No random port has more zeros, but an array of small numbers does. */
+const portZerosMax = 11
+
+/** The put does not count for the limits of the transaction, since the writer knows nothing of it. */
+export function withRunMentions(checked: CheckedTransaction): CheckedTransaction {
+  const { transaction, sizeBytes } = checked
+  if (transaction.runs === undefined) return checked
+  const mentions: Uint8Array[] = []
+  for (const write of transaction.runs) findInWrite(write, mentions)
+  if (mentions.length === 0) return checked
+  const value = concatBytes(mentions)
+  return {
+    transaction: { ...transaction, then: [...transaction.then, { kind: 'put', key: runMentionsKey, value }] },
+    sizeBytes: sizeBytes + value.length,
+  }
+}
+
+function findInWrite({ key, put, parts = [] }: RunWrite, mentions: Uint8Array[]): void {
+  if (put !== undefined) findInBytes(put.details, mentions)
+  if (put?.input !== undefined) {
+    findInBytes(put.input, mentions)
+    for (const name of [key, put.facts.group, ...(put.facts.tags ?? [])]) findInName(name, mentions)
+  }
+  for (const { name, value } of parts) {
+    if (value === undefined) continue
+    findInName(name, mentions)
+    findInBytes(value, mentions)
+  }
+}
+
+function findInName(name: string, mentions: Uint8Array[]): void {
+  if (name.includes('cap:')) findInBytes(toUtf8(name), mentions)
+}
+
+function findInBytes(bytes: Uint8Array, mentions: Uint8Array[]): void {
+  for (const { first, zero, zerosStart, zerosEnd, length } of shapes)
+    for (let at = bytes.indexOf(first); at >= 0 && at + length <= bytes.length; at = bytes.indexOf(first, at + 1)) {
+      const hasObject = countOf(zero, bytes, at + zerosStart, at + zerosEnd) === zerosEnd - zerosStart
+      if (hasObject && countOf(zero, bytes, at + 1, at + zerosStart) <= portZerosMax)
+        mentions.push(bytes.subarray(at, at + length))
+    }
+}
+
+function countOf(wanted: number, bytes: Uint8Array, start: number, end: number): number {
+  let count = 0
+  for (let at = start; at < end; at++) if (bytes[at] === wanted) count++
+  return count
+}
