@@ -1,12 +1,13 @@
 /**
  * The releases of Cardumen. Each has a *level*, and live members work together if their levels are at most one apart.
+ * The exception is 0.4.0, which works beside no earlier release.
  *
  * Code that exists only for live members of the previous release says so in a comment, "Fallback for level N". A test
  * fails once that level has expired. Code that reads what an earlier release has stored never expires.
  */
 
 /** The version of the running code. package.json has the same, but may be replaced under a running process. */
-export const cardumenVersion = '0.3.0'
+export const cardumenVersion = '0.4.0'
 
 /** The level of each release. 0.1.1 calls itself 0.1.0, and 0.2.1 calls itself 0.2.0. */
 export const levels = {
@@ -15,31 +16,21 @@ export const levels = {
   '0.2.0': 3,
   '0.2.1': 4,
   '0.3.0': 5,
+  '0.4.0': 6,
 } as const
 
 export const ownLevel: number = levels[cardumenVersion]
-export const oldestLevel: number = ownLevel - 1
+/** Members below this level cannot open a converted system. Their rows only remain until their leases end. */
+export const convertedLevel: number = levels['0.4.0']
+export const oldestLevel: number = Math.max(convertedLevel, ownLevel - 1)
 
-/** The fields that identify a release, in a member's own row or in its row as a worker. */
-interface ReleaseMarks {
-  readonly level?: number
-  readonly format?: number
-  readonly edition?: number
-  readonly hasChannel?: boolean
-}
-
-/**
- * The highest level that the writer of a row can have. Releases before 0.3.0 store no level. The rows of 0.1.0 and
- * 0.1.1 look alike, and 0.2.0 differs from 0.2.1 only in its row as a worker.
- */
-export function levelOf({ level, format, edition, hasChannel }: ReleaseMarks): number {
-  if (typeof level === 'number') return level
-  if (edition !== undefined) return hasChannel === true ? levels['0.2.1'] : levels['0.2.0']
-  return format === undefined ? levels['0.1.1'] : levels['0.2.1']
+/** The highest level that the writer of a row can have. Releases before 0.3.0 store none. */
+export function levelOf({ level }: { readonly level?: number }): number {
+  return typeof level === 'number' ? level : levels['0.2.1']
 }
 
 export function isCompatible(level: number): boolean {
-  return Math.abs(level - ownLevel) <= 1
+  return level >= oldestLevel && level <= ownLevel + 1
 }
 
 /** Undefined for a release after this one. */

@@ -18,31 +18,23 @@ import {
   type MemberId,
   memberId,
   memberOf,
-  type Revision,
 } from '../base/identifiers.ts'
 import { isName } from '../base/name.ts'
 import { fromUtf8, toUtf8 } from '../base/text.ts'
 import { levelOf, ownLevel } from '../base/version.ts'
-import { claimRow, pagesOf, rowFormat } from './engine-rows.ts'
+import { claimRow, pagesOf } from './engine-rows.ts'
 import { follow, type Following, type FollowingMember } from './follow.ts'
 import type { PeerRecord } from './links/link-opening.ts'
 import { sleep } from './sleep.ts'
 
 const prefix = 'member/'
-/** One key shared by all members. It holds the format of the last member that joined, or nothing for format 1. */
+/** One key shared by all members. Only its revision matters. */
 const incarnationKey = 'incarnation'
-/**
- * Written by the first member, and by a member whose format differs from that of the last to join. Only its revision
- * matters.
- */
-const upgradeKey = 'upgrade'
 /** Members that proved their identity before the watch reported them. */
 const identifiedMax = 1_024
 /** The product of these two is a little more than the time between two renewals of a lease. */
 const confirmationLooks = 10
 const confirmationPollMs = 250
-const format = 2
-const formatBytes = Uint8Array.of(format)
 
 /** Labels of a member, which people see and `on` can select. */
 export type Tags = Readonly<Record<string, string | number>>
@@ -86,8 +78,6 @@ interface Row {
   readonly isCaller?: boolean
   readonly publicKey: string
   readonly tags: Tags
-  /** The latest format of rows that the member reads. Missing for 1. */
-  readonly format?: number
   /** The level of its release. Read it with `levelOf`. */
   readonly level?: number
 }
@@ -112,33 +102,7 @@ export interface Claim
 
 /** Draws the number of a new incarnation. It is an engine revision, so it is greater than every earlier one. */
 export async function drawIncarnation(engine: Engine): Promise<Incarnation> {
-  const draw = { kind: 'put', key: incarnationKey, value: formatBytes } as const
-  const { revision } = await engine.transact({
-    conditions: [{ kind: 'value', key: incarnationKey, equals: formatBytes }],
-    then: [draw],
-    otherwise: [draw, { kind: 'put', key: upgradeKey, value: new Uint8Array(0) }],
-  })
-  return incarnation(revision)
-}
-
-/**
- * The revision since which only members of this format have joined. Undefined if the last member to join had another
- * format.
- */
-export async function lastUpgrade(engine: Engine): Promise<Revision | undefined> {
-  // In this order, a member that joins between the two reads cannot make an old upgrade look current.
-  const last = await engine.get(incarnationKey)
-  return last !== undefined && equalBytes(last.value, formatBytes)
-    ? (await engine.get(upgradeKey))?.revision
-    : undefined
-}
-
-/** The latest format of rows that all live members read. */
-export async function formatOfMembers(engine: Engine): Promise<number> {
-  let least = format
-  for await (const { entries } of pagesOf(engine, prefix))
-    for (const { value } of entries) least = Math.min(least, parsed(value)?.format ?? rowFormat)
-  return least
+  return incarnation(await engine.put(incarnationKey, new Uint8Array(0)))
 }
 
 /** The members that have a row now, for a tool that does not join. */
@@ -178,7 +142,6 @@ export class Membership {
       ...rest,
       publicKey: toHex(publicKey),
       joinedMs: this.#options.clock.wallMs(),
-      format,
       level: ownLevel,
     }
     const put = { kind: 'put' as const, key: prefix + id, value: toUtf8(JSON.stringify(row)), lease: lease.id }

@@ -1,16 +1,14 @@
 /**
  * Finds the members whose release cannot work with this one (`../base/version.ts`).
  *
- * A program does not join beside such a member. Releases before 0.3.0 lack that check and can join later, so members also
- * warn of them. `durable/queues/gate.ts` keeps queues safe meanwhile.
+ * A program does not join beside such a member. A command does, and so does a member that joins again, so members also
+ * warn of them. Releases before 0.4.0 never get this far: the engine refuses them (`src/node/conversion/`).
  */
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import type { Address } from '../base/identifiers.ts'
 import type { Signal } from '../base/signal.ts'
-import { cardumenVersion, isCompatible, levels, oldestLevel, ownLevel, versionAt } from '../base/version.ts'
+import { cardumenVersion, convertedLevel, isCompatible, oldestLevel, ownLevel, versionAt } from '../base/version.ts'
 import type { Member } from '../kernel/member.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
-import { readWorkerRow, type KnownWorkers } from './durable/runs/client.ts'
 import { MemberService, memberServiceName } from './members/status/interface.ts'
 
 /** A first call may have to find out that dialling fails, and make a link through the database. */
@@ -23,18 +21,9 @@ export interface Mismatch {
   readonly cure: string
 }
 
-/**
- * Reads only the engine's rows, so a reported member may be dead.
- * @throws CardumenError what the engine throws.
- */
-export async function findMismatches(member: Member): Promise<Mismatch[]> {
-  const found = member.members().map(async (entry) => {
-    const level = member.levelOf(entry.address)
-    // Fallback for level 4: such a member differs from level 3 only in its worker row.
-    const worker = level === levels['0.2.1'] ? await readWorkerRow(member.engine, entry.address) : undefined
-    return mismatchOf(entry, worker?.level ?? level) ?? []
-  })
-  return (await Promise.all(found)).flat()
+/** Goes only by the members' rows, so a reported member may be dead. */
+export function findMismatches(member: Member): Mismatch[] {
+  return member.members().flatMap((entry) => mismatchOf(entry, member.levelOf(entry.address)) ?? [])
 }
 
 /**
@@ -42,7 +31,7 @@ export async function findMismatches(member: Member): Promise<Mismatch[]> {
  * @throws CardumenError `release-mismatch`, and what the engine throws.
  */
 export async function checkReleases(member: Member, signal: Signal | undefined): Promise<void> {
-  const mismatches = await findMismatches(member)
+  const mismatches = findMismatches(member)
   const answers = await Promise.all(mismatches.map(({ entry }) => isAnswering(member, entry, signal)))
   const [first, ...others] = mismatches.filter((_, index) => answers[index])
   if (first === undefined) return
@@ -52,28 +41,18 @@ export async function checkReleases(member: Member, signal: Signal | undefined):
   throw new CardumenError('release-mismatch', first.why + rest, { hint: first.cure })
 }
 
-/**
- * Warns once about each incompatible member, present or future. It makes no reads of its own, so a worker of 0.2.0 is
- * noticed only if this member already watches the workers.
- */
-export function warnOfMismatches(member: Member, workers: KnownWorkers): void {
-  const warned = new Set<Address>()
+/** Warns about each incompatible member, present or future. */
+export function warnOfMismatches(member: Member): void {
   const review = (entry: MemberEntry): void => {
-    const mismatch = mismatchOf(entry, workers.known(entry.address)?.level ?? member.levelOf(entry.address))
-    if (mismatch === undefined || warned.has(entry.address)) return
-    warned.add(entry.address)
-    member.notices.tell(`${mismatch.why} ${mismatch.cure}`)
+    const mismatch = mismatchOf(entry, member.levelOf(entry.address))
+    if (mismatch !== undefined) member.notices.tell(`${mismatch.why} ${mismatch.cure}`)
   }
   member.joined.add(review)
-  member.left.add(({ address }) => warned.delete(address))
-  workers.changed.add(() => {
-    if (workers.isAnyOutdated) member.members().forEach(review)
-  })
   member.members().forEach(review)
 }
 
 function mismatchOf(entry: MemberEntry, level: number | undefined): Mismatch | undefined {
-  if (level === undefined || isCompatible(level)) return undefined
+  if (level === undefined || level < convertedLevel || isCompatible(level)) return undefined
   const subject = `The member ${entry.id} (pid ${entry.pid} on ${entry.host})`
   if (level > ownLevel)
     return {
@@ -81,10 +60,9 @@ function mismatchOf(entry: MemberEntry, level: number | undefined): Mismatch | u
       why: `${subject} runs a Cardumen that is ${level - ownLevel} releases after ${cardumenVersion}, and cannot work beside it.`,
       cure: 'Upgrade this program: only neighbouring releases work together.',
     }
-  const version = level <= levels['0.1.1'] ? '0.1.0 or 0.1.1' : versionAt(level)
   return {
     entry,
-    why: `${subject} runs Cardumen ${version}, which cannot work beside ${cardumenVersion}.`,
+    why: `${subject} runs Cardumen ${versionAt(level)}, which cannot work beside ${cardumenVersion}.`,
     cure: `Stop it, or upgrade it to ${versionAt(oldestLevel)} first: only neighbouring releases work together.`,
   }
 }

@@ -339,7 +339,7 @@ export class Wiring {
 
   /** Serves the operations that every member has, such as its status. */
   async serveMember(onStop: ServeMemberOptions['onStop']): Promise<void> {
-    if (this.#machine.joinsAnyRelease !== true) warnOfMismatches(this.member, this.workers)
+    if (this.#machine.joinsAnyRelease !== true) warnOfMismatches(this.member)
     if (this.member.reach.isCaller || this.#machine.copy !== undefined)
       this.member.onceInUse(filesFeature, () => this.#offerFileUpkeepLater())
     if (this.member.engine.staging !== undefined) await this.#followStaging()

@@ -21,32 +21,7 @@ export interface Outcome {
   readonly failure?: string
 }
 
-export const corrections: readonly Correction[] = [
-  {
-    file: 'test/cli/work-queues.test.ts',
-    test: 'lists, shows, pauses and resumes queues, and retries and cancels their jobs',
-    failure: /System: SQLite in/,
-    changelog: 'name their system on stderr',
-  },
-  {
-    file: 'test/cli/backup.test.ts',
-    test: 'say what is wrong, and begin no state',
-    failure: /System: SQLite in/,
-    changelog: 'name their system on stderr',
-  },
-  {
-    file: 'test/testing/mocks.test.ts',
-    test: 'is refused at the end if no such path has it, unless it is optional or no real code has run',
-    failure: /Missing expected rejection/,
-    changelog: 'A mock that matches no step passes with a warning',
-  },
-  {
-    file: 'test/testing/mocks.test.ts',
-    test: 'is refused although the function loops for as long as a step fails',
-    failure: /Missing expected rejection/,
-    changelog: 'A mock that matches no step passes with a warning',
-  },
-]
+export const corrections: readonly Correction[] = []
 
 /** Returns the failures that are not listed, and the entries that match no failure. */
 export function differences(outcomes: readonly Outcome[], listed: readonly Correction[]): readonly string[] {

@@ -47,8 +47,8 @@ export function clockProblems(reports: readonly MemberReport[]): Problem[] {
   )
 }
 
-export async function releaseProblems(system: System): Promise<Problem[]> {
-  return (await findMismatches(system.internals.member)).map(({ entry, why, cure }) =>
+export function releaseProblems(system: System): Problem[] {
+  return findMismatches(system.internals.member).map(({ entry, why, cure }) =>
     problem('release-mismatch', { subject: entry.id, sinceMs: entry.joinedMs, why, next: cure }),
   )
 }

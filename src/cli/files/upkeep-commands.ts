@@ -21,12 +21,7 @@ export const collectCommand = defineCommand({
       'dryRun',
       'setGrace',
     ]),
-    option('--flatten', 'store partly changed files whole, so that 0.2.1 can read them').conflicts([
-      'dryRun',
-      'setGrace',
-      'asOriginal',
-      'asCopy',
-    ]),
+    option('--flatten', 'store partly changed files whole').conflicts(['dryRun', 'setGrace', 'asOriginal', 'asCopy']),
     jsonOption,
   ],
   examples: [

@@ -1,7 +1,6 @@
 /** Stores the contents of a new file, and commits its record together with a hold on each of them. */
 import { toHex } from '../../base/bytes.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { levels } from '../../base/version.ts'
 import type { Operation, Transaction } from '../../platform/engine.ts'
 import { encodeIndex } from '../contents/client.ts'
 import { type ContentReference, type FileContents, holdKey, type Layer } from '../contents/interface.ts'
@@ -93,17 +92,13 @@ export class FileWriter {
   }
 
   async #plan(assembly: Assembly, original: FileRecord | undefined, options: CreateFileOptions): Promise<Layering> {
-    const { contents, member } = this.#parts
+    const { contents } = this.#parts
     const { copies = copiesDefault } = options
     // Do not share the bytes of an original that has fewer copies, or whose put did not sync them.
     const isWeaker = original !== undefined && (original.copies < copies || original.isUnsynced === true)
     if (isWeaker) return rewriting(assembly.sizeBytes)
     const layers = original === undefined ? [] : layersOf(original)
-    const plan = await planLayers(assembly, layers, (layer) => contents.layers.spansOf(layer))
-    if (isWhole(plan, assembly.sizeBytes)) return plan
-    // Fallback for level 4: members of that level cannot read layers.
-    const hasOlder = member.members().some(({ address }) => (member.levelOf(address) ?? Infinity) <= levels['0.2.1'])
-    return hasOlder ? rewriting(assembly.sizeBytes) : plan
+    return await planLayers(assembly, layers, (layer) => contents.layers.spansOf(layer))
   }
 
   #upload(file: NewFile, source: FileSource, options: CreateFileOptions): Promise<FileRecord> {

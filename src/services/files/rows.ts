@@ -3,15 +3,17 @@
  *
  *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, path, condemned, and if any: attributes
  *
- * Releases before 0.3.0 rewrite a record with only these fields, but keep the text of its path, which they merely show. So
- * the `Additions` follow the path, as a NUL and JSON.
+ * A record with `Additions` has format 2, and has them as its last field. 0.3.0 wrote them in format 1, after the path, as
+ * a NUL and JSON.
  */
+import { decode, encode } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
-import { malformed } from '../../kernel/engine-rows.ts'
-import { decodeFields, encodeFields, type Row } from '../../store/rows.ts'
+import { malformed, rowFormat, unreadableRow } from '../../kernel/engine-rows.ts'
+import { encodeFields, type Row } from '../../store/rows.ts'
 import type { ContentReference, FileContents, Layer } from '../contents/interface.ts'
 import { type FileAttributes, type FileLineage, permissionsOf } from './interface.ts'
 
+const additionsFormat = 2
 const objectDigits = 14
 const executableBit = 1
 const symbolicLinkBit = 2
@@ -71,7 +73,19 @@ export function attributesAfter(original: FileAttributes | undefined, changes: F
   return attributesOf({ mode, isExecutable, isSymbolicLink })
 }
 
-type Packed = [number, string, number, number, number, number, number, string | null, number | null, number?]
+type Packed = [
+  number,
+  string,
+  number,
+  number,
+  number,
+  number,
+  number,
+  string | null,
+  number | null,
+  number?,
+  Additions?,
+]
 type PackedLayer = readonly [digest: string, sizeBytes: number, start: number, end: number, indexEntries: number]
 
 interface Additions extends Pick<FileRecord, 'mode' | 'lineage' | 'sha256' | 'isUnsynced'> {
@@ -79,32 +93,39 @@ interface Additions extends Pick<FileRecord, 'mode' | 'lineage' | 'sha256' | 'is
 }
 
 export function encodeRecord(record: FileRecord): Uint8Array {
-  const { digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, condemnedMs = null } = record
-  const fields = [digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, packPath(record), condemnedMs]
+  const { digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path = null, condemnedMs = null } = record
+  const fields = [digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs]
   const bits =
     (record.isExecutable === true ? executableBit : 0) | (record.isSymbolicLink === true ? symbolicLinkBit : 0)
+  const additions = additionsOf(record)
+  if (additions !== undefined) return encode([additionsFormat, ...fields, bits, additions])
   return encodeFields(bits === 0 ? fields : [...fields, bits])
 }
 
 /** @throws CardumenError `state-newer`, `state-damaged`. */
 export function decodeRecord(row: Row): FileRecord {
-  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs, bits = 0] = decodeFields(
-    row,
-  ) as Packed
+  const fields = attempt(() => decode(row.value))
+  if (!isPacked(fields)) throw unreadableRow(row.key, row.value)
+  const [, digest, sizeBytes, createdMs, modifiedMs, touchedMs, copies, path, condemnedMs, bits = 0, additions] = fields
+  const rest = additions === undefined ? unpackPath(row, path) : unpackAdditions(additions, path ?? undefined)
   const times = { createdMs, modifiedMs, touchedMs, condemnedMs: condemnedMs ?? undefined }
   const attributes = { isExecutable: (bits & executableBit) !== 0, isSymbolicLink: (bits & symbolicLinkBit) !== 0 }
-  return { digest, sizeBytes, copies, ...times, ...attributesOf(attributes), ...unpackPath(row, path) }
+  return { digest, sizeBytes, copies, ...times, ...attributesOf(attributes), ...rest }
 }
 
-function packPath({ path, mode, lineage, sha256, isUnsynced, layers }: FileRecord): string | null {
-  const additions = JSON.stringify({
-    mode,
-    lineage,
-    sha256,
-    isUnsynced,
-    layers: layers?.map(packLayer),
-  } satisfies Additions)
-  return additions === '{}' ? (path ?? null) : `${path ?? ''}\0${additions}`
+function isPacked(fields: unknown): fields is Packed {
+  if (!Array.isArray(fields)) return false
+  return fields[0] === rowFormat || (fields[0] === additionsFormat && typeof fields[10] === 'object')
+}
+
+function additionsOf({ mode, lineage, sha256, isUnsynced, layers }: FileRecord): Additions | undefined {
+  const all: Additions = { mode, lineage, sha256, isUnsynced, layers: layers?.map(packLayer) }
+  const set = Object.entries(all).filter(([, value]) => value !== undefined)
+  return set.length === 0 ? undefined : Object.fromEntries(set)
+}
+
+function unpackAdditions(additions: Additions, path: string | undefined): Pick<FileRecord, 'path' | keyof Additions> {
+  return { ...additions, layers: additions.layers?.map(unpackLayer), path }
 }
 
 function unpackPath({ key }: Row, packed: string | null): Pick<FileRecord, 'path' | keyof Additions> {
@@ -112,7 +133,7 @@ function unpackPath({ key }: Row, packed: string | null): Pick<FileRecord, 'path
   if (text === undefined) return { path }
   const additions = attempt(() => JSON.parse(text) as Additions)
   if (additions === undefined) throw malformed(key)
-  return { ...additions, layers: additions.layers?.map(unpackLayer), path: path === '' ? undefined : path }
+  return unpackAdditions(additions, path === '' ? undefined : path)
 }
 
 function packLayer({ digest, sizeBytes, start, end, indexEntries }: Layer): PackedLayer {
