@@ -13,6 +13,7 @@ import { cardumenVersion } from '../base/version.ts'
 import { type CommandDefinition, option, type StandardOptions } from './shell/command.ts'
 import { auditCommand } from './naming/audit.ts'
 import { backupCommand, migrateCommand, restoreCommand } from './system/backup.ts'
+import { convertCommand } from './system/convert.ts'
 import { callCommand } from './naming/call.ts'
 import { capCommand } from './naming/cap.ts'
 import { checkCommand } from './simulator/check.ts'
@@ -116,6 +117,7 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
     backupCommand,
     restoreCommand,
     migrateCommand,
+    convertCommand,
     completionCommand,
   ],
   Monitor: [consoleCommand, logsCommand, metricsCommand, reportCommand, traceCommand, waitsCommand, threadsCommand],

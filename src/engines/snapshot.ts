@@ -1,6 +1,9 @@
 /** The lasting state of a system at one moment, in the form in which it passes from one engine to another. */
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
+import { carriedRowOf, conversionKey } from '../platform/carried-runs.ts'
+import type { RunSnapshot } from '../platform/run-snapshot.ts'
+import { parseRowName } from '../platform/run-store.ts'
 
 export interface SnapshotRow {
   readonly key: string
@@ -13,11 +16,18 @@ export interface SnapshotRow {
 export interface Snapshot extends Partial<AsyncDisposable> {
   readonly systemId: string
   readonly revision: number
-  /** At least the number of rows; for progress. */
+  /** A release before 0.4.0 has written the rows, and can still read them. */
+  readonly isEarlier: boolean
+  /** About the number of rows; for progress. */
   readonly rowCount: number
-  /** Rows under a lease are left out. They are read as they are needed, so memory does not grow with their number. */
-  rows(prefix?: string): AsyncIterable<SnapshotRow> | Iterable<SnapshotRow>
+  /**
+   * Rows under a lease are left out. They are read as they are needed, so memory does not grow with their number.
+   * @param after - a key with the prefix, to continue an earlier listing.
+   */
+  rows(prefix?: string, after?: string): AsyncIterable<SnapshotRow> | Iterable<SnapshotRow>
   get(key: string): Promise<SnapshotRow | undefined> | SnapshotRow | undefined
+  /** Set if it has a run store. `get` does not find its runs. */
+  readonly runs?: RunSnapshot | undefined
 }
 
 export interface CopyOptions {
@@ -30,6 +40,46 @@ export interface CopyOptions {
 const batchRowsMax = 128
 const batchBytesMax = 1_048_576
 const skippedRevisions = 2 ** 27
+
+/** Adds a run store to the listing of all rows, in the form that any engine can take (`carried-runs.ts`). */
+export function withRuns<Rows extends Snapshot>(snapshot: Rows, runs: RunSnapshot): Rows {
+  const revision = Math.max(snapshot.revision, runs.latestVersion)
+  async function* allRows(): AsyncGenerator<SnapshotRow, void> {
+    yield* snapshot.rows()
+    let count = 0
+    for await (const item of runs.items())
+      yield { ...carriedRowOf(item, revision, count++), revision, createdRevision: revision }
+    if (count > 0 && (await snapshot.get(conversionKey)) === undefined) yield conversionRowAt(revision)
+  }
+  return {
+    ...snapshot,
+    revision,
+    rowCount: snapshot.rowCount + runs.itemCount,
+    rows: (prefix = '', after) => (prefix === '' ? allRows() : snapshot.rows(prefix, after)),
+    runs,
+  }
+}
+
+/** Whether the holder of a content exists: a row, a run, or a part of one. */
+export async function hasHolder(snapshot: Pick<Snapshot, 'get' | 'runs'>, holder: string): Promise<boolean> {
+  if ((await snapshot.get(holder)) !== undefined) return true
+  const name = parseRowName(holder)
+  return name !== undefined && (await snapshot.runs?.has(name.key, name.part)) === true
+}
+
+/** For a target that has this release's format, whatever the snapshot has. */
+export function withFormatRaised(snapshot: Snapshot): Snapshot {
+  if (!snapshot.isEarlier) return snapshot
+  async function* rows(): AsyncGenerator<SnapshotRow, void> {
+    yield* snapshot.rows()
+    yield conversionRowAt(snapshot.revision)
+  }
+  return { ...snapshot, isEarlier: false, rows }
+}
+
+function conversionRowAt(revision: number): SnapshotRow {
+  return { key: conversionKey, value: new Uint8Array(0), revision, createdRevision: revision }
+}
 
 /** Yields the rows in batches, and reports progress. @throws CardumenError `cancelled` */
 export async function* batchesOf(

@@ -11,6 +11,7 @@
  */
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { ObjectStore } from '../platform/object-store.ts'
+import type { LeasedRow } from './earlier-format.ts'
 import type { CopyOptions, Snapshot } from './snapshot.ts'
 
 /** Where a system has gone, and the id of the transfer that took it there. */
@@ -43,6 +44,14 @@ export interface Transfer extends AsyncDisposable {
   readonly wasEmpty: boolean
   /** The system's revision when the record was last read or written. */
   readonly revision: number
+  /** Whether the system has the format of a release before 0.4.0 (`earlier-format.ts`). `fill` raises it too. */
+  readonly isEarlier: boolean
+  /** Does nothing if this or another process has done it. */
+  raiseFormat(): Promise<void>
+  /** Reads the record again. */
+  refresh(): Promise<void>
+  /** The rows under a prefix whose leases have not expired. */
+  leasedRows(prefix: string): Promise<readonly LeasedRow[]>
   /** The rows of one moment. @throws CardumenError `system-absent`; while reading also `compacted`. */
   snapshot(isLeftOut: (key: string) => boolean): Promise<Snapshot>
   /** Closes the system, unless it has rows under one of the prefixes `signsOfLife`. Returns the keys of those. */

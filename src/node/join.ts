@@ -14,6 +14,7 @@ import { AsyncScope, outsideRequests, QuickStorage } from '../os/async-scope.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { SystemEnvironment } from '../services/wiring.ts'
 import { bundleProject, isConfined, isUserProcess } from './bundles/bundle-variables.ts'
+import { openConverted } from './conversion/open-converted.ts'
 import { captureConsole } from './jobs/run-output.ts'
 import { ProjectFiles } from './jobs/project-files.ts'
 import { hasProvider, registeredTracer } from './telemetry/registered-tracer.ts'
@@ -95,6 +96,8 @@ const optionNames = [
   'breakDeadlocks',
   'logger',
 ] as const
+/** These commands leave a system of an earlier release as it is. */
+const lookingCommands: readonly unknown[] = ['status', 'doctor', 'down', 'completion', 'work check']
 const hostCallScope = new AsyncScope<object>()
 const systemScope = (sharedByCopies[systemScopeKey] ??= new QuickStorage<System>())
 const jobThread = threadGlobals[jobThreadKey]
@@ -295,7 +298,8 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
   if (!isStarted && takesWork && address === undefined && enrolment === undefined)
     warnOfImplicitSqlite(options, folder, log)
   const create = thread?.owner === undefined && options.create
-  const engineOptions = { ...options, create, password, warn: isQuiet ? undefined : log.warn }
+  const raisesFormat = !lookingCommands.includes(options.tags?.['command'])
+  const engineOptions = { ...options, create, raisesFormat, password, warn: isQuiet ? undefined : log.warn }
   const openOwn = (): Promise<Engine> => openEngine(folder, enrolment, engineOptions)
   const opening = url === undefined || thread?.owner === undefined ? openOwn() : engineOfThread(thread, url, openOwn)
   const loading = import('../services/wiring.ts')
@@ -483,14 +487,25 @@ interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'
   /** Called when a problem with PostgreSQL stops the engine from working, and again when that is over. */
   readonly warn?: ((text: string) => void) | undefined
   readonly password?: Password | SharedPassword | undefined
+  /** With false, a system of a release before 0.4.0 fails with `state-older` instead of being converted. */
+  readonly raisesFormat?: boolean
 }
 
 /** @param folder - the one that `stateFolderOf` gives for the same options. */
-export async function openEngine(
-  folder: string,
-  host: HostFile | undefined,
-  options: EngineOptions = {},
-): Promise<Engine> {
+export function openEngine(folder: string, host: HostFile | undefined, options: EngineOptions = {}): Promise<Engine> {
+  const { signal, password, warn, raisesFormat = true, ...location } = options
+  const raise = async (): Promise<void> => {
+    const { placeOf, raiseFormat } = await import('./conversion/earlier-system.ts')
+    await raiseFormat({ ...placeOf(location, folder), postgresPassword: password, signal })
+  }
+  return openConverted(() => openAsStored(folder, host, options), {
+    raiseFormat: raisesFormat ? raise : undefined,
+    signal,
+    warn,
+  })
+}
+
+async function openAsStored(folder: string, host: HostFile | undefined, options: EngineOptions): Promise<Engine> {
   const { signal, create: creates = createsByDefault(), password, ...location } = options
   const address = engineAddressOf(location) ?? host?.engine.address
   if (isPostgresAddress(address)) {

@@ -53,6 +53,11 @@ const kinds = {
     ({ subject }) => `The workstation ${subject} cannot be lent`,
     'Mend its idle command or its disk. Lending then continues by itself.',
   ],
+  'state-older': [
+    'warning',
+    () => 'The system is not converted to this release yet',
+    'Stop its members, take a backup, and start this release. Or shut them out with "cardumen convert --backup FILE".',
+  ],
   'release-mismatch': [
     'error',
     ({ subject }) => `The member ${subject} runs an incompatible release of Cardumen`,

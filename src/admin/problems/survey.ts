@@ -128,7 +128,7 @@ export class Surveyor implements AsyncDisposable {
       inSystem('buckets', bucketProblems),
       inSystem('segments', segmentProblems),
       inSystem('workstations', lendingProblems),
-      inSystem('releases', releaseProblems),
+      inSystem('releases', async (joined) => releaseProblems(joined)),
       inSystem('waits', deadlockProblems),
       inSystem('members', async (joined) => {
         const all = await membersOf(joined)

@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
 import { commandTag } from '../../admin/members.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { CopyOptions } from '../../engines/snapshot.ts'
 import type { BackedUp, Restored } from '../../engines/sqlite/backup.ts'
@@ -54,11 +54,7 @@ export const backupCommand = defineCommand({
   async run(given, file: string) {
     const options = { ...given, engine: addressIn('--engine', given.engine) ?? engineAddressOf({}) }
     await announceSystem(options)
-    const { backUpWithContents } = await import('../../node/hosts/moving/backup-contents.ts')
-    const joining = { ...options, tags: { [commandTag]: options.command } }
-    const copied = await withProgress((copying) =>
-      backUpWithContents(joining, copying, (completing) => backUpRows(options, file, completing)),
-    )
+    const copied = await backUp(options, file)
     if (options.json === true) print(JSON.stringify(copied))
     else print(`${copied.file}  ${size(copied.sizeBytes)}, revision ${copied.revision}`)
     if (copied.incomplete !== undefined)
@@ -66,7 +62,7 @@ export const backupCommand = defineCommand({
         'content-missing',
         `The backup was written, but lacks large values of ${someOf(copied.incomplete)}.`,
         {
-          hint: 'Start the hosts that are down, and back up again.',
+          hint: 'Start the hosts that are down, and back up again. A system that is not converted yet needs the command of its own release for that.',
         },
       )
   },
@@ -108,6 +104,7 @@ export const restoreCommand = defineCommand({
       const { restoreState } = await import('../../engines/sqlite/backup.ts')
       return restoreWithContents(file, folder, all, (restoring) => restoreState(file, folder, restoring))
     })
+    await finishConversion(folder, engine)
     if (isEtcd) await adviseNewHost(folder, options)
     if (options.json === true) return print(JSON.stringify(restored))
     print(
@@ -157,6 +154,7 @@ export const migrateCommand = defineCommand({
     const migrated = await withProgress((copying) =>
       migrate(to, { ...options, ...copying, from, folder, fromFolder: folderOf(from), toFolder: folderOf(to) }),
     )
+    await finishConversion(folderOf(to), to === 'sqlite' ? undefined : to)
     if (isEtcd) await adviseNewHost(folder, options)
     else if (to === 'sqlite' && !isPostgresAddress(from)) await warnOfValuesElsewhere(migrated.engine, folder)
     if (options.json === true) return print(JSON.stringify(migrated))
@@ -164,6 +162,24 @@ export const migrateCommand = defineCommand({
     print(nextStep(from, to))
   },
 })
+
+export async function backUp(
+  options: Options,
+  file: string,
+): Promise<BackedUp & { readonly incomplete?: readonly string[] }> {
+  const { backUpWithContents } = await import('../../node/hosts/moving/backup-contents.ts')
+  const joining = { ...options, tags: { [commandTag]: options.command } }
+  return await withProgress((copying) =>
+    backUpWithContents(joining, copying, (completing) => backUpRows(options, file, completing)),
+  )
+}
+
+/** Moves the runs that a copy has carried into the run store, so that the first member need not. */
+export async function finishConversion(folder: string, engine: string | undefined): Promise<void> {
+  const { hostOf, openEngine } = await import('../../node/join.ts')
+  const options = { engine: engine ?? '', create: false, raisesFormat: false, warn: note }
+  await using _ = await openEngine(folder, await hostOf(folder), options).catch(recoverWith(undefined, 'state-older'))
+}
 
 function nextStep(from: string | undefined, to: string): string {
   if (isPostgresAddress(to)) return 'Set CARDUMEN_ENGINE to its URL on every machine, and start your programs.'
@@ -212,7 +228,7 @@ async function warnOfValuesElsewhere(stateFile: string, folder: string): Promise
   note(`Copy the folder "contents" from the state folder of each into ${folder}.`)
 }
 
-function existingFolder(folder: string): string {
+export function existingFolder(folder: string): string {
   if (!hasState(folder)) throw new CardumenError('system-absent', `There is no system state in ${folder}.`)
   return folder
 }

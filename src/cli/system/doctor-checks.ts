@@ -134,6 +134,8 @@ async function* checked(check: string, look: () => Result | Promise<Result>): As
     return true
   } catch (error) {
     if (!isCardumenError(error)) yield { check, result: 'fail', detail: messageOf(error) }
+    else if (error.code === 'state-older')
+      yield { check, result: 'warn', detail: error.message, next: nextStepOf(error) }
     else yield { check, result: 'fail', detail: `[${error.code}] ${error.message}`, next: nextStepOf(error) }
     return false
   }
@@ -196,7 +198,7 @@ function disk(folder: string): Result {
 
 async function engine(folder: string): Promise<Result> {
   const host = await hostOf(folder)
-  await using opened = await openEngine(folder, host)
+  await using opened = await openEngine(folder, host, { raisesFormat: false })
   const key = `doctor/${process.pid}`
   const timesMs: number[] = []
   for (let count = 0; count < commitsMeasured; count++) {

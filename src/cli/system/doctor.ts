@@ -23,7 +23,7 @@ export const doctorCommand = defineCommand({
     jsonOption,
     option(
       '--upgrade-sql',
-      "only print the SQL that installs this version's procedures in PostgreSQL, for an administrator",
+      "only print the SQL that installs this version's tables and procedures in PostgreSQL, for an administrator",
     ),
   ],
   examples: [
@@ -44,15 +44,16 @@ export const doctorCommand = defineCommand({
 })
 
 /** It needs only the schema's name, so it does not connect. */
-async function printUpgradeSql(options: StandardOptions): Promise<void> {
+export async function printUpgradeSql(options: StandardOptions, shutsOut = false): Promise<void> {
   const [{ postgresAddressOf }, { parsePostgresAddress }, { upgradeScript }] = await Promise.all([
     import('../../node/state-folder.ts'),
     import('../../engines/postgres/address.ts'),
     import('../../engines/postgres/schema.ts'),
   ])
   const url = postgresAddressOf(options)
-  if (url === undefined) throw usageError('--upgrade-sql needs the URL of PostgreSQL in CARDUMEN_ENGINE.')
-  printUnredacted(upgradeScript(parsePostgresAddress(url).schema))
+  if (url === undefined)
+    throw usageError(`${shutsOut ? '--sql' : '--upgrade-sql'} needs the URL of PostgreSQL in CARDUMEN_ENGINE.`)
+  printUnredacted(upgradeScript(parsePostgresAddress(url).schema, shutsOut))
 }
 
 function tell({ check, result, detail, next }: Finding): void {

@@ -6,6 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { membersOf } from '../../admin/members.ts'
+import { recoverWith } from '../../base/cardumen-error.ts'
 import type { HostReport } from '../../node/hosts/host-rows.ts'
 import { isHostFolder, postgresAddressOf, stateFolderOf } from '../../node/state-folder.ts'
 import type { System } from '../../services/system.ts'
@@ -14,9 +15,9 @@ import type { Outage } from './postgres-outage.ts'
 import { defineCommand, option, type StandardOptions, timeOption } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { joinUnlessFull, openExisting, withoutMembers } from '../shell/joined.ts'
+import { absent, joinUnlessFull, openExisting, withoutMembers } from '../shell/joined.ts'
 import type { MemberReport } from '../../admin/member-reports.ts'
-import { headingOf, isAboutEngine, type Problem } from '../../admin/problems/problem.ts'
+import { headingOf, isAboutEngine, type Problem, problem } from '../../admin/problems/problem.ts'
 import { withPlace } from './with-place.ts'
 import { Screen } from '../shell/screen.ts'
 import { type Column, tableOf, wrapped } from '../shell/table.ts'
@@ -81,7 +82,7 @@ export const statusCommand = defineCommand({
     let outage: Outage | undefined
     let lookAtSystem: Look | undefined
     // With --watch, each update tries to join until one succeeds.
-    const look: Look = async (earlier) => {
+    const joinAndLook: Look = async (earlier) => {
       if (lookAtSystem !== undefined) return await lookAtSystem(earlier)
       const found =
         url === undefined
@@ -95,6 +96,9 @@ export const statusCommand = defineCommand({
       lookAtSystem = await openLook(system, options, stack)
       return await lookAtSystem()
     }
+    const look: Look = async (earlier) =>
+      (await joinAndLook(earlier).catch(recoverWith(undefined, 'state-older'))) ??
+      (await statusOfEarlierSystem(options))
     // Awaited here, because the system must stay open until the watch ends.
     if (options.watch === true) return await watch(look, options)
     const status = await look()
@@ -103,10 +107,11 @@ export const statusCommand = defineCommand({
       throw outage.error
     }
     const hasFailed = (options.check === true && status.problems.length > 0) || status.isUnread === true
-    const isAlone = system !== undefined && status.members.length + membersOf(system).length === 0
-    if (system !== undefined && isAlone && status.hosts === undefined && !hasFailed) {
+    const isEarlier = status.problems.some(({ kind }) => kind === 'state-older')
+    const isAlone = status.members.length === 0 && (system === undefined ? isEarlier : membersOf(system).length === 0)
+    if (isAlone && status.hosts === undefined && !hasFailed) {
       for (const line of options.json === true ? [] : problemLines(status.problems)) note(line)
-      throw withoutMembers(system)
+      throw system === undefined ? absent(status.stateFolder) : withoutMembers(system)
     }
     print(options.json === true ? JSON.stringify(status) : textOf(status))
     return hasFailed ? exitCode.failed : exitCode.ok
@@ -140,6 +145,17 @@ async function openLook(system: System | undefined, options: Options, stack: Asy
       : await hostReports(engine, members).catch((error: unknown) => earlier?.hosts ?? Promise.reject(error))
     return { ...places, hosts, members, problems, ...(await engineFieldsOf(options, problems, facts)) }
   }
+}
+
+async function statusOfEarlierSystem(options: Options): Promise<Status> {
+  const { storedReportsOf } = await import('../../admin/member-reports.ts')
+  const { earlierMembersOf, placeOf } = await import('../../node/conversion/earlier-system.ts')
+  const members = await storedReportsOf(await earlierMembersOf(placeOf(options)), 'runs an earlier release')
+  const why = 'A release before 0.4.0 has stored it. This release converts it when no earlier member is running.'
+  const problems = [problem('state-older', { subject: 'system', sinceMs: Date.now(), why })]
+  const stateFolder = stateFolderOf(options)
+  const hosts = isHostFolder(stateFolder) && { hosts: [] }
+  return { stateFolder, ...hosts, members, problems, ...(await engineFieldsOf(options, [])) }
 }
 
 async function statusOfOutage({ problems: found, report, stored }: Outage, options: Options): Promise<Status> {

@@ -29,6 +29,7 @@ import { KeyedRunStore } from '../../platform/keyed-runs/keyed-run-store.ts'
 import { get, sized } from '../../platform/keyed-runs/keys.ts'
 import { hostClock } from '../../os/clock.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
+import { earlierFormat, notConverted } from '../earlier-format.ts'
 import { EngineThread } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import type { EtcdAccess } from './address.ts'
@@ -51,13 +52,15 @@ export interface EtcdOptions extends EtcdAccess {
   readonly systemId?: string | undefined
   /** If false, no system is created even without `systemId`. */
   readonly creates?: boolean | undefined
+  /** Also opens a system that is not converted yet, for a caller that uses only the rows of hosts. */
+  readonly acceptsEarlier?: boolean | undefined
   /** How long etcd is tried while opening, and for each request afterwards. Default 10,000. */
   readonly openTimeoutMs?: number | undefined
   readonly requestTimeoutMs?: number | undefined
 }
 
 /**
- * @throws CardumenError `option-invalid`, `engine-failed`, `engine-refused`, `system-absent`, `state-newer`,
+ * @throws CardumenError `option-invalid`, `engine-failed`, `engine-refused`, `system-absent`, `state-newer`, `state-older`,
  * `state-damaged`, `state-in-use`, `state-unwritable`, `disk-full`, `cancelled`.
  */
 export async function openEtcdEngine(options: EtcdOptions): Promise<EtcdEngine> {
@@ -77,6 +80,7 @@ export async function openEtcdEngine(options: EtcdOptions): Promise<EtcdEngine> 
       { signal, timeoutMs: options.openTimeoutMs },
       options.creates,
     )
+    if (record.format === earlierFormat && options.acceptsEarlier !== true) throw notConverted(address)
     makeFolder(folder)
     const data: LeaseThreadData = { access, token: client.token, record, folder, timeoutMs: options.requestTimeoutMs }
     thread = new EngineThread(siblingModule(import.meta.url, 'lease-thread'), data)

@@ -9,9 +9,10 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import type { LeaseId } from '../../platform/engine.ts'
+import { earlierFormat } from '../earlier-format.ts'
 import type { EtcdAddress } from './address.ts'
 
-export const etcdFormat = 1
+export const etcdFormat = 2
 
 export interface SystemRecord {
   readonly format: number
@@ -43,7 +44,11 @@ export function parseSystemRecord(value: Buffer, address: EtcdAddress): SystemRe
     const message = `The system ${address.prefix} in etcd has format ${format}; this version reads format ${etcdFormat}.`
     throw new CardumenError('state-newer', message, { hint: 'Upgrade Cardumen on this host.' })
   }
-  if (format === etcdFormat && typeof systemId === 'string' && Number.isSafeInteger(revisionOffset))
+  if (
+    (format === etcdFormat || format === earlierFormat) &&
+    typeof systemId === 'string' &&
+    Number.isSafeInteger(revisionOffset)
+  )
     return record as SystemRecord
   throw new CardumenError('state-damaged', `The key ${layoutOf(address).system} in etcd does not describe a system.`, {
     hint: 'Choose another prefix, or restore a backup.',

@@ -1,7 +1,11 @@
 /** A `Transfer` of a system in etcd. The rows that it writes get new revisions. */
 import { randomUUID } from 'node:crypto'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { batchesOf, type CopyOptions, type Snapshot, type SnapshotRow } from '../snapshot.ts'
+import { conversionKey } from '../../platform/carried-runs.ts'
+import { keyedRunsPrefix } from '../../platform/keyed-runs/layout.ts'
+import { runSnapshotOf } from '../../platform/keyed-runs/stored-runs.ts'
+import { earlierFormat, type LeasedRow } from '../earlier-format.ts'
+import { batchesOf, type CopyOptions, type Snapshot, type SnapshotRow, withRuns } from '../snapshot.ts'
 import { type Moved, overtaken, type Transfer, type TransferRecord } from '../transfer.ts'
 import type { EtcdAccess } from './address.ts'
 import { EtcdClient } from './client.ts'
@@ -13,6 +17,7 @@ import {
   range,
   rangeAnswer,
   type RangeOptions,
+  revisionOf,
   txn,
   TxnAnswer,
 } from './kv.ts'
@@ -24,6 +29,8 @@ type EtcdRecord = SystemRecord & TransferRecord
 /** etcd walks a range to its end whatever the limit, so keys are listed in long pages, and values read between two keys. */
 const keysAtOnce = 4_096
 const valuesAtOnce = 64
+/** A new leader extends every lease by the timeout of an election, which must not look like a renewal. */
+const electionMsMax = 2_000
 /** For requests whose duration grows with the number of rows. */
 const longTimeout = { attemptTimeoutMs: 10_000, timeoutMs: 60_000 }
 
@@ -69,17 +76,57 @@ export class EtcdTransfer implements Transfer {
     return this.#revision + this.#known.revisionOffset
   }
 
+  get isEarlier(): boolean {
+    return this.record?.format === earlierFormat
+  }
+
+  /** Every write of an open engine has the record's revision as a condition, so this also stops those. */
+  async raiseFormat(): Promise<void> {
+    if (!this.isEarlier) return
+    try {
+      await this.#write({ ...this.#known, format: etcdFormat }, [operation.put(this.#layout.rows + conversionKey, '')])
+    } catch (error) {
+      if (isCardumenError(error, 'state-in-use')) await this.refresh()
+      if (this.isEarlier) throw error
+    }
+  }
+
+  async refresh(): Promise<void> {
+    const answer = await this.client.call('KV/Range', range(this.#layout.system))
+    const [found] = rangeAnswer(answer).found
+    this.record = found && parseSystemRecord(found.value, this.client.address)
+    this.#recordRevision = found?.revision ?? 0
+    this.#revision = revisionOf(answer)
+  }
+
+  async leasedRows(prefix: string): Promise<readonly LeasedRow[]> {
+    const start = this.#layout.rows + prefix
+    const { found } = rangeAnswer(await this.client.call('KV/Range', range(start, { end: prefixEnd(start) })))
+    const rows = found.map(async (row) => {
+      const answer = await this.client.call('Lease/LeaseTimeToLive', { 1: row.lease })
+      const grantedSeconds = answer.number(4)
+      if (grantedSeconds === 0) return []
+      return { ...this.#rowOf(row), idleMs: (grantedSeconds - answer.number(3)) * 1_000 + electionMsMax }
+    })
+    return (await Promise.all(rows)).flat()
+  }
+
   async snapshot(isLeftOut: (key: string) => boolean): Promise<Snapshot> {
     const { systemId } = this.#known
     const { rows } = this.#layout
     const rowCount = (await this.#range(rows, { end: prefixEnd(rows), limit: 1, isKeysOnly: true })).number(4)
-    return {
+    const all: Snapshot = {
       systemId,
+      isEarlier: this.isEarlier,
       revision: this.revision,
       rowCount,
-      rows: (prefix = '') => this.#rows(prefix, isLeftOut),
+      rows: (prefix = '', after) => this.#rows(prefix, after, isLeftOut),
       get: async (key) => rangeAnswer(await this.#range(rows + key, {})).found.map((found) => this.#rowOf(found))[0],
     }
+    if (this.isEarlier) return all
+    const isSkipped = (key: string): boolean => isLeftOut(key) || key.startsWith(keyedRunsPrefix)
+    const others: Snapshot = { ...all, rows: (prefix = '', after) => this.#rows(prefix, after, isSkipped) }
+    return withRuns(others, runSnapshotOf(all))
   }
 
   async freeze(closed: string, signsOfLife: readonly string[]): Promise<string[]> {
@@ -134,8 +181,13 @@ export class EtcdTransfer implements Transfer {
     })
   }
 
-  async *#rows(prefix: string, isLeftOut: (key: string) => boolean): AsyncGenerator<SnapshotRow, void> {
-    for await (const page of this.#pages(this.#layout.rows + prefix))
+  async *#rows(
+    prefix: string,
+    after: string | undefined,
+    isLeftOut: (key: string) => boolean,
+  ): AsyncGenerator<SnapshotRow, void> {
+    const { rows } = this.#layout
+    for await (const page of this.#pages(rows + prefix, rows + (after === undefined ? prefix : `${after}\0`)))
       yield* page
         .filter(({ lease }) => lease === 0n)
         .map((found) => this.#rowOf(found))
@@ -152,8 +204,8 @@ export class EtcdTransfer implements Transfer {
     }
   }
 
-  async *#pages(prefix: string): AsyncGenerator<KeyValue[], void> {
-    for (let start = prefix, more = true; more; ) {
+  async *#pages(prefix: string, first: string): AsyncGenerator<KeyValue[], void> {
+    for (let start = first, more = true; more; ) {
       const keys = rangeAnswer(
         await this.#range(start, { end: prefixEnd(prefix), limit: keysAtOnce, isKeysOnly: true }),
       )

@@ -199,7 +199,7 @@ export class PostgresInspector implements AsyncDisposable {
   }
 
   /**
-   * @throws CardumenError `state-newer`; `state-in-use` if the system is closed; `state-damaged` if the schema has
+   * @throws CardumenError `state-newer`, `state-older`; `state-in-use` if the system is closed; `state-damaged` if the schema has
    * other tables.
    */
   async hasSystem(): Promise<boolean> {

@@ -22,6 +22,11 @@ const bytesPerRead = 8 * 1_048_576
  */
 const conflicts: readonly unknown[] = ['40001', '40P01']
 
+/** A statement of PL/pgSQL. */
+export const refuseEarlierSql = `raise 'The system was converted for Cardumen 0.4.0, which works beside no earlier release. Upgrade this program.' using errcode = 'CD002';`
+/** Follows the system's identifier in a call of `stage`. Releases before 0.4.0 do not send it. */
+const formatMark = ' 2'
+
 export const stagingTable = `
 create table @.staged (position bigint generated always as identity unique, id text collate "C" primary key,
   lane text collate "C" not null, value bytea not null)
@@ -41,7 +46,8 @@ ${asOwner} as $$
 declare caller text := ${callerSql};
 begin
   if pg_current_xact_id()::text <> in_transaction then return 'outside'; end if;
-  if not exists (select from @.system where id = system_id and closed is null) then return 'elsewhere'; end if;
+  if exists (select from @.system where id = system_id) then ${refuseEarlierSql} end if;
+  if not exists (select from @.system where id || '${formatMark}' = system_id and closed is null) then return 'elsewhere'; end if;
   if not has_table_privilege(caller, '@.staged', 'insert') and exists (select from pg_class
     where relnamespace = '@'::regnamespace and relkind = 'r' and has_any_column_privilege(caller, oid, 'select')) then return 'reader'; end if;
   if ${hasStandbySql} and current_setting('synchronous_commit') in ('off', 'local') then set local synchronous_commit = on; end if;
@@ -87,7 +93,7 @@ export class StagingTable implements Staging {
       )
     const [{ outcome } = {}] = await query(
       `select "${schema}".stage($1::text, $2::text, $3::text, $4::text, $5::text) as outcome`,
-      [this.#systemId, own, id, escaped(lane), bufferOf(value).toString('base64')],
+      [this.#systemId + formatMark, own, id, escaped(lane), bufferOf(value).toString('base64')],
     )
     if (outcome === 'staged') return own
     if (outcome === 'reader')

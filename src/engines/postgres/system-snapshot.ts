@@ -1,9 +1,11 @@
 /** A `Snapshot` of a system in PostgreSQL: one transaction, on a connection of its own, which blocks no writer. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { carriedMarkKey, carriedPrefix } from '../../platform/staging.ts'
-import type { Snapshot, SnapshotRow } from '../snapshot.ts'
+import { earlierFormat } from '../earlier-format.ts'
+import { type Snapshot, type SnapshotRow, withRuns } from '../snapshot.ts'
 import type { PostgresAddress } from './address.ts'
 import { Database, type QueryOptions } from './database.ts'
+import { runSnapshotOf } from './runs/stored-runs.ts'
 import { Answer, indexed } from './wire.ts'
 
 const pageRowsMax = 2_000
@@ -16,7 +18,7 @@ const reading = { isRead: true, timeoutMs: 180_000 }
 /** The settings end with the transaction, so they do not reach other clients of a pooler. */
 const begin = `begin isolation level repeatable read read only; set local jit = off;
   set local idle_in_transaction_session_timeout = 0; set local statement_timeout = 0`
-const head = `select id, transfer, now()::text as began, current_setting('transaction_isolation') = 'repeatable read' as "isHeld",
+const head = `select id, format, transfer, now()::text as began, current_setting('transaction_isolation') = 'repeatable read' as "isHeld",
   (select max(revision) from @.commits) as revision, (select count(*) from @.kv) as count from @.system`
 /** The quotes select the first version of the functions, so that a backup needs no upgrade and no right to write. */
 const page = `select now()::text as began, @."sized"(coalesce(string_agg(@."entry"(e), '' order by k), '')) as answer from (
@@ -30,7 +32,15 @@ const stagedPage = `select now()::text as began, @."sized"(coalesce(string_agg(@
     from (select * from @.staged where position > $1 order by position limit ${stagedRowsMax}) p
   ) q where before < ${pageBytesMax}`
 
-type Head = { id: string; transfer: string | null; began: string; isHeld: boolean; revision: string; count: string }
+type Head = {
+  id: string
+  format: number
+  transfer: string | null
+  began: string
+  isHeld: boolean
+  revision: string
+  count: string
+}
 
 /**
  * @param transfer - the record that the system must have, so that the rows are not those of an unfinished restore.
@@ -70,10 +80,10 @@ export async function openSnapshot(
       after = Number.parseInt(last.key.slice(carriedPrefix.length), 10)
     }
   }
-  async function* rows(prefix = ''): AsyncGenerator<SnapshotRow, void> {
+  async function* rows(prefix = '', after?: string): AsyncGenerator<SnapshotRow, void> {
     // No character of UTF-8 has the byte 0xff.
     const end = followedBy(prefix, 0xff)
-    for (let from: Buffer = Buffer.from(prefix); ; ) {
+    for (let from = after === undefined ? Buffer.from(prefix) : followedBy(after, 0); ; ) {
       const entries = await read(page, from, end, pageRowsMax)
       const last = entries.at(-1)
       if (last === undefined) break
@@ -82,8 +92,8 @@ export async function openSnapshot(
     }
     if (prefix === '') yield* stagedRows()
   }
-  stack.move()
-  return {
+  const snapshot: Snapshot & AsyncDisposable = {
+    isEarlier: found.format === earlierFormat,
     systemId: found.id,
     revision,
     rowCount: Number(found.count),
@@ -91,6 +101,16 @@ export async function openSnapshot(
     get: async (key) => (await read(page, Buffer.from(indexed(key)), followedBy(key, 0), 1))[0],
     [Symbol.asyncDispose]: () => database.close(),
   }
+  // A statement that is repeated on another connection is no longer in the transaction.
+  const query = async <Row extends object>(sql: string, values: readonly unknown[] = []): Promise<Row[]> => {
+    const result = await database.query(sql, values, options)
+    const [now] = (await database.query<Pick<Head, 'began'>>('select now()::text as began', [], options)).rows
+    if (now?.began !== found.began) throw interrupted()
+    return result.rows as Row[]
+  }
+  const whole = snapshot.isEarlier ? snapshot : withRuns(snapshot, await runSnapshotOf(query))
+  stack.move()
+  return whole
 }
 
 function followedBy(key: string, byte: number): Buffer {

@@ -6,12 +6,15 @@ import { randomUUID } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { ObjectStore } from '../../platform/object-store.ts'
+import { earlierFormat, type LeasedRow } from '../earlier-format.ts'
+import { type Password, type SharedPassword, sharePassword } from '../shared-password.ts'
 import { batchesOf, type CopyOptions, type Snapshot } from '../snapshot.ts'
 import { type Moved, overtaken, type Transfer, type TransferRecord } from '../transfer.ts'
-import { parsePostgresAddress } from './address.ts'
+import { parsePostgresAddress, type PostgresAddress } from './address.ts'
 import { Database } from './database.ts'
+import { earlierSuffixes, leasedRowsSql } from './earlier-schema-sql.ts'
 import { ObjectTable } from './object-table.ts'
-import { createSystem, readSystem, upgradeRoutines } from './schema.ts'
+import { createSystem, readSystem, upgradeSchema } from './schema.ts'
 import { openSnapshot } from './system-snapshot.ts'
 import { byteas, indexed, ints } from './wire.ts'
 
@@ -30,6 +33,7 @@ export class PostgresTransfer implements Transfer {
   readonly wasEmpty = true
   record: TransferRecord | undefined
   revision = 0
+  isEarlier = false
   readonly #database: Database
   readonly #signal: Signal | undefined
   /** The stage as it is stored. */
@@ -37,19 +41,38 @@ export class PostgresTransfer implements Transfer {
   #snapshot: AsyncDisposable | undefined
 
   /** @throws CardumenError `option-invalid`, `state-newer`, and the errors of the database. */
-  static async begin(url: string, signal?: Signal): Promise<PostgresTransfer> {
+  static async begin(url: string, signal?: Signal, password?: Password | SharedPassword): Promise<PostgresTransfer> {
     await using stack = new AsyncDisposableStack()
-    const transfer = stack.use(new PostgresTransfer(url, signal))
+    const transfer = stack.use(
+      new PostgresTransfer(parsePostgresAddress(url, process.env, sharePassword(password)), signal),
+    )
     await transfer.#read(signal)
     stack.move()
     return transfer
   }
 
-  private constructor(url: string, signal: Signal | undefined) {
-    this.#database = new Database(parsePostgresAddress(url), { role: 'transfer', connectionsMax })
+  private constructor(address: PostgresAddress, signal: Signal | undefined) {
+    this.#database = new Database(address, { role: 'transfer', connectionsMax })
     this.#signal = signal
     this.label = this.#database.address.label
     this.objectStore = new ObjectTable(this.#database)
+  }
+
+  async raiseFormat(): Promise<void> {
+    if (!this.isEarlier) return
+    await this.#endSnapshot()
+    await upgradeSchema(this.#database, stepOptions)
+    this.isEarlier = false
+  }
+
+  refresh(): Promise<void> {
+    return this.#read(this.#signal)
+  }
+
+  async leasedRows(prefix: string): Promise<readonly LeasedRow[]> {
+    type Row = { key: string; value: Buffer; idleMs: string }
+    const { rows } = await this.#database.query<Row>(leasedRowsSql, [Buffer.from(prefix)], { isRead: true })
+    return rows.map((row) => ({ ...row, idleMs: Number(row.idleMs) }))
   }
 
   /** It can be read until the next step. */
@@ -75,6 +98,7 @@ export class PostgresTransfer implements Transfer {
       await createSystem(this.#database, { signal: this.#signal }, { id: snapshot.systemId, closed, transfer })
       this.#text = transfer
     }
+    await this.raiseFormat()
     await this.#step('clear', { stage: 'filling', transfer: this.id }, closed, snapshot.revision, byteas(kept))
     for await (const batch of batchesOf(snapshot, options, batchRowsMax)) {
       const keys = batch.map(({ key }) => indexed(key))
@@ -110,14 +134,26 @@ export class PostgresTransfer implements Transfer {
   async #step(name: string, stage: Stage, closed: string | null, ...more: readonly unknown[]): Promise<string[]> {
     await this.#endSnapshot()
     // A step takes no signal: the one that opens the system again follows a cancellation.
-    await upgradeRoutines(this.#database, {})
+    const procedure = await this.#procedureOf(`transfer_${name}`)
     const text = JSON.stringify(stage)
     const values = [this.#text, text, closed, ...more]
-    const call = `call @.transfer_${name}(${values.map((_, index) => `$${index + 1}`).join(', ')})`
+    const call = `call @.${procedure}(${values.map((_, index) => `$${index + 1}`).join(', ')})`
     const { rows } = await this.#database.query<{ running?: string[] | null }>(call, values, stepOptions)
     const running = rows[0]?.running ?? []
     if (running.length === 0) await this.#read(undefined, text)
     return running
+  }
+
+  /** A system that is not converted is closed and opened by its own procedures, so that it stays as it is. */
+  async #procedureOf(name: string): Promise<string> {
+    if (!this.isEarlier) {
+      await upgradeSchema(this.#database, {})
+      return name
+    }
+    const sql = `select name from unnest($1::text[]) name where to_regproc('@.' || name) is not null`
+    const names = earlierSuffixes.map((suffix) => name + suffix)
+    const { rows } = await this.#database.query<{ name: string }>(sql, [names], { isRead: true })
+    return `"${rows[0]?.name ?? name}"`
   }
 
   /** After another command's step it keeps what it knew, so that its further steps do nothing. */
@@ -128,6 +164,7 @@ export class PostgresTransfer implements Transfer {
     const head = 'select max(revision) as revision from @.commits'
     const { rows } = await this.#database.query<{ revision: string }>(head, [], { signal, isRead: true })
     this.#text = found.transfer
+    this.isEarlier = found.format === earlierFormat
     this.record = {
       ...(JSON.parse(found.transfer ?? '{}') as Stage),
       systemId: found.id,

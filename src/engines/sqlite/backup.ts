@@ -21,10 +21,10 @@ import { type Connection, openState } from './connection.ts'
 import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
 import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
 import { OuterLocks } from './outer-locks.ts'
-import { formatVersion, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
+import { formatOfCopy, hasTable, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
-import { type Counters, countersOf, hasTable, snapshotOf, writeSnapshot } from './state-snapshot.ts'
+import { type Counters, countersOf, snapshotOf, writeSnapshot } from './state-snapshot.ts'
 
 export interface BackedUp {
   readonly file: string
@@ -84,7 +84,7 @@ function dropDeleted(path: string): void {
   using database = openDurably(path)
   database.exec(`PRAGMA journal_mode = DELETE; DELETE FROM changes;
     UPDATE counters SET compacted_revision = revision, compacted_sequence = sequence, log_bytes = 0;
-    PRAGMA auto_vacuum = INCREMENTAL`)
+    PRAGMA user_version = ${formatOfCopy(database)}; PRAGMA auto_vacuum = INCREMENTAL`)
   // A plain VACUUM would need room in the temporary folder.
   const rewritten = partialOf(path)
   try {
@@ -232,7 +232,7 @@ export function replacedPath(folder: string): string {
   return join(folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
 }
 
-async function opened(files: StateFiles): Promise<Connection> {
+export async function opened(files: StateFiles): Promise<Connection> {
   try {
     return (await openState(files, openWaitMsDefault)).connection
   } catch (error) {
@@ -311,8 +311,8 @@ export function openBackup(file: string): DatabaseSync {
  * Locks every member out until the result is closed. Undefined if the existing state is too damaged to be used.
  * @throws CardumenError `state-in-use`
  */
-async function lockExisting(files: StateFiles): Promise<DatabaseSync | undefined> {
-  const deadline = performance.now() + lockWaitMs
+export async function lockExisting(files: StateFiles, waitMs: number = lockWaitMs): Promise<DatabaseSync | undefined> {
+  const deadline = performance.now() + waitMs
   for (;;) {
     let database: DatabaseSync | undefined
     try {
@@ -353,7 +353,7 @@ function resetHistory(path: string, revision: number, { prepare }: RestoreOption
   prepare?.(database)
   database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
       UPDATE counters SET revision = ${revision}, compacted_revision = ${revision}, compacted_sequence = sequence, log_bytes = 0;
-      DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatVersion}; COMMIT`)
+      DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatOfCopy(database)}; COMMIT`)
   // A state keeps its contents in files.
   if (hasTable(database, 'contents')) database.exec('DROP TABLE contents; DROP TABLE IF EXISTS content_blocks; VACUUM')
 }

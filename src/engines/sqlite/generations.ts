@@ -24,9 +24,6 @@ import type { StateFiles } from './state-folder.ts'
 /** Also matches SQLite's files beside a generation, and its proposal, which ends with the copy's last revision. */
 const namePattern = /^state\.(?<generation>\d+)-[\da-f]{16}\.db(?:-wal|-shm|-journal|-at-(?<revision>\d+))?$/
 
-/** Starts the id of each lease whose holder follows a switch. Older versions would continue to write to the old file. */
-export const followerMark = 'g'
-
 /** The real path of the state file; undefined if there is none. */
 export function currentPath(files: StateFiles): string | undefined {
   return unlessAbsent(() => realpathSync.native(files.database))

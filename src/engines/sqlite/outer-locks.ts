@@ -5,8 +5,7 @@
  * data folder does just that. Another process would then write at the same time, or take itself for the last user and
  * remove the log. These locks are out of such a program's way. They are SQLite databases, since Node has no other file locks.
  *
- * These locks only supplement SQLite's own. So they are skipped where they cannot be created, and earlier releases can
- * still share the state file.
+ * These locks only supplement SQLite's own. So they are skipped where they cannot be created.
  */
 import {
   accessSync,

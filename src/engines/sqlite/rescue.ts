@@ -12,7 +12,7 @@ import { blockedCheckMs, blockedMsMax, blockedMsMin, copyIdleMsMax } from './bou
 import { spaceOf } from './compaction.ts'
 import { Connection } from './connection.ts'
 import { isFailedSyncMarked } from './failed-sync.ts'
-import { drawPath, followerMark, generationFiles, generationOf, removeDatabase, trySwitch } from './generations.ts'
+import { drawPath, generationFiles, generationOf, removeDatabase, trySwitch } from './generations.ts'
 import { type LeaseRow, leaseRows } from './leases.ts'
 import type { Room } from './room.ts'
 import { openForWriting, recordSwitch } from './schema.ts'
@@ -81,8 +81,6 @@ export class Rescue {
 
   #findObstacle(source: Connection): string | undefined {
     if (process.platform === 'win32') return 'Windows cannot replace a file that is open'
-    const older = leaseRows(source).find((row) => !row.id.startsWith(followerMark) && this.#look(row) !== 'dead')
-    if (older !== undefined) return `process ${older.pid} runs an older version of cardumen`
     const sizeBytes = spaceOf(source).usedBytes
     return this.#room.fits(sizeBytes) ? undefined : `the disk has no room for another ${sizeBytes} bytes`
   }

@@ -9,12 +9,13 @@
 import { randomBytes } from 'node:crypto'
 import { chmodSync } from 'node:fs'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { earlierFormat } from '../earlier-format.ts'
 import { isPostgresAddress } from '../engine-address.ts'
 import type { Moved } from '../transfer.ts'
 import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
 import { runTables } from './runs/tables.ts'
 
-export const formatVersion = 1
+export const formatVersion = 2
 /** SQLite's `application_id`: "Cdmn". */
 const applicationId = 0x43_64_6d_6e
 /** The version of a file whose system has moved to another engine. No release supports it, so older ones refuse the file too. */
@@ -76,6 +77,20 @@ export function openForWriting(path: string): DatabaseSync {
 
 export function openForReading(path: string): DatabaseSync {
   return openDatabase(path, { readOnly: true, timeout: 0 })
+}
+
+export function hasTable(database: DatabaseSync, name: string): boolean {
+  return database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(name) !== undefined
+}
+
+/** False for a state of a release before 0.4.0 (`earlier-state.ts`). */
+export function hasRunTables(database: DatabaseSync): boolean {
+  return hasTable(database, 'runs')
+}
+
+/** The format that a copy of this file gets. The file itself may have a higher one, to keep members out. */
+export function formatOfCopy(database: DatabaseSync): number {
+  return hasRunTables(database) ? formatVersion : earlierFormat
 }
 
 export function readSystemId(database: DatabaseSync): string {

@@ -24,7 +24,6 @@ import { siblingModule } from '../../os/sibling-module.ts'
 import { EngineThread, errorOf } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { openWaitMsDefault } from './bounds.ts'
-import { followerMark } from './generations.ts'
 import { nodeSqlite } from './node-sqlite.ts'
 import { Reader } from './reader.ts'
 import { RunWaits } from './runs/run-waits.ts'
@@ -46,7 +45,7 @@ export interface OpenOptions {
 
 /**
  * Opens the engine of the state folder, and creates a system if there is none yet.
- * @throws CardumenError `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`, `timed-out`.
+ * @throws CardumenError `state-unwritable`, `state-newer`, `state-older`, `state-damaged`, `disk-full`, `cancelled`, `timed-out`.
  */
 export async function openSqliteEngine(options: OpenOptions): Promise<SqliteEngine> {
   // Refuses an old Node before anything is written.
@@ -130,7 +129,7 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   }
 
   protected drawLeaseId(): LeaseId {
-    return followerMark + randomBytes(16).toString('hex')
+    return randomBytes(16).toString('hex')
   }
 
   protected async finish(): Promise<void> {

@@ -1,8 +1,10 @@
 /** Reads a state file or a backup as a snapshot, and writes a snapshot as a new state file. */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { batchesOf, type CopyOptions, type Snapshot, type SnapshotRow } from '../snapshot.ts'
+import type { RunSnapshot } from '../../platform/run-snapshot.ts'
+import { batchesOf, type CopyOptions, type Snapshot, type SnapshotRow, withRuns } from '../snapshot.ts'
 import type { DatabaseSync } from './node-sqlite.ts'
-import { createTables, openDurably } from './schema.ts'
+import { runSnapshotOf } from './runs/stored-runs.ts'
+import { createTables, hasRunTables, openDurably } from './schema.ts'
 
 export type Counters = Pick<Snapshot, 'systemId' | 'revision'>
 
@@ -10,10 +12,6 @@ const lastingRows = 'SELECT key, value, revision, created_revision AS createdRev
 
 export function countersOf(database: DatabaseSync): Counters {
   return database.prepare('SELECT system_id AS systemId, revision FROM counters').get() as unknown as Counters
-}
-
-export function hasTable(database: DatabaseSync, name: string): boolean {
-  return database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(name) !== undefined
 }
 
 export function rowReaderOf(database: DatabaseSync): (key: string) => SnapshotRow | undefined {
@@ -25,13 +23,24 @@ export function rowReaderOf(database: DatabaseSync): (key: string) => SnapshotRo
 export function snapshotOf(database: DatabaseSync): Snapshot {
   const found = database.prepare('PRAGMA quick_check(1)').get()?.['quick_check']
   if (found !== 'ok') throw new CardumenError('state-damaged', String(found))
+  const runs = runsOf(database)
+  return runs === undefined ? rowsOf(database) : withRuns(rowsOf(database), runs)
+}
+
+export function runsOf(database: DatabaseSync): RunSnapshot | undefined {
+  return hasRunTables(database) ? runSnapshotOf(database) : undefined
+}
+
+/** A snapshot without the run store. */
+export function rowsOf(database: DatabaseSync): Snapshot {
   return {
     ...countersOf(database),
+    isEarlier: !hasRunTables(database),
     rowCount: Number(database.prepare('SELECT count(*) AS count FROM kv WHERE lease IS NULL').get()?.['count']),
-    *rows(prefix = '') {
+    *rows(prefix = '', after) {
       // No character of UTF-8 has the byte 0xff.
-      const rows = database.prepare(`${lastingRows} AND key >= ?1 AND key < ?1 || x'ff' ORDER BY key`)
-      yield* rows.iterate(prefix) as unknown as Iterable<SnapshotRow>
+      const rows = database.prepare(`${lastingRows} AND key >= ?2 AND key < ?1 || x'ff' ORDER BY key`)
+      yield* rows.iterate(prefix, after === undefined ? prefix : `${after}\0`) as unknown as Iterable<SnapshotRow>
     },
     get: rowReaderOf(database),
   }
@@ -41,7 +50,7 @@ export function snapshotOf(database: DatabaseSync): Snapshot {
 export async function writeSnapshot(snapshot: Snapshot, path: string, options: CopyOptions): Promise<void> {
   using database = openDurably(path)
   database.exec('PRAGMA auto_vacuum = INCREMENTAL; PRAGMA synchronous = FULL; BEGIN')
-  createTables(database, snapshot.systemId, snapshot.revision)
+  createTables(database, snapshot.systemId, snapshot.revision, snapshot.isEarlier)
   // Node binds some empty arrays as NULL.
   const insert = database.prepare("INSERT INTO kv VALUES (?, coalesce(?, x''), ?, ?, NULL)")
   for await (const batch of batchesOf(snapshot, options))

@@ -6,6 +6,7 @@ import { hostClock } from '../../os/clock.ts'
 import { warnOnProcess } from '../../os/warning.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { ThinClient } from '../../services/thin-client.ts'
+import { openConverted } from '../conversion/open-converted.ts'
 import { ProjectFiles } from '../jobs/project-files.ts'
 import { contentHashes, openBucket } from '../platform/content-folder.ts'
 import { hostCrypto } from '../platform/crypto.ts'
@@ -17,7 +18,10 @@ import { withSystemTime } from '../../platform/system-time.ts'
 export async function openClient(options: PostgresOptions, release: string | undefined): Promise<ThinClient> {
   warnOfMisspeltVariables()
   const tracerOf = await registeredTracer()
-  const engine = await openPostgresEngine({ ...options, creates: options.creates ?? createsByDefault() })
+  const creates = options.creates ?? createsByDefault()
+  const engine = await openConverted(() => openPostgresEngine({ ...options, creates }), {
+    raiseFormat: () => raiseFormat(options),
+  })
   return new ThinClient({
     engine,
     clock: withSystemTime(hostClock, engine.time),
@@ -31,4 +35,11 @@ export async function openClient(options: PostgresOptions, release: string | und
     release,
     warn: warnOnProcess,
   })
+}
+
+async function raiseFormat({ address, signal, password }: PostgresOptions): Promise<void> {
+  const { PostgresTransfer } = await import('../../engines/postgres/system-transfer.ts')
+  const { raiseFormatIfStopped } = await import('../conversion/earlier-members.ts')
+  await using transfer = await PostgresTransfer.begin(address, signal, password)
+  await raiseFormatIfStopped(transfer, signal)
 }

@@ -8,7 +8,7 @@
 import { warnOfNumber, warnOfUnknownOptions } from '../../base/options.ts'
 import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { SignalName } from '../../platform/processes.ts'
 import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
 import { hasState, isHostFolder, locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
@@ -61,9 +61,11 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
   if (isHostFolder(folder)) return downHost(folder, options)
   const records = runningDaemons(folder)
   if (!hasState(folder)) return Promise.all(records.map((record) => end(undefined, recorded(record), options)))
+  let isEarlier = false
   const system = await join({ ...locationOf(options), tags: { command: 'down' } }).catch((error: unknown) => {
     // The processes can be ended even if the state cannot be opened.
-    if (records.length === 0) throw error
+    isEarlier = isCardumenError(error, 'state-older')
+    if (records.length === 0 && !isEarlier) throw error
     return undefined
   })
   try {
@@ -74,8 +76,10 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
       if (record !== undefined || (await isMembershipProof(system, entry.id)))
         targets.set(entry.pid, { name: entry.id, pid: entry.pid, entry, record })
     }
+    // A daemon of an earlier release cannot be asked, and finishes its work after SIGTERM.
+    const termMs = graceMs + (isEarlier ? (options.timeoutMs ?? closeTimeoutMsDefault) : 0)
     // Awaited here, because the system must stay open until all daemons have ended.
-    return await Promise.all([...targets.values()].map((target) => end(system, target, options)))
+    return await Promise.all([...targets.values()].map((target) => end(system, target, options, termMs)))
   } finally {
     await system?.close()
     livingDaemons(folder)

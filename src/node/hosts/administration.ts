@@ -39,7 +39,10 @@ export class Administration implements AsyncDisposable {
   /** For an enrolled state folder. */
   static async open(folder: string, options: PasswordOptions): Promise<Administration> {
     const root = rootAccessOf(folder, options)
-    return new Administration(root, await openEtcdEngine({ ...root, folder, systemId: enrolledHost(folder).systemId }))
+    return new Administration(
+      root,
+      await openEtcdEngine({ ...root, folder, systemId: enrolledHost(folder).systemId, acceptsEarlier: true }),
+    )
   }
 
   /** Takes over the engine. */

@@ -10,6 +10,7 @@ import { claimRow } from '../../kernel/engine-rows.ts'
 import { follow } from '../../kernel/follow.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { hostClock } from '../../os/clock.ts'
+import { openConverted } from '../conversion/open-converted.ts'
 import { validityOf } from './certificates.ts'
 import { refuseCopy } from './copied-host.ts'
 import { openHostEngine } from './host-engine.ts'
@@ -34,7 +35,12 @@ export interface AgentEvents {
 export async function serveAgent(folder: string, signal: AbortSignal, events: AgentEvents): Promise<void> {
   const log = (text: string): void => events.log(text)
   const host = enrolledHost(folder)
-  await using engine = await openHostEngine(folder, host, signal)
+  await using engine = await openConverted(() => openHostEngine(folder, host, signal), {
+    raiseFormat: async () =>
+      (await import('../conversion/earlier-system.ts')).raiseFormat({ folder, server: host.engine, signal }),
+    signal,
+    warn: log,
+  })
   // Closing the engine ends the lease, and every request that waits for an etcd that is away.
   using _stopping = addAbortListener(signal, () => void engine.close())
   const row = await hostRows.get(engine, host.name)

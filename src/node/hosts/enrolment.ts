@@ -16,7 +16,7 @@ import { Administration, removeHost } from './administration.ts'
 import { fingerprintOf } from './certificates.ts'
 import { refuseCopy } from './copied-host.ts'
 import { newSecret } from './etcd-users.ts'
-import { openHostEngine } from './host-engine.ts'
+import { openHostRows } from './host-engine.ts'
 import { enrolledHost, type HostFile, parseHostFile, readHostFile, writeHostFile } from './host-file.ts'
 import { hostLocationOf, type HostLocationOptions } from './host-location.ts'
 import { engineAddressKey, hostRows } from './host-rows.ts'
@@ -51,7 +51,7 @@ export async function changeEngine(folder: string, address: string, caFile: stri
   const before = enrolledHost(folder)
   const ca = caFile === undefined ? before.engine.ca : readEngineCa(caFile)
   const host = { ...before, engine: { ...before.engine, address, ca } }
-  await using engine = await openHostEngine(folder, host)
+  await using engine = await openHostRows(folder, host)
   await engine.put(engineAddressKey, Buffer.from(address))
   writeHostFile(folder, host)
 }
@@ -65,7 +65,7 @@ export async function changeAddress(folder: string, given: string | undefined): 
   const host = { ...before, ...(await hostLocationOf({ ...before, address: given }, before.engine.address)) }
   let isTold = true
   try {
-    await using engine = await openHostEngine(folder, host)
+    await using engine = await openHostRows(folder, host)
     await refuseCopy(folder, engine)
     const row = await hostRows.get(engine, host.name)
     if (row?.value.id === host.id)
@@ -102,7 +102,7 @@ export async function leave(folder: string, options: PasswordOptions & { readonl
 async function withdraw(folder: string, options: PasswordOptions): Promise<void> {
   const host = enrolledHost(folder)
   try {
-    await using engine = await openHostEngine(folder, host)
+    await using engine = await openHostRows(folder, host)
     await refuseCopy(folder, engine)
     using client = new EtcdClient(host.engine)
     if ((await hostRows.get(engine, host.name))?.value.id === host.id) await removeHost(engine, client, host)

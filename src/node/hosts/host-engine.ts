@@ -11,8 +11,13 @@ export function openHostEngine(folder: string, host: HostFile, signal?: Signal):
   return openEtcdEngine({ ...host.engine, systemId: host.systemId, folder, signal })
 }
 
+/** For the rows of hosts, which are the same before the system is converted. */
+export function openHostRows(folder: string, host: HostFile): Promise<Engine> {
+  return openEtcdEngine({ ...host.engine, systemId: host.systemId, folder, acceptsEarlier: true })
+}
+
 export async function listHosts(folder: string): Promise<HostReport[]> {
-  await using engine = await openHostEngine(folder, enrolledHost(folder))
+  await using engine = await openHostRows(folder, enrolledHost(folder))
   return await hostReports(engine)
 }
 

@@ -45,7 +45,7 @@ export async function initSystem(options: InitOptions): Promise<HostFile> {
   const root = await secureEngine(folder, { address, ca }, options)
   const location = await hostLocationOf({ ...before, ...options }, address)
   await fill?.(root)
-  await using administration = new Administration(root, await openEtcdEngine({ ...root, folder }))
+  await using administration = new Administration(root, await openEtcdEngine({ ...root, folder, acceptsEarlier: true }))
   const { engine } = administration
   const attempt = attemptOf(folder)
   const id = before?.id ?? nodeCrypto.hash('sha256', attempt).slice(0, 16)

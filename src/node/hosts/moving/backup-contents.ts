@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
-import { type CopyOptions, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
+import { type CopyOptions, hasHolder, type SnapshotRow, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
 import {
   anotherBackup,
   type BackedUp,
@@ -19,7 +19,8 @@ import {
 } from '../../../engines/sqlite/backup.ts'
 import { seal, unseal } from '../../../engines/sqlite/backup-seal.ts'
 import { type DatabaseSync, openDatabase } from '../../../engines/sqlite/node-sqlite.ts'
-import { countersOf, hasTable, rowReaderOf } from '../../../engines/sqlite/state-snapshot.ts'
+import { hasRunTables, hasTable } from '../../../engines/sqlite/schema.ts'
+import { countersOf, rowReaderOf, runsOf } from '../../../engines/sqlite/state-snapshot.ts'
 import type { Entry } from '../../../platform/engine.ts'
 import type { ObjectStore } from '../../../platform/object-store.ts'
 import type { Contents } from '../../../services/contents/client.ts'
@@ -165,7 +166,7 @@ function forgetObjects(database: DatabaseSync): void {
 async function packContents(file: string, storage: ContentStorage, options: PackOptions): Promise<string[]> {
   using database = openDatabase(file)
   const missing = new Set<string>()
-  if (neededHolds(database).next().done === true) return []
+  if ((await neededHolds(database).next()).done === true) return []
   database.exec(`PRAGMA journal_mode = DELETE; BEGIN;
     CREATE TABLE IF NOT EXISTS contents (digest TEXT PRIMARY KEY, bytes BLOB NOT NULL) STRICT;
     CREATE TABLE IF NOT EXISTS content_blocks
@@ -200,7 +201,8 @@ async function packContents(file: string, storage: ContentStorage, options: Pack
   }
   const pack = async (hold: ContentHold): Promise<boolean> => {
     for await (const pieces of reader.copiesOf(hold)) if (await packCopy(hold, pieces)) return true
-    const contents = await options.joined?.()
+    // This release cannot ask the members of an earlier one.
+    const contents = hasRunTables(database) ? await options.joined?.() : undefined
     if (contents === undefined) return false
     if (hold.isFile === true) return await packCopy(hold, contents.read(hold, { signal: options.signal }))
     // This keeps the value on this host too.
@@ -208,7 +210,7 @@ async function packContents(file: string, storage: ContentStorage, options: Pack
     return bytes !== undefined && (await packCopy(hold, [bytes]))
   }
   let count = 0
-  for (const hold of neededHolds(database)) {
+  for await (const hold of neededHolds(database)) {
     if (++count % contentsPerTurnMax === 0) await setImmediate()
     throwIfCopyCancelled(options.signal)
     options.onProgress?.(progressAt(hold.digest), phase)
@@ -237,7 +239,7 @@ export async function holdersWithoutFile(file: string, folder: string): Promise<
   const { files } = localStoreOf(folder, countersOf(database).systemId)
   const get = rowReaderOf(database)
   const holders = new Set<string>()
-  for (const { digest, holder } of neededHolds(database))
+  for await (const { digest, holder } of neededHolds(database))
     if (get(locationKey(digest)) === undefined && !(await files.has(digest))) holders.add(holder)
   return [...holders]
 }
@@ -306,14 +308,15 @@ export class PackedContents implements Disposable {
 }
 
 /** Reads page by page, so that no query is open while the caller writes. */
-function* neededHolds(database: DatabaseSync): Generator<ContentHold> {
-  const exists = database.prepare('SELECT 1 FROM kv WHERE key = ?')
+async function* neededHolds(database: DatabaseSync): AsyncGenerator<ContentHold> {
+  const row = database.prepare('SELECT key FROM kv WHERE key = ?')
+  const holders = { get: (key: string) => row.get(key) as SnapshotRow | undefined, runs: runsOf(database) }
   const page = database.prepare('SELECT key, value FROM kv WHERE key > ? AND key < ? ORDER BY key LIMIT 1000')
   let after: string | undefined = holdPrefix
   while (after !== undefined) {
     const rows = page.all(after, `${holdPrefix}g`) as unknown as Pick<Entry, 'key' | 'value'>[]
     for (const hold of rows.map(decodeHold))
-      if (hold?.isStored === true && exists.get(hold.holder) !== undefined) yield hold
+      if (hold?.isStored === true && (await hasHolder(holders, hold.holder))) yield hold
     after = rows.at(-1)?.key
   }
 }

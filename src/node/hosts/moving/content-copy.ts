@@ -5,7 +5,13 @@
  * target that has all rows also has all contents, before any member can look for them or collect them.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
-import { type CopyOptions, type Snapshot, type SnapshotRow, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
+import {
+  type CopyOptions,
+  hasHolder,
+  type Snapshot,
+  type SnapshotRow,
+  throwIfCopyCancelled,
+} from '../../../engines/snapshot.ts'
 import {
   choiceKey,
   freshOrigins,
@@ -142,7 +148,7 @@ async function* copyAll(snapshot: Snapshot, copy: CopyOne, options: CopyOptions)
     if (rows !== undefined || missing.length >= holdersShownMax) return rows ?? []
     for await (const row of snapshot.rows(`${holdPrefix}${hold.digest}/`)) {
       const each = decodeHold(row)
-      if (each?.isStored !== true || (await snapshot.get(each.holder)) === undefined) continue
+      if (each?.isStored !== true || !(await hasHolder(snapshot, each.holder))) continue
       missing.push(each.holder)
       break
     }

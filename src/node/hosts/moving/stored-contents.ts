@@ -4,10 +4,11 @@
  * The shared store keeps track of its objects in rows. Here it reads those from the snapshot, and the rows that it writes
  * are returned to the caller, who adds them to the copy.
  */
-import { randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
+import { concatBytes } from '../../../base/bytes.ts'
 import { warnOnProcess } from '../../../os/warning.ts'
 import { BackgroundErrors } from '../../../base/background-errors.ts'
-import { recoverWith } from '../../../base/cardumen-error.ts'
+import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { type CopyOptions, type Snapshot, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
 import type { Engine, Transaction } from '../../../platform/engine.ts'
 import type { ObjectStore } from '../../../platform/object-store.ts'
@@ -60,6 +61,18 @@ export class ContentReader {
     const location = await shared.locate(reference.digest)
     if (location !== undefined) yield shared.blocks(location, 0, undefined, this.#signal)
     yield this.#localBlocks(reference)
+  }
+
+  /** @throws CardumenError `content-missing` */
+  async whole(reference: ContentReference): Promise<Uint8Array> {
+    for await (const pieces of this.copiesOf(reference)) {
+      const bytes = concatBytes((await Array.fromAsync(pieces).catch(unlessLost)) ?? [])
+      if (hash('sha256', bytes) === reference.digest) return bytes
+    }
+    throw new CardumenError(
+      'content-missing',
+      `The content ${reference.digest} is neither on this host nor in a shared store.`,
+    )
   }
 
   async *#localBlocks(reference: ContentReference): AsyncGenerator<Uint8Array> {

@@ -5,10 +5,12 @@
  * authority's key, and a restore cannot bring back a host that was expelled.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { Signal } from '../../../base/signal.ts'
 import { isPostgresAddress } from '../../../engines/engine-address.ts'
 import type { EtcdAccess } from '../../../engines/etcd/address.ts'
 import { EtcdTransfer } from '../../../engines/etcd/system-transfer.ts'
-import type { CopyOptions, Snapshot } from '../../../engines/snapshot.ts'
+import type { Password, SharedPassword } from '../../../engines/shared-password.ts'
+import { type CopyOptions, type Snapshot, withFormatRaised } from '../../../engines/snapshot.ts'
 import { hasAllRows, type Transfer } from '../../../engines/transfer.ts'
 import { deleteUser, namesOf, userOf } from '../etcd-users.ts'
 import { agentRows, hostsPrefixes, isHostsKey, memberRows } from '../host-rows.ts'
@@ -16,13 +18,18 @@ import { type InitOptions, initSystem } from '../init.ts'
 
 export type TransferOptions = Omit<InitOptions, 'engine' | 'fill' | 'existing'> & CopyOptions
 
+interface BeginOptions {
+  readonly signal?: Signal | undefined
+  readonly postgresPassword?: Password | SharedPassword | undefined
+}
+
 const namesShownMax = 8
 
 /** @param access - for PostgreSQL, only the URL. */
-export async function beginTransfer(access: EtcdAccess, { signal }: CopyOptions): Promise<Transfer> {
+export async function beginTransfer(access: EtcdAccess, { signal, postgresPassword }: BeginOptions): Promise<Transfer> {
   if (!isPostgresAddress(access.address)) return await EtcdTransfer.begin(access)
   const { PostgresTransfer } = await import('../../../engines/postgres/system-transfer.ts')
-  return await PostgresTransfer.begin(access.address, signal)
+  return await PostgresTransfer.begin(access.address, signal, postgresPassword)
 }
 
 /** Lets `write` put a system on a server. For etcd, it also does what `init` does. Returns the finished transfer. */
@@ -76,7 +83,7 @@ export async function fillWith(
   if (transfer instanceof EtcdTransfer && transfer.record?.stage === 'emptied')
     for (const user of await namesOf(transfer.client, 'User'))
       if (user.startsWith(userOf(transfer.client, ''))) await deleteUser(transfer.client, user)
-  await transfer.fill(snapshot, unfinished(command), hostsPrefixes, options)
+  await transfer.fill(withFormatRaised(snapshot), unfinished(command), hostsPrefixes, options)
 }
 
 /** @throws CardumenError `state-in-use` */
@@ -95,6 +102,6 @@ function checkHasAllRows(transfer: Transfer): void {
     })
 }
 
-function unfinished(command: string): string {
+export function unfinished(command: string): string {
   return `The system is closed until "cardumen ${command}" has finished. If that was interrupted, repeat it.`
 }

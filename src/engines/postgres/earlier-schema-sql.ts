@@ -1,0 +1,71 @@
+/**
+ * Raises the format of a schema that a release before 0.4.0 has created (`../earlier-format.ts`).
+ *
+ * Those releases check the format only when they open the system, but each of their requests calls a routine. So all
+ * their routines are replaced by ones that refuse. The script holds the writers' turn meanwhile. A request that is
+ * waiting for the turn either fails too, or commits before the conversion's first write, which waits behind it.
+ */
+import { conversionKey } from '../../platform/carried-runs.ts'
+import { latestSql, turnLock } from './commit-order-sql.ts'
+import { runTableNames, runTables } from './runs/tables-sql.ts'
+import { refuseEarlierSql } from './staging-table.ts'
+
+/** The endings of the names of their routines, the latest first. */
+export const earlierSuffixes: readonly string[] = ['_4', '_3', '_2', '']
+
+export const leasedRowsSql = `
+select convert_from(entry.k, 'UTF8') as key, entry.value, abs(extract(epoch from clock_timestamp() - lease.renewed) * 1000)::text as "idleMs"
+from @.kv entry join @.leases lease on lease.id = entry.lease
+where entry.k >= $1 and entry.k < $1 || decode('ff', 'hex') and lease.renewed + lease.ttl_ms * interval '1 ms' > clock_timestamp()
+order by entry.k`
+
+/** Members renew their leases every two seconds. */
+export const refuseBesideMembersSql = `
+if exists (select from @.leases where abs(extract(epoch from clock_timestamp() - renewed)) < 6) then
+  raise 'Members of a release before 0.4.0 are running. Stop them, or shut them out with the SQL that "cardumen convert --sql" prints.';
+end if;`
+
+/** An earlier release installs its routines unless it finds its `turn`, so every version gets one. */
+const retireRoutinesSql = `
+declare routine record; suffix text;
+begin
+  foreach suffix in array array['${earlierSuffixes.join("', '")}'] loop
+    if to_regproc('@.turn' || suffix) is null then
+      execute format('create function @.%I() returns int language sql return 0', 'turn' || suffix);
+    end if;
+  end loop;
+  for routine in
+    select proname as name, pg_get_function_arguments(oid) as parameters, 'returns ' || pg_get_function_result(oid) as result,
+      case prokind when 'p' then 'procedure' else 'function' end as kind
+    from pg_proc
+    where pronamespace = '@'::regnamespace and proname not in ('sized', 'num', 'entry', 'incarnation', 'stage', 'close_if_mixed')
+  loop
+    execute format('create or replace %s @.%I(%s) %s language plpgsql as %L',
+      routine.kind, routine.name, routine.parameters, routine.result, $refusal$begin ${refuseEarlierSql} end$refusal$);
+  end loop;
+end;`
+
+/** Runs were rows of `kv`, so each role gets the rights that it has there. */
+const copyGrantsSql = `
+declare granted record;
+begin
+  for granted in
+    select privilege_type as privilege, case grantee when 0 then 'public' else grantee::regrole::text end as role
+    from pg_class, aclexplode(relacl)
+    where oid = '@.kv'::regclass and grantee <> relowner
+  loop
+    execute format('grant %s on ${runTableNames.join(', ')} to %s', granted.privilege, granted.role);
+  end loop;
+end;`
+
+/** Statements of PL/pgSQL, which come before and after the new routines are installed. */
+export const beginRaisingSql: string = `
+perform pg_advisory_xact_lock(${turnLock});
+${retireRoutinesSql}
+execute $tables$${runTables}$tables$;
+${copyGrantsSql}`
+
+export const endRaisingSql: string = `
+perform @.raise_versions(@.turn(id, 0)) from @.system where closed is null;
+perform @.raise_versions((${latestSql}));
+insert into @.kv (revision, created, k, value) select revision, revision, '${conversionKey}', '' from (${latestSql}) latest;`

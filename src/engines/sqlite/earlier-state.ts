@@ -1,0 +1,98 @@
+/**
+ * A state file of a release before 0.4.0 (`../earlier-format.ts`). Those releases check the format only when they open the
+ * file, so it is raised only while no other process has it open.
+ */
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { ownIdentity, ProcessProbe } from '../../os/process-life.ts'
+import { conversionKey } from '../../platform/carried-runs.ts'
+import type { LeasedRow } from '../earlier-format.ts'
+import { errorOf } from '../engine-thread.ts'
+import { monotonicMs } from '../monotonic.ts'
+import type { Snapshot } from '../snapshot.ts'
+import { lockExisting, opened } from './backup.ts'
+import { lockWaitMsMax } from './bounds.ts'
+import { type LeaseRow, leaseRows } from './leases.ts'
+import { runTablesSql } from './runs/tables.ts'
+import { formatVersion, hasRunTables, isRecognised } from './schema.ts'
+import { failureOf } from './sqlite-failure.ts'
+import { stateFiles } from './state-folder.ts'
+import { rowsOf } from './state-snapshot.ts'
+
+/** Every holder of a lease has closed the file. */
+const raiseSql = `
+  DELETE FROM leases;
+  DELETE FROM kv WHERE lease IS NOT NULL;
+  INSERT OR IGNORE INTO kv SELECT '${conversionKey}', x'', revision, revision, NULL FROM counters;
+  PRAGMA user_version = ${formatVersion};`
+
+/** Resolves to false, and changes nothing, if a process keeps the earlier state open. @throws CardumenError `disk-full` */
+export async function raiseStateFormat(folder: string): Promise<boolean> {
+  const files = stateFiles(folder)
+  try {
+    using database = await lockExisting(files)
+    if (database === undefined || !isRecognised(database, files.database) || hasRunTables(database)) return true
+    database.exec(`PRAGMA synchronous = EXTRA; BEGIN; ${runTablesSql}; ${raiseSql} COMMIT`)
+    return true
+  } catch (error) {
+    if (!isCardumenError(error)) throw errorOf(failureOf(error, 'no'))
+    if (error.code !== 'state-in-use') throw error
+    // Another process of this release may have been faster.
+    return !(await isEarlierState(folder))
+  }
+}
+
+export async function isEarlierState(folder: string): Promise<boolean> {
+  using connection = await opened(stateFiles(folder))
+  return !hasRunTables(connection.database)
+}
+
+/**
+ * Ends all leases, so that their members close the file, and gives it a format that they cannot open again. The file
+ * still counts as an earlier state. Resolves to whether all processes have closed it within a few seconds.
+ */
+export async function expelEarlierMembers(folder: string): Promise<boolean> {
+  const files = stateFiles(folder)
+  try {
+    {
+      using connection = await opened(files)
+      const { database } = connection
+      database.exec(`PRAGMA busy_timeout = ${lockWaitMsMax}; BEGIN IMMEDIATE`)
+      if (hasRunTables(database)) return true
+      database.exec(`DELETE FROM leases; PRAGMA user_version = ${formatVersion}; COMMIT`)
+    }
+    using _ = await lockExisting(files, lockWaitMsMax)
+    return true
+  } catch (error) {
+    if (isCardumenError(error, 'state-in-use')) return !(await isEarlierState(folder))
+    throw isCardumenError(error) ? error : errorOf(failureOf(error, 'unknown'))
+  }
+}
+
+/** Leaves out the rows of processes that have died. */
+export async function leasedRowsOfState(folder: string, prefix: string): Promise<LeasedRow[]> {
+  using connection = await opened(stateFiles(folder))
+  const rowsOfLease = connection.statement('SELECT key, value FROM kv WHERE lease = ? AND instr(key, ?) = 1')
+  return leaseRows(connection)
+    .filter(mayBeHeld)
+    .flatMap(({ id, ttlMs, expiresMs }) => {
+      const rows = rowsOfLease.all(id, prefix) as unknown as Omit<LeasedRow, 'idleMs'>[]
+      return rows.map((row) => ({ ...row, idleMs: monotonicMs() - (expiresMs - ttlMs) }))
+    })
+}
+
+/** The rows of this moment, while members continue to write. */
+export async function snapshotOfEarlierState(folder: string): Promise<Snapshot & AsyncDisposable> {
+  using stack = new DisposableStack()
+  const connection = stack.use(await opened(stateFiles(folder)))
+  connection.database.exec('BEGIN')
+  const rows = rowsOf(connection.database)
+  stack.move()
+  return { ...rows, [Symbol.asyncDispose]: async () => connection.close() }
+}
+
+function mayBeHeld(lease: LeaseRow): boolean {
+  const probe = new ProcessProbe(lease, ownIdentity())
+  const liveness = probe.look()
+  probe.close()
+  return liveness === 'unknowable' ? lease.expiresMs > monotonicMs() : liveness !== 'dead'
+}

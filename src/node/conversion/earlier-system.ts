@@ -1,0 +1,151 @@
+/** What this release does with a system of a release before 0.4.0, on any engine: it reads it, or raises its format. */
+import { revision } from '../../base/identifiers.ts'
+import type { Signal } from '../../base/signal.ts'
+import type { LeasedRow } from '../../engines/earlier-format.ts'
+import { isPostgresAddress } from '../../engines/engine-address.ts'
+import type { EtcdAccess } from '../../engines/etcd/address.ts'
+import type { Password, SharedPassword } from '../../engines/shared-password.ts'
+import type { Snapshot } from '../../engines/snapshot.ts'
+import {
+  expelEarlierMembers,
+  isEarlierState,
+  leasedRowsOfState,
+  raiseStateFormat,
+  snapshotOfEarlierState,
+} from '../../engines/sqlite/earlier-state.ts'
+import type { Engine, Entry } from '../../platform/engine.ts'
+import type { StoredValue } from '../../services/contents/interface.ts'
+import { readHostFile } from '../hosts/host-file.ts'
+import { memberRows } from '../hosts/host-rows.ts'
+import { ContentReader } from '../hosts/moving/stored-contents.ts'
+import { beginTransfer, snapshotOf, thaw, unfinished } from '../hosts/moving/transfer-steps.ts'
+import { engineAddressOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { earlierMembersRunning, raiseFormatIfStopped } from './earlier-members.ts'
+
+export interface SystemPlace {
+  readonly folder: string
+  /** Undefined for SQLite. For PostgreSQL, only the URL. */
+  readonly server: EtcdAccess | undefined
+  readonly postgresPassword?: Password | SharedPassword | undefined
+  readonly signal?: Signal | undefined
+}
+
+/** One moment of a system, without the rows under leases. */
+export interface EarlierSnapshot extends AsyncDisposable, Pick<Engine, 'get' | 'list'> {
+  /** @throws CardumenError `content-missing`, also for a value that only other hosts have. */
+  load(value: StoredValue): Promise<Uint8Array>
+}
+
+interface FinalBackup {
+  /** Called before anything changes. */
+  check(): void
+  /** Called when the earlier members can no longer write. */
+  write(): Promise<void>
+}
+
+export function placeOf(location: SystemLocation, folder: string = stateFolderOf(location)): SystemPlace {
+  const address = engineAddressOf(location)
+  const enrolled = isPostgresAddress(address) ? undefined : readHostFile(folder)?.engine
+  return { folder, server: address === undefined ? enrolled : { ...enrolled, address } }
+}
+
+/** @throws CardumenError `release-mismatch` while earlier members are running; nothing has changed then. */
+export async function raiseFormat(place: SystemPlace): Promise<void> {
+  if (place.server === undefined) {
+    if (await raiseStateFormat(place.folder)) return
+    throw earlierMembersRunning(await memberRowsOf(place))
+  }
+  await using transfer = await beginTransfer(place.server, place)
+  await raiseFormatIfStopped(transfer, place.signal)
+}
+
+/**
+ * Raises the format although earlier members may be running. Resolves to false if it was raised before.
+ * @throws CardumenError `release-mismatch` if a process keeps a SQLite file open.
+ */
+export async function shutOutEarlier(place: SystemPlace, backup: FinalBackup | undefined): Promise<boolean> {
+  if (place.server === undefined) return await shutOutOfFile(place, backup)
+  await using transfer = await beginTransfer(place.server, place)
+  const closed = unfinished('convert')
+  // Opening the system reports any other reason for which it is closed.
+  if ((transfer.record?.closed ?? closed) !== closed) return false
+  const wasEarlier = transfer.isEarlier
+  try {
+    if (wasEarlier && backup !== undefined) {
+      backup.check()
+      await transfer.freeze(closed, [])
+      await backup.write()
+    }
+    await transfer.raiseFormat()
+  } catch (error) {
+    if (transfer.record?.closed === closed) await thaw(transfer)
+    throw error
+  }
+  if (transfer.record?.closed === closed) await transfer.open()
+  return wasEarlier
+}
+
+async function shutOutOfFile(place: SystemPlace, backup: FinalBackup | undefined): Promise<boolean> {
+  if (!(await isEarlierState(place.folder))) return false
+  backup?.check()
+  const members = await memberRowsOf(place)
+  if (!(await expelEarlierMembers(place.folder)))
+    throw earlierMembersRunning(members, 'One of them is frozen or busy. End it, and repeat the command.')
+  await backup?.write()
+  await raiseFormat(place)
+  return true
+}
+
+/** Lists the rows of the members whose leases have not expired. */
+export async function earlierMembersOf(place: SystemPlace): Promise<Pick<Engine, 'list'>> {
+  const none = revision(0)
+  const rows = await memberRowsOf(place)
+  const entries = rows.map(({ key, value }) => ({
+    key,
+    value,
+    revision: none,
+    createdRevision: none,
+    lease: undefined,
+  }))
+  return {
+    list: async (prefix) => ({
+      entries: entries.filter(({ key }) => key.startsWith(prefix)),
+      revision: none,
+      more: false,
+    }),
+  }
+}
+
+async function memberRowsOf(place: SystemPlace): Promise<readonly LeasedRow[]> {
+  if (place.server === undefined) return await leasedRowsOfState(place.folder, memberRows.prefix)
+  await using transfer = await beginTransfer(place.server, place)
+  return await transfer.leasedRows(memberRows.prefix)
+}
+
+export async function openEarlierSnapshot(place: SystemPlace): Promise<EarlierSnapshot> {
+  const { folder, server } = place
+  await using stack = new AsyncDisposableStack()
+  const transfer = server && stack.use(await beginTransfer(server, place))
+  const snapshot = transfer === undefined ? stack.use(await snapshotOfEarlierState(folder)) : await snapshotOf(transfer)
+  const contents = new ContentReader(snapshot, { folder, objectStore: transfer?.objectStore }, {})
+  const resources = stack.move()
+  return {
+    ...readerOf(snapshot),
+    load: async (value) => (value instanceof Uint8Array ? value : await contents.whole(value)),
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  }
+}
+
+function readerOf(snapshot: Snapshot): Pick<Engine, 'get' | 'list'> {
+  return {
+    get: async (key) => (await snapshot.get(key)) as Entry | undefined,
+    async list(prefix, { after, entriesMax } = {}) {
+      const listing = { entries: [] as Entry[], revision: revision(snapshot.revision) }
+      for await (const row of snapshot.rows(prefix, after)) {
+        if (listing.entries.length === entriesMax) return { ...listing, more: true }
+        listing.entries.push(row as Entry)
+      }
+      return { ...listing, more: false }
+    },
+  }
+}
