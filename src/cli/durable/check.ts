@@ -6,7 +6,6 @@ import { oneLine } from '../../base/safe-text.ts'
 import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
 import { argument, defineCommand, option, repeated, timeOption } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
-import { joinExisting } from '../shell/joined.ts'
 import { note, outputDrained, print, styled } from '../shell/terminal.ts'
 import type { Checked } from './checker.ts'
 
@@ -43,16 +42,17 @@ export const checkCommand = defineCommand({
     const { memberSettingsOf } = await import('../shell/member-settings.ts')
     const { memberEnvironmentOf } = await import('../../node/daemons/member-environment.ts')
     const { ProjectFiles } = await import('../../node/jobs/project-files.ts')
-    const { workingProjectOf } = await import('../../node/state-folder.ts')
+    const { stateFolderOf, workingProjectOf } = await import('../../node/state-folder.ts')
     const { CheckProcess } = await import('./check-process.ts')
+    const { openCheckedState } = await import('./checked-state.ts')
     const { Checker } = await import('./checker.ts')
     const environment = memberEnvironmentOf({ ...options, ...(await memberSettingsOf(options)) })
-    await using system = await joinExisting(options)
+    await using state = await openCheckedState(options)
     await using code = new CheckProcess(environment, options.timeout)
     const checker = new Checker(
-      system,
+      state,
       code,
-      new ProjectFiles(workingProjectOf(system.stateFolder)),
+      new ProjectFiles(workingProjectOf(stateFolderOf(options))),
       options.skip ?? [],
     )
     for (const file of files) await checker.addFile(file)

@@ -5,22 +5,22 @@ import { usageError } from '../../admin/errors.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
+import { hostClock } from '../../os/clock.ts'
+import type { Engine } from '../../platform/engine.ts'
 import type { Project } from '../../platform/project.ts'
 import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
 import {
   latestNameOf,
-  liveRuns,
   readMoves,
   type SavedRun,
-  savedRunOf,
   unpinnableProblemOf,
   Versions,
 } from '../../services/durable/runs/read/inspect.ts'
 import { type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
-import type { System } from '../../services/system.ts'
 import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
 import type { CheckProcess, Exported, Question } from './check-process.ts'
+import type { CheckedState } from './checked-state.ts'
 
 export interface Checked {
   readonly kind: 'run' | 'schedule' | 'object' | 'module'
@@ -39,7 +39,7 @@ const lossesMax = 3
 const none = new Uint8Array(0)
 
 export class Checker {
-  readonly #parts: System['internals']
+  readonly #state: CheckedState
   readonly #process: CheckProcess
   /** Finds modules in the project that is checked. Nothing may be announced through it. */
   readonly #versions: Versions
@@ -56,11 +56,11 @@ export class Checker {
   /** What is known of functions for which only their existence counts. */
   readonly #existence = new Map<string, Outcome>()
 
-  constructor(system: System, process: CheckProcess, project: Project, skipped: readonly string[]) {
+  constructor(state: CheckedState, process: CheckProcess, project: Project, skipped: readonly string[]) {
     this.#skipped = new Set(skipped)
-    this.#parts = system.internals
+    this.#state = state
     this.#process = process
-    this.#versions = new Versions(system.internals.member, project, undefined)
+    this.#versions = new Versions({ engine: state.engine as Engine, clock: hostClock }, project, undefined)
   }
 
   /** Limits the check to these modules and to what they export. @throws CardumenError `option-invalid`, `module-failed`. */
@@ -111,16 +111,15 @@ export class Checker {
   }
 
   async *check(): AsyncGenerator<Checked> {
-    const { member, contents } = this.#parts
-    const { engine } = member
-    for await (const run of liveRuns(engine)) {
+    const { engine, contents } = this.#state
+    for await (const run of this.#state.liveRuns()) {
       if (typeof run === 'string') {
         yield { kind: 'run', key: run, code: '', outcome: unreadable('Its row cannot be read.') }
         continue
       }
       const { key, row } = run
       const { functionName } = row.continuation ?? row
-      const read = (): Promise<SavedRun | undefined> => savedRunOf(engine, contents, run)
+      const read = (): Promise<SavedRun | undefined> => this.#state.savedRunOf(run)
       // The next runs of a pinned function need a bundle of the new code.
       if (row.pin !== undefined) await this.#codeOf(row.module)
       const outcome = row.pin === undefined ? await this.#checkCall(row.module, functionName, read) : 'pinned'
@@ -150,7 +149,7 @@ export class Checker {
       yield { kind: 'object', key: row.path, code: row.service, outcome }
     }
     for (const [module, url] of this.#withPins) {
-      const packed = await this.#parts.bundles.packPinned(url)
+      const packed = await this.#state.packPinned(url)
       if (!('obstacle' in packed)) continue
       const problem = unpinnableProblemOf(module, packed.obstacle)
       yield { kind: 'module', key: module, code: '', outcome: { verdict: 'stops', problem } }
@@ -179,7 +178,7 @@ export class Checker {
   }
 
   async #load(stored: string): Promise<string | Incompatibility | undefined> {
-    const module = latestNameOf(await readMoves(this.#parts.member.engine), stored)
+    const module = latestNameOf(await readMoves(this.#state.engine), stored)
     if (this.#codes.has(module)) return this.#codes.get(module)
     const name = workNameOf(module)
     if (name !== undefined) return await this.#provideByName(name)

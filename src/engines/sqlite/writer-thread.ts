@@ -10,6 +10,7 @@ import { setPriority } from 'node:os'
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { ownIdentity } from '../../os/process-life.ts'
 import type { Transaction } from '../../platform/engine.ts'
+import { notConverted } from '../earlier-format.ts'
 import {
   errorOf,
   type Failure,
@@ -29,6 +30,7 @@ import { closeWithoutCopying, isFailedSyncMarked, markFailedSync, syncFailure } 
 import { LeaseWatch } from './lease-watch.ts'
 import { Leases } from './leases.ts'
 import { closeLifeFile, openLifeFile } from '../life-file.ts'
+import { hasRunTables } from './schema.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles } from './state-folder.ts'
 import { WriterPriority } from './writer-priority.ts'
@@ -286,7 +288,12 @@ async function main(port: MessagePort, { folder, openWaitMs }: WriterData): Prom
   const files = stateFiles(folder)
   try {
     makeStateFolder(files)
-    new WriterThread(port, await openState(files, openWaitMs), files)
+    const state = await openState(files, openWaitMs)
+    if (!hasRunTables(state.connection.database)) {
+      state.connection.close()
+      throw notConverted(files.folder)
+    }
+    new WriterThread(port, state, files)
     // Saves the next processes compiling this thread's code again. Does nothing if the compile cache is off; Deno has none.
     nodeModule.flushCompileCache?.()
   } catch (error) {

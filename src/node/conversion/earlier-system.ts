@@ -31,7 +31,7 @@ export interface SystemPlace {
 }
 
 /** One moment of a system, without the rows under leases. */
-export interface EarlierSnapshot extends AsyncDisposable, Pick<Engine, 'get' | 'list'> {
+export interface EarlierSnapshot extends AsyncDisposable, Pick<Engine, 'systemId' | 'get' | 'list'> {
   /** @throws CardumenError `content-missing`, also for a value that only other hosts have. */
   load(value: StoredValue): Promise<Uint8Array>
 }
@@ -130,6 +130,7 @@ export async function openEarlierSnapshot(place: SystemPlace): Promise<EarlierSn
   const contents = new ContentReader(snapshot, { folder, objectStore: transfer?.objectStore }, {})
   const resources = stack.move()
   return {
+    systemId: snapshot.systemId,
     ...readerOf(snapshot),
     load: async (value) => (value instanceof Uint8Array ? value : await contents.whole(value)),
     [Symbol.asyncDispose]: () => resources.disposeAsync(),

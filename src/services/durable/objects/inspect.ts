@@ -64,7 +64,7 @@ export async function* listObjects(
 }
 
 /** The rows that can be read, in the order of the ids. */
-export async function* readableObjects(engine: Engine): AsyncGenerator<ObjectRow> {
+export async function* readableObjects(engine: Pick<Engine, 'list'>): AsyncGenerator<ObjectRow> {
   for await (const entry of entriesOf(engine, objectPrefix))
     if (flawOf(() => objectOf(entry)) === undefined) yield objectOf(entry)
 }

@@ -24,7 +24,7 @@ export const movesFeature = 'module-moves'
 export type Moves = ReadonlyMap<string, string>
 
 /** A row that cannot be read is left out. */
-export async function readMoves(engine: Engine): Promise<Moves> {
+export async function readMoves(engine: Pick<Engine, 'list'>): Promise<Moves> {
   const moves = new Map<string, string>()
   for await (const entry of entriesOf(engine, movedPrefix)) {
     const to = attempt(() => (decodeRow(entry) as { readonly to?: unknown }).to)

@@ -57,7 +57,12 @@ export class Versions {
   readonly #expected = new BoundedMap<string, ExpectedVersion>(modulesKeptMax)
 
   /** @param isPinnedCode - the files are those of a bundle, which must not count as a new version when they start runs. */
-  constructor(member: Participant, project: Project | undefined, release: string | undefined, isPinnedCode = false) {
+  constructor(
+    member: Pick<Participant, 'engine' | 'clock'>,
+    project: Project | undefined,
+    release: string | undefined,
+    isPinnedCode = false,
+  ) {
     this.#isPinnedCode = isPinnedCode
     this.release = release
     this.order = new ReleaseOrder(member)

@@ -2,6 +2,8 @@
 import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
+import type { Contents } from '../../../contents/client.ts'
+import { type SavedRun, savedRunWith } from '../read/inspect.ts'
 import { journalPageOf, pagePartOf } from '../state/parts.ts'
 import { hasEnded, missingRow, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { earlierRowOf, runPrefix } from './earlier-runs.ts'
@@ -17,8 +19,12 @@ export async function* earlierLiveRuns(engine: Pick<Engine, 'list'>): AsyncGener
   }
 }
 
-/** @throws CardumenError `state-damaged`, `state-newer`. */
-export async function earlierJournalOf(engine: Pick<Engine, 'get'>, { key, row }: StoredRun): Promise<StoredEntry[]> {
+/** @throws CardumenError `state-damaged`, `state-newer`, `content-missing`. */
+export async function earlierSavedRunOf(
+  engine: Pick<Engine, 'get'>,
+  contents: Pick<Contents, 'load'>,
+  { key, row }: StoredRun,
+): Promise<SavedRun> {
   const pages: (readonly StoredEntry[])[] = []
   for (let page = 0; page < row.pages; page++) {
     const name = rowNameOf(key, pagePartOf(page))
@@ -26,5 +32,5 @@ export async function earlierJournalOf(engine: Pick<Engine, 'get'>, { key, row }
     if (entry === undefined) throw missingRow(name)
     pages.push(journalPageOf(entry))
   }
-  return [...pages, row.tail].flat()
+  return await savedRunWith(contents, { key, row }, [...pages, row.tail].flat())
 }

@@ -341,6 +341,25 @@ export async function savedRunOf(
   contents: Pick<Contents, 'load'>,
   { key, row }: StoredRun,
 ): Promise<SavedRun | undefined> {
+  const isCurrent = async (): Promise<boolean> => {
+    const now = await readRun(engine, key)
+    return now !== undefined && now.row.isBeingRemoved !== true && journalIdOf(now) === journalIdOf({ row })
+  }
+  try {
+    const saved = await savedRunWith(contents, { key, row }, await readJournal(engine, key, row))
+    return row.pages === 0 || (await isCurrent()) ? saved : undefined
+  } catch (error) {
+    if (await isCurrent()) throw error
+    return undefined
+  }
+}
+
+/** Like `savedRunOf`, for a journal that was read already. @throws CardumenError `content-missing` */
+export async function savedRunWith(
+  contents: Pick<Contents, 'load'>,
+  { key, row }: Pick<StoredRun, 'key' | 'row'>,
+  entries: readonly StoredEntry[],
+): Promise<SavedRun> {
   const { functionName, input } = row.continuation ?? row
   const head = {
     key,
@@ -351,18 +370,8 @@ export async function savedRunOf(
     startedAtMs: row.startedAtMs,
   }
   if (isUntouched(row)) return { ...head, input: new Uint8Array(0), journal: [] }
-  const isCurrent = async (): Promise<boolean> => {
-    const now = await readRun(engine, key)
-    return now !== undefined && now.row.isBeingRemoved !== true && journalIdOf(now) === journalIdOf({ row })
-  }
-  try {
-    const journal: JournalEntry[] = []
-    for (const entry of await readJournal(engine, key, row))
-      journal.push('value' in entry ? { ...entry, value: await contents.load(entry.value) } : entry)
-    const saved = { ...head, input: await contents.load(input), journal }
-    return row.pages === 0 || (await isCurrent()) ? saved : undefined
-  } catch (error) {
-    if (await isCurrent()) throw error
-    return undefined
-  }
+  const journal: JournalEntry[] = []
+  for (const entry of entries)
+    journal.push('value' in entry ? { ...entry, value: await contents.load(entry.value) } : entry)
+  return { ...head, input: await contents.load(input), journal }
 }
