@@ -1,4 +1,4 @@
-/** The procedures in PostgreSQL have versions, which stand side by side. The old member here has the first version. */
+/** The procedures in PostgreSQL have versions, and those of releases before 0.4.0 refuse once the format is raised. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -6,24 +6,25 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
+import pg from 'pg'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
 import type { CardumenError } from '../../src/base/cardumen-error.ts'
-import { revision } from '../../src/base/identifiers.ts'
 import { routinesVersion } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { routinesSql, upgradeScript } from '../../src/engines/postgres/schema.ts'
-import { casOf } from '../../src/scenarios/kernel/register-service.ts'
-import { bytes, described, textOf, WatchReader } from '../conformance/engine-assertions.ts'
+import { PostgresTransfer } from '../../src/engines/postgres/system-transfer.ts'
+import { bytes, textOf } from '../conformance/engine-assertions.ts'
 import { onlyIf } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { commitOf, extractSources } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
-import { countFlushes, putWithoutFlush } from './fixtures/routines.ts'
+import { until } from '../support/until.ts'
+import { offerOfAll, readyJob } from './fixtures/ready-job.ts'
 
 const release = commitOf('0.2.0')
 /** A commit with each version of the procedures. The second was never released. */
-const commits = [release, 'd81225af', commitOf('0.2.1')]
+const commits = [release, 'd81225af', commitOf('0.2.1'), commitOf('0.3.0')]
 
 it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
@@ -35,7 +36,7 @@ it('the version of the procedures changes with their text', () => {
 })
 
 describe(
-  'beside earlier versions',
+  'a schema of an earlier version',
   needsPostgres.skip === false ? onlyIf(isCommit(release), 'in a whole clone') : needsPostgres,
   () => {
     const stack = new AsyncDisposableStack()
@@ -58,81 +59,72 @@ describe(
     })
     after(() => stack.disposeAsync())
 
-    /** Each writes under a lease, and sees the other's write. */
-    async function assertWorkTogether(...engines: readonly PostgresEngine[]): Promise<void> {
-      const watches = engines.map((engine) => new WatchReader(engine.watch('k/', { from: revision(1) })))
-      for (const [index, engine] of engines.entries()) {
-        const lease = await engine.grantLease({ ttlMs: 60_000 })
-        await engine.put(`k/${index}`, bytes('x'), { lease: lease.id })
-        await engine.staging.add({ id: `row ${index}`, lane: '', value: bytes('x') })
-      }
-      for (const watch of watches) assert.deepEqual(await watch.takeKeys(2), ['k/0', 'k/1'])
-      for (const engine of engines)
-        assert.deepEqual([await textOf(engine, 'k/1'), (await engine.staging.read({ except: [] })).length], ['x', 2])
+    /** Writes a key, a run and a staged row, and claims the run. */
+    async function assertWorks(engine: PostgresEngine, above: number): Promise<void> {
+      const lease = await engine.grantLease({ ttlMs: 60_000 })
+      await engine.put('worker', bytes('x'), { lease: lease.id })
+      await engine.staging.add({ id: 'new', lane: '', value: bytes('x') })
+      await engine.runs.changeQueue('q', { kind: 'limit', limits: { concurrency: 1 } })
+      const { version = 0 } = await engine.transact({ then: [], runs: [{ key: 'run', ifVersion: 0, put: readyJob }] })
+      assert.ok(version > above)
+      assert.equal((await engine.runs.claim(offerOfAll('worker'))).runs.length, 1)
     }
 
-    it('concurrent joins install the procedures while an old member writes and a backup runs', async () => {
-      const address = server.newSystem()
-      await using old = await openOld({ address })
-      const { schema } = old.database.address
-      const held = `begin; lock ${schema}.system, ${schema}.kv, ${schema}.staged, ${schema}.leases in access share mode; select pg_sleep(200)`
-      void server.sql(held).catch(() => undefined)
-      let isWriting = true
-      const writing = (async () => {
-        while (isWriting) await old.put('busy', bytes('x'))
-      })()
-      await using engines = new AsyncDisposableStack()
-      const [first] = await Promise.all(
-        Array.from({ length: 4 }, async () => engines.use(await openPostgresEngine({ address }))),
-      )
-      isWriting = false
-      await writing
-      await assertWorkTogether(old, first as PostgresEngine)
-      await (await openOld({ address })).close()
-      await server.sql('create role auditor in role pg_read_all_data')
-      await server.sql(
-        `set role auditor; select ${schema}.stage('${old.systemId}', pg_current_xact_id()::text, 'id', '', '')`,
-      )
-      assert.equal(await old.staging.count(), 2)
-    })
-
-    it('an old member learns of no commit before it is durable', async () => {
-      const address = server.newSystem()
-      await using old = await openOld({ address })
-      await old.get('k')
-      await using engine = await openPostgresEngine({ address })
-      const flushes = await countFlushes(server, engine)
-      const written = await putWithoutFlush(server, engine, 'k')
-      assert.deepEqual([(await old.get('k'))?.revision, await flushes()], [written, 1])
-    })
-
-    it('the previous release joins a system that this version has created', async () => {
-      const address = server.newSystem()
-      await using engine = await openPostgresEngine({ address })
-      await using previous = await openerOf(commitOf('0.2.1'))({ address })
-      await assertWorkTogether(engine, previous)
-    })
-
-    it('writers of this and the previous release lose no update of one key, and their watches agree', async () => {
-      const address = server.newSystem()
-      await using opened = new AsyncDisposableStack()
-      const engines: PostgresEngine[] = []
-      const openPrevious = openerOf(commitOf('0.2.1'))
-      for (const open of [openPrevious, openPrevious, openPostgresEngine, openPostgresEngine])
-        engines.push(opened.use(await open({ address })))
-      const increments = 15
-      const total = increments * engines.length
-      const counts = engines.map(async (engine) => {
-        await engine.grantLease({ ttlMs: 60_000 })
-        const watched = new WatchReader(engine.watch('a/b/', { from: revision(1) })).take(total)
-        for (let done = 0; done < increments; ) {
-          const count = await textOf(engine, 'a/b/c')
-          if ((await engine.transact(casOf('a/b/c', count, String(Number(count ?? 0) + 1)))).succeeded) done++
-        }
-        return described(await watched)
+    for (const [index, commit] of commits.entries())
+      it(`refuses every request of version ${index + 1}, and keeps a start whose transaction was open`, async () => {
+        const address = server.newSystem()
+        await using stack = new AsyncDisposableStack()
+        const open = async (): Promise<PostgresEngine> => stack.use(await openerOf(commit)({ address }))
+        const [reader, writer, stager] = [await open(), await open(), await open()]
+        const written = await writer.put('k', bytes('x'))
+        await assert.rejects(openPostgresEngine({ address }), { code: 'state-older' })
+        const client = new pg.Client(server.url)
+        await client.connect()
+        stack.defer(() => client.end())
+        const rowOf = (id: string) => ({ id, lane: '', value: bytes('x') })
+        await client.query('begin')
+        await stager.staging.addIn(client, rowOf('accepted'))
+        await server.sql(upgradeScript(writer.database.address.schema))
+        await client.query('commit; begin')
+        const refusal = /converted for Cardumen 0\.4\.0/
+        await assert.rejects(stager.staging.addIn(client, rowOf('in a transaction')), refusal)
+        await assert.rejects(stager.staging.add(rowOf('alone')), refusal)
+        await assert.rejects(reader.get('k'), refusal)
+        await assert.rejects(writer.put('k', bytes('y')), refusal)
+        await assert.rejects(open(), { code: 'state-newer' })
+        await using engine = await openPostgresEngine({ address })
+        assert.deepEqual(
+          (await engine.staging.read({ except: [] })).map(({ id }) => id),
+          ['accepted'],
+        )
+        await assertWorks(engine, written)
       })
-      const expected = Array.from({ length: total }, (_, index) => [`put a/b/c=${index + 1}`])
-      for (const seen of await Promise.all(counts)) assert.deepEqual(seen, expected)
+
+    for (const [index, commit] of commits.entries())
+      it(`refuses a write of version ${index + 1} that waits for the upgrade to commit`, async () => {
+        const address = server.newSystem()
+        await using old = await openerOf(commit)({ address })
+        await old.put('k', bytes('before'))
+        await using stack = new AsyncDisposableStack()
+        const client = new pg.Client(server.url)
+        await client.connect()
+        stack.defer(() => client.end())
+        await client.query(upgradeScript(old.database.address.schema).replace(/commit;$/, ''))
+        const refused = assert.rejects(old.put('k', bytes('after')))
+        await until(async () => (await server.sql('select from pg_locks where not granted')).length > 0)
+        await client.query('commit')
+        await refused
+        await using engine = await openPostgresEngine({ address })
+        assert.equal(await textOf(engine, 'k'), 'before')
+      })
+
+    it('the SQL of an upgrade shuts a member out only if it was asked to', async () => {
+      await using old = await openOld({ address: server.newSystem() })
+      const lease = await old.grantLease({ ttlMs: 60_000 })
+      await assert.rejects(server.sql(upgradeScript(old.database.address.schema)), /cardumen convert --sql/)
+      await old.put('k', bytes('x'))
+      await server.sql(upgradeScript(old.database.address.schema, true))
+      await lease.ended
     })
 
     for (const [index, commit] of commits.entries())
@@ -148,7 +140,7 @@ describe(
         assert.ok(routines.some(({ proname }) => proname === `turn_${routinesVersion}`))
         assert.deepEqual(await upgrade(), routines)
         await using engine = await openPostgresEngine({ address })
-        await assertWorkTogether(old, engine)
+        await assertWorks(engine, 0)
       })
 
     it('the SQL of an upgrade succeeds in several sessions at once', async () => {
@@ -164,7 +156,8 @@ describe(
       await server.sql(`create role worker login password 'x'; grant usage on schema ${schema} to worker;
       grant select, insert, update, delete on all tables in schema ${schema} to worker`)
       const restricted = address.replace(/app:[^@]*/, 'worker:x')
-      await assert.rejects(openPostgresEngine({ address: restricted }), (error: CardumenError) => {
+      await using transfer = await PostgresTransfer.begin(restricted)
+      await assert.rejects(transfer.raiseFormat(), (error: CardumenError) => {
         assert.equal(error.code, 'engine-refused')
         return /cardumen doctor --upgrade-sql.*grant "app" to "worker"/.test(error.hint ?? '')
       })
@@ -176,7 +169,7 @@ describe(
         }),
       )
       await using engine = await openPostgresEngine({ address: restricted })
-      await assertWorkTogether(old, engine)
+      await assertWorks(engine, 0)
     })
   },
 )

@@ -1,5 +1,5 @@
 /**
- * The ledger of a rolling upgrade, and its judge.
+ * The ledger of an upgrade, and its judge.
  *
  * All processes append to one file, so the order of its lines is an order in time, and no rule needs a clock.
  */

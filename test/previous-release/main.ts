@@ -1,7 +1,7 @@
 /**
  * Checks this checkout's package against the real previous release: `npm run test:previous-release -- [--package=TARBALL] [WORD...]`.
  *
- * Words select the checks that have one of them in their name: `rolling`, `SQLite`, or a part of a test's path. `--package` checks another
+ * Words select the checks that have one of them in their name: `upgrade`, `SQLite`, or a part of a test's path. `--package` checks another
  * tarball. With the previous release's own, from build/releases, it shows whether a failure is a difference at all.
  */
 import { resolve } from 'node:path'
@@ -13,7 +13,7 @@ import { messageOf } from '../../src/base/thrown.ts'
 import { packRelease } from './checkout.ts'
 import { corrections, differences } from './corrections.ts'
 import { runOwnTests } from './own-tests.ts'
-import { runRollingUpgrades } from './rolling-upgrade.ts'
+import { runUpgrades } from './upgrade.ts'
 
 async function check(): Promise<readonly string[]> {
   const { values, positionals: words } = parseArgs({ options: { package: { type: 'string' } }, allowPositionals: true })
@@ -24,7 +24,7 @@ async function check(): Promise<readonly string[]> {
   const previous = await packRelease(release)
   const current = values.package === undefined ? await makePackage() : resolve(values.package)
   const outcomes = [
-    ...(await runRollingUpgrades({ previous, current }, isSelected)),
+    ...(await runUpgrades({ previous, current }, isSelected)),
     ...(await runOwnTests(release, current, isSelected)),
   ]
   if (outcomes.length === 0) throw new Error(`No check has ${words.join(' or ')} in its name.`)

@@ -57,6 +57,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `La estación de trabajo ${subject} no se puede prestar`,
     'Repare su comando de inactividad o su disco. El préstamo continúa entonces por sí solo.',
   ],
+  'state-older': () => [
+    'El sistema aún no se ha convertido a esta versión',
+    'Detenga sus miembros, haga una copia de seguridad e inicie esta versión.',
+  ],
   'release-mismatch': ({ subject }) => [
     `El miembro ${subject} ejecuta una versión incompatible de Cardumen`,
     'Deténgalo, o actualice de versión en versión: solo las versiones consecutivas funcionan juntas.',

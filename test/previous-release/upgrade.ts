@@ -1,12 +1,13 @@
 /**
- * Upgrades a busy system one process at a time, with a rollback and a crash on the way. Each process runs `fixtures/application.ts` on the
+ * Upgrades a busy system with a short stop, in which one process crashes, and goes back once. Each process runs `fixtures/application.ts` on the
  * installed package of its release, and both starts and executes work.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
+import { promisify } from 'node:util'
 import { messageOf } from '../../src/base/thrown.ts'
 import { TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -27,22 +28,19 @@ const resultsPerPhase = 5
 const loads = ['job', 'bulk', 'shared', 'order', 'count', 'lock']
 const phaseMsMax = 120_000
 
-export async function runRollingUpgrades(
-  tarballs: Paths,
-  isSelected: (name: string) => boolean,
-): Promise<readonly Outcome[]> {
-  const tests = ['SQLite', 'PostgreSQL'].map((engine) => `a rolling upgrade on ${engine}`).filter(isSelected)
+export async function runUpgrades(tarballs: Paths, isSelected: (name: string) => boolean): Promise<readonly Outcome[]> {
+  const tests = ['SQLite', 'PostgreSQL'].map((engine) => `an upgrade on ${engine}`).filter(isSelected)
   if (tests.length === 0) return []
   using previous = temporaryFolder()
   using current = temporaryFolder()
   await Promise.all([deploy(tarballs.previous, previous.path), deploy(tarballs.current, current.path)])
-  const file = 'test/previous-release/rolling-upgrade.ts'
+  const file = 'test/previous-release/upgrade.ts'
   const outcomes: Outcome[] = []
   for (const test of tests)
     try {
       await using database = test.endsWith('PostgreSQL') ? await TestPostgres.start() : undefined
       using fleet = new Fleet({ previous: previous.path, current: current.path }, database?.url)
-      await upgrade(fleet)
+      await upgrade(fleet, database)
       console.log(`${test}: ${fleet.entries().filter(({ kind }) => kind === 'ended').length} executions`)
       outcomes.push({ file, test })
     } catch (error) {
@@ -57,19 +55,21 @@ async function deploy(tarball: string, project: string): Promise<void> {
   await install(project, tarball, 'zod@4')
 }
 
-async function upgrade(fleet: Fleet): Promise<void> {
+async function upgrade(fleet: Fleet, database: TestPostgres | undefined): Promise<void> {
   const first = await fleet.start('previous')
   const second = await fleet.start('previous')
-  const canary = await fleet.start('current')
+  await assert.rejects(fleet.command('current', 'work', 'runs'), /release-mismatch/)
   await fleet.stop(first)
-  await fleet.stop(second)
+  await fleet.kill(second)
 
-  const rolledBack = await fleet.start('previous')
-  await fleet.stop(canary)
+  await fleet.command('current', 'convert', '--backup', fleet.backup)
+  await assert.rejects(fleet.command('previous', 'work', 'runs'), /state-newer/)
+  await database?.sql('alter schema cardumen rename to cardumen_converted')
+  await fleet.command('previous', 'restore', fleet.backup)
+  await fleet.kill(await fleet.start('previous'))
 
   const upgraded = await fleet.start('current')
   const last = await fleet.start('current')
-  await fleet.kill(rolledBack)
   await fleet.stop(upgraded)
   await fleet.stop(last, 'audit')
   assert.deepEqual(violations(fleet.entries()), [])
@@ -79,6 +79,7 @@ async function upgrade(fleet: Fleet): Promise<void> {
 class Fleet {
   readonly #folder = temporaryFolder()
   readonly #ledger = join(this.#folder.path, 'ledger')
+  readonly backup = join(this.#folder.path, 'before.db')
   readonly #serving = new Map<string, ChildProcess>()
   readonly #started: ChildProcess[] = []
   readonly #projects: Paths
@@ -94,11 +95,14 @@ class Fleet {
     return readLedger(this.#ledger)
   }
 
+  async command(release: keyof Paths, ...words: readonly string[]): Promise<void> {
+    await promisify(execFile)(process.execPath, ['node_modules/.bin/cardumen', ...words], this.#optionsOf(release))
+  }
+
   async start(release: keyof Paths): Promise<string> {
     const name = `${release}-${this.#started.length + 1}`
     const child = spawn(process.execPath, [application, name, this.#ledger], {
-      cwd: this.#projects[release],
-      env: { ...process.env, CARDUMEN_HOME: join(this.#folder.path, 'state'), CARDUMEN_ENGINE: this.#engine },
+      ...this.#optionsOf(release),
       stdio: ['pipe', 'inherit', 'inherit'],
     })
     this.#started.push(child)
@@ -126,6 +130,11 @@ class Fleet {
     this.#folder[Symbol.dispose]()
   }
 
+  #optionsOf(release: keyof Paths): { readonly cwd: string; readonly env: NodeJS.ProcessEnv } {
+    const env = { ...process.env, CARDUMEN_HOME: join(this.#folder.path, 'state'), CARDUMEN_ENGINE: this.#engine }
+    return { cwd: this.#projects[release], env }
+  }
+
   #remove(name: string): ChildProcess {
     const child = this.#serving.get(name) ?? assert.fail(`${name} is not serving.`)
     this.#serving.delete(name)
@@ -146,11 +155,9 @@ class Fleet {
         `${name} has ${kind} work of the load "${load}" after ${change}`,
         phaseMsMax,
       )
-    const current = [...this.#serving.keys()].filter((name) => name.startsWith('current'))
     for (const name of this.#serving.keys()) {
       for (const load of loads) await wait(name, 'confirmed', load)
-      // One release at a time executes a queue.
-      if (current.length === 0 || current.includes(name)) await wait(name, 'ended', 'job')
+      await wait(name, 'ended', 'job')
     }
   }
 }
