@@ -25,7 +25,10 @@ if exists (select from @.leases where abs(extract(epoch from clock_timestamp() -
   raise 'Members of a release before 0.4.0 are running. Stop them, or shut them out with the SQL that "cardumen convert --sql" prints.';
 end if;`
 
-/** An earlier release installs its routines unless it finds its `turn`, so every version gets one. */
+/**
+ * An earlier release installs its routines unless it finds its `turn`, so every version gets one. `write` stays, and fails
+ * in `apply`: a client would take an error of `write` itself for one after the commit, and repeat the request.
+ */
 const retireRoutinesSql = `
 declare routine record; suffix text;
 begin
@@ -39,6 +42,7 @@ begin
       case prokind when 'p' then 'procedure' else 'function' end as kind
     from pg_proc
     where pronamespace = '@'::regnamespace and proname not in ('sized', 'num', 'entry', 'incarnation', 'stage', 'close_if_mixed')
+      and proname not like 'write%'
   loop
     execute format('create or replace %s @.%I(%s) %s language plpgsql as %L',
       routine.kind, routine.name, routine.parameters, routine.result, $refusal$begin ${refuseEarlierSql} end$refusal$);

@@ -27,7 +27,7 @@ import type { LeaseThreadData } from './lease-thread.ts'
 import { Reads } from './reads.ts'
 import { PostgresRunStore } from './runs/postgres-run-store.ts'
 import { RunWaits } from './runs/run-waits.ts'
-import { openSchema, type SchemaOptions, upgradeRoutines } from './schema.ts'
+import { openSchema, type SchemaOptions, upgradeSchema } from './schema.ts'
 import { type Password, type SharedPassword, sharePassword } from '../shared-password.ts'
 import { measureTime, timeOfSystem } from './server-clock.ts'
 import { StagingTable } from './staging-table.ts'
@@ -68,7 +68,7 @@ export async function openPostgresEngine(options: PostgresOptions): Promise<Post
   options.onOpening?.(database)
   try {
     const systemId = await openSchema(database, options)
-    await upgradeRoutines(database, options)
+    await upgradeSchema(database, options)
     await measureTime(database, timeOfSystem(systemId), { signal })
     outages.warn = options.warn
     return new PostgresEngine(systemId, database, outages)

@@ -2,22 +2,24 @@
  * Finds the system in its schema, creates it if there is none, and installs this version's functions and procedures.
  *
  * Creation is one transaction. If several processes create the system at once, one succeeds; the others fail on a name
- * that exists, and read again. The same holds for an upgrade, which changes no table and removes no routine, so running
- * members continue.
+ * that exists, and read again. The same holds for an upgrade. Within a format, that changes no table and removes no routine,
+ * so running members continue.
  */
 import { randomBytes } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { earlierFormat, notConverted } from '../earlier-format.ts'
 import { ownSchemaHint } from './address.ts'
 import { type Database, expanded, type QueryOptions, routinesVersion } from './database.ts'
+import { beginRaisingSql, endRaisingSql, refuseBesideMembersSql } from './earlier-schema-sql.ts'
 import { engineRoutines, engineTables, lastingRoutines } from './engine-sql.ts'
 import { objectTable } from './object-table.ts'
 import { sqlStateOf } from './postgres-failure.ts'
-import { runTables } from './runs/tables-sql.ts'
+import { runTableNames, runTables } from './runs/tables-sql.ts'
 import { runRoutines } from './runs/routines-sql.ts'
 import { stagingRoutines, stagingTable } from './staging-table.ts'
 import { transferRoutines } from './transfer-sql.ts'
 
-export const postgresFormat = 1
+export const postgresFormat = 2
 export const serverVersionMin = 14
 /** A database that was scaled to zero takes seconds to wake. */
 const openTimeoutMs = 30_000
@@ -38,31 +40,31 @@ end $$;
 create trigger close_if_mixed after insert on @.system execute function @."close_if_mixed"();
 `
 /** A restore adds the primary key of a table after its rows. A parallel one may fill `system` long before the others. */
-const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.gaps', '@.log', '@.leases', '@.content_parts', '@.staged']) t
+const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.gaps', '@.log', '@.leases', '@.content_parts', '@.staged']
+  || case when format > ${earlierFormat} then array['${runTableNames.join("', '")}'] end) t
   where not exists (select from pg_index where indrelid = to_regclass(t) and indisprimary))`
 
 const tablesSql = engineTables + runTables + objectTable + stagingTable + dumpGuardSql
 export const routinesSql: string = engineRoutines + runRoutines + transferRoutines + stagingRoutines
-/**
- * Replaces the `head` that the routines of versions 1 and 2 call first, so that they too show no commit before it is
- * durable.
- */
-const earlierHeadsSql = ['head', 'head_2'].map(
-  (
-    name,
-  ) => `create or replace function @."${name}"(system_id text, seen bigint) returns bigint language plpgsql stable as $$
-begin return @.head(system_id, seen); end $$;`,
-)
 const isCurrentSql = `to_regproc('@.turn_${routinesVersion}') is not null`
 /**
  * The routines belong to the role that owns the tables, whichever role installs them. A second run changes nothing, so
  * it cannot undo a later upgrade either. The lock serialises concurrent runs, and blocks no read or write.
  */
-const upgradeSql = `do $upgrade$ begin
+const upgradeSql = (shutsOut: boolean): string => `do $upgrade$ declare is_earlier bool; begin
   perform set_config('role', pg_get_userbyid(relowner), true) from pg_class where oid = '@.system'::regclass;
   lock table @.gaps in share update exclusive mode;
+  is_earlier := (select format = ${earlierFormat} from @.system);
   if ${isCurrentSql} then return; end if;
-  execute $routines$${routinesSql}${earlierHeadsSql.join('\n')}$routines$;
+  if is_earlier then
+    ${shutsOut ? '' : refuseBesideMembersSql}
+    ${beginRaisingSql}
+  end if;
+  execute $routines$${routinesSql}$routines$;
+  if is_earlier then
+    ${endRaisingSql}
+    update @.system set format = ${postgresFormat};
+  end if;
 end $upgrade$;`
 
 /** The tables belong to the role that owns the schema, so that every role that was granted that role can use them. */
@@ -80,7 +82,7 @@ export interface SchemaOptions extends Pick<QueryOptions, 'signal' | 'timeoutMs'
 
 /**
  * Resolves to the system's identifier.
- * @throws CardumenError `engine-failed`, `engine-refused`, `system-absent`, `state-newer`, `state-damaged`, `state-in-use`, `disk-full`, `cancelled`
+ * @throws CardumenError `engine-failed`, `engine-refused`, `system-absent`, `state-newer`, `state-older`, `state-damaged`, `state-in-use`, `disk-full`, `cancelled`
  */
 export async function openSchema(database: Database, options: SchemaOptions = {}): Promise<string> {
   const { signal, timeoutMs = openTimeoutMs, systemId, creates = systemId === undefined } = options
@@ -95,6 +97,7 @@ export async function openSchema(database: Database, options: SchemaOptions = {}
   if (found === undefined)
     throw new CardumenError('system-absent', `There is no system at ${label}.`, { hint: 'Check the address.' })
   if (found.closed !== null) throw new CardumenError('state-in-use', found.closed)
+  if (found.format === earlierFormat) throw notConverted(label)
   if (systemId === undefined || found.id === systemId) return found.id
   throw new CardumenError('state-damaged', `The schema at ${label} belongs to another system.`)
 }
@@ -102,7 +105,10 @@ export async function openSchema(database: Database, options: SchemaOptions = {}
 type SystemRow = { readonly id: string; readonly closed: string | null; readonly transfer: string | null }
 
 /** Also finds a system that is closed. @throws CardumenError `state-newer`, `state-damaged`, and the errors of the database. */
-export async function readSystem(database: Database, options: QueryOptions): Promise<SystemRow | undefined> {
+export async function readSystem(
+  database: Database,
+  options: QueryOptions,
+): Promise<(SystemRow & { readonly format: number }) | undefined> {
   const asking = { timeoutMs: openTimeoutMs, isRead: true, ...options }
   try {
     const { label } = database.address
@@ -183,8 +189,11 @@ export async function createSystem(
   return undefined
 }
 
-/** @throws CardumenError `engine-refused` if the role may not install the routines, and the errors of the database. */
-export async function upgradeRoutines(
+/**
+ * Installs this version's routines. It also raises an earlier format, which shuts that release's members out.
+ * @throws CardumenError `engine-refused` if the role may not do that, and the errors of the database.
+ */
+export async function upgradeSchema(
   database: Database,
   { signal, timeoutMs = openTimeoutMs }: QueryOptions,
 ): Promise<void> {
@@ -197,12 +206,15 @@ export async function upgradeRoutines(
   }
   if ((await look())?.isCurrent !== false) return
   try {
-    await database.query(upgradeSql, [], { signal, timeoutMs })
+    await database.query(`set transaction isolation level read committed; ${upgradeSql(true)}`, [], {
+      signal,
+      timeoutMs,
+    })
   } catch (cause) {
     const found = await look()
     if (found?.isCurrent !== false) return
     if (sqlStateOf(cause) !== '42501') throw cause
-    const message = `The system at ${label} needs version ${routinesVersion} of its procedures, which the role "${config.user}" may not install.`
+    const message = `The system at ${label} needs version ${routinesVersion} of its tables and procedures, which the role "${config.user}" may not install.`
     throw new CardumenError('engine-refused', message, {
       cause,
       hint: `Have an administrator run the SQL that "npx cardumen doctor --upgrade-sql" prints, or: grant "${found.owner}" to "${config.user}";`,
@@ -210,9 +222,9 @@ export async function upgradeRoutines(
   }
 }
 
-/** What `upgradeRoutines` sends, for an administrator. */
-export function upgradeScript(schema: string): string {
-  return `begin;\n${expanded(upgradeSql, schema)}\ncommit;`
+/** What `upgradeSchema` sends, for an administrator. Without `shutsOut`, it fails beside members that it would end. */
+export function upgradeScript(schema: string, shutsOut = false): string {
+  return `begin isolation level read committed;\n${expanded(upgradeSql(shutsOut), schema)}\ncommit;`
 }
 
 /** A text of several statements cannot have parameters. */

@@ -5,7 +5,8 @@ import { earlierFormat } from '../earlier-format.ts'
 import { type Snapshot, type SnapshotRow, withRuns } from '../snapshot.ts'
 import type { PostgresAddress } from './address.ts'
 import { Database, type QueryOptions } from './database.ts'
-import { runSnapshotOf } from './runs/stored-runs.ts'
+import { sqlStateOf } from './postgres-failure.ts'
+import { runSnapshotOf, type SnapshotQuery } from './runs/stored-runs.ts'
 import { Answer, indexed } from './wire.ts'
 
 const pageRowsMax = 2_000
@@ -13,6 +14,7 @@ const pageBytesMax = 4 * 1_048_576
 /** Staged values may be large, and a page reads them before it is cut. */
 const stagedRowsMax = 64
 const positionDigits = 16
+const unknownCursor = '34000'
 const reading = { isRead: true, timeoutMs: 180_000 }
 
 /** The settings end with the transaction, so they do not reach other clients of a pooler. */
@@ -102,11 +104,13 @@ export async function openSnapshot(
     [Symbol.asyncDispose]: () => database.close(),
   }
   // A statement that is repeated on another connection is no longer in the transaction.
-  const query = async <Row extends object>(sql: string, values: readonly unknown[] = []): Promise<Row[]> => {
-    const result = await database.query(sql, values, options)
+  const query: SnapshotQuery = async (sql, values) => {
+    const { rows: answer } = await database.query(sql, values, options).catch((error: unknown) => {
+      throw sqlStateOf(error) === unknownCursor ? interrupted() : error
+    })
     const [now] = (await database.query<Pick<Head, 'began'>>('select now()::text as began', [], options)).rows
     if (now?.began !== found.began) throw interrupted()
-    return result.rows as Row[]
+    return answer
   }
   const whole = snapshot.isEarlier ? snapshot : withRuns(snapshot, await runSnapshotOf(query))
   stack.move()

@@ -66,6 +66,8 @@ begin
   if not @.transfer_step(expected, next, reason) then return; end if;
   head := greatest(above, (select max(revision) from @.commits)) + 1;
   saved := array(select e from unnest(kept) p, @.kv e where k >= p and k < p || decode('ff', 'hex') and lease is null);
+  perform @.clear_runs();
+  perform @.raise_versions(head);
   truncate @.kv, @.log, @.commits, @.gaps, @.leases, @.content_parts, @.staged;
   insert into @.kv select * from unnest(saved);
   insert into @.commits (revision, seq) values (head, head);

@@ -12,7 +12,7 @@ import type { Snapshot } from '../snapshot.ts'
 import { lockExisting, opened } from './backup.ts'
 import { lockWaitMsMax } from './bounds.ts'
 import { type LeaseRow, leaseRows } from './leases.ts'
-import { runTablesSql } from './runs/tables.ts'
+import { runTables } from './runs/tables.ts'
 import { formatVersion, hasRunTables, isRecognised } from './schema.ts'
 import { failureOf } from './sqlite-failure.ts'
 import { stateFiles } from './state-folder.ts'
@@ -31,7 +31,7 @@ export async function raiseStateFormat(folder: string): Promise<boolean> {
   try {
     using database = await lockExisting(files)
     if (database === undefined || !isRecognised(database, files.database) || hasRunTables(database)) return true
-    database.exec(`PRAGMA synchronous = EXTRA; BEGIN; ${runTablesSql}; ${raiseSql} COMMIT`)
+    database.exec(`PRAGMA synchronous = EXTRA; BEGIN; ${runTables}; ${raiseSql} COMMIT`)
     return true
   } catch (error) {
     if (!isCardumenError(error)) throw errorOf(failureOf(error, 'no'))

@@ -157,11 +157,12 @@ function create(database: DatabaseSync, path: string): void {
   }
 }
 
-export function createTables(database: DatabaseSync, systemId: string, revision: number): void {
+/** @param isEarlier - for the backup of a system that is not converted, which its own release must be able to restore. */
+export function createTables(database: DatabaseSync, systemId: string, revision: number, isEarlier = false): void {
   database.exec(tables)
-  database.exec(runTables)
+  if (!isEarlier) database.exec(runTables)
   database.prepare('INSERT INTO counters VALUES (?, ?, 0, ?, 0, 0)').run(systemId, revision, revision)
-  database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatVersion}`)
+  database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatOfCopy(database)}`)
 }
 
 /** Records in a copy with which revision the copied generation ends, and returns that revision. */

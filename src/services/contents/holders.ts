@@ -12,9 +12,8 @@ export async function holderExists(engine: Engine, holder: string): Promise<bool
 }
 
 export async function existingHolders(engine: Engine, holders: readonly string[]): Promise<Set<string>> {
-  const { rows = [], runs = [] } = Object.groupBy(new Set(holders), (holder) =>
-    parseRowName(holder) ? 'runs' : 'rows',
-  )
+  const rows = holders.filter((holder) => parseRowName(holder) === undefined)
+  const runs = [...new Set(holders)].filter((holder) => parseRowName(holder) !== undefined)
   const entries = await entriesAt(engine, rows)
   const isFound = await Promise.all(runs.map((holder) => holderExists(engine, holder)))
   return new Set([...entries.map(({ key }) => key), ...runs.filter((_, index) => isFound[index])])
