@@ -20,10 +20,7 @@ export function serveLeaseRequests(port: MessagePort, handlers: LeaseHandlers): 
   let answered = Promise.resolve()
   port.on('message', (requests: readonly Request[]) => {
     for (const request of requests) {
-      assert(
-        request.kind === 'grant-lease' || request.kind === 'revoke-lease',
-        'transactions are sent by the main thread',
-      )
+      assert(request.kind !== 'transactions' && request.kind !== 'runs', 'transactions are sent by the main thread')
       if (request.kind === 'suspect') handlers.suspect?.(request.id)
       else if (request.kind === 'stand') handlers.standing.onRequest(request)
       else if (request.kind === 'close') handlers.close(answered)
