@@ -26,9 +26,9 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'controls-group-rate-forgotten',
     breaks: 'A new worker gives every group its full rate.',
-    file: 'src/services/durable/queues/group-rates.ts',
-    find: 'startsIn(entry, this.#member.clock)',
-    replace: '[]',
+    file: 'src/platform/keyed-runs/claim-index.ts',
+    find: ': onOtherClock(starts, clock.wallMs(), clock.now())',
+    replace: ': group !== wholeQueue ? [] : onOtherClock(starts, clock.wallMs(), clock.now())',
   },
 ]
 

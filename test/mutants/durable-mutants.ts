@@ -20,9 +20,9 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-claim-unconditional',
     breaks: 'Two members can claim the same run.',
-    file: 'src/services/durable/runs/state/changes.ts',
-    find: 'conditions: [unchanged(run)], then: writesOf',
-    replace: 'conditions: [], then: writesOf',
+    file: 'src/platform/keyed-runs/claim-transaction.ts',
+    find: "conditions.push({ kind: 'value', key: prefixes.run + run.key, equals: run.value })",
+    replace: '',
   },
   {
     name: 'durable-claim-in-doubt-dropped',

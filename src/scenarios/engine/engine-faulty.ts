@@ -38,6 +38,7 @@ function changed(engine: Engine, change: Partial<Engine>): Engine {
     systemId: engine.systemId,
     failure: engine.failure,
     background: engine.background,
+    runs: engine.runs,
     get: (key) => engine.get(key),
     list: (prefix, options) => engine.list(prefix, options),
     transact: (transaction) => engine.transact(transaction),
