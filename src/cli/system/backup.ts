@@ -164,7 +164,7 @@ export const migrateCommand = defineCommand({
 })
 
 export async function backUp(
-  options: Options,
+  options: StandardOptions & Pick<Options, 'engine' | 'moved'>,
   file: string,
 ): Promise<BackedUp & { readonly incomplete?: readonly string[] }> {
   const { backUpWithContents } = await import('../../node/hosts/moving/backup-contents.ts')

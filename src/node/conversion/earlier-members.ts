@@ -27,7 +27,7 @@ export async function raiseFormatIfStopped(transfer: Transfer, signal: Signal | 
     const rows = [...(await transfer.leasedRows(memberRows.prefix)), ...(await transfer.leasedRows(agentRows.prefix))]
     // If another process has raised the format, the rows may be those of this release.
     await transfer.refresh()
-    if (!transfer.isEarlier) return
+    if (!transfer.isEarlier || transfer.record?.closed !== undefined) return
     if (rows.length === 0) break
     if (rows.some(({ idleMs }) => idleMs < watchedMs)) throw earlierMembersRunning(rows)
     await delay(pollMs)

@@ -91,7 +91,12 @@ async function shutOutOfFile(place: SystemPlace, backup: FinalBackup | undefined
   const members = await memberRowsOf(place)
   if (!(await expelEarlierMembers(place.folder)))
     throw earlierMembersRunning(members, 'One of them is frozen or busy. End it, and repeat the command.')
-  await backup?.write()
+  if (backup !== undefined) {
+    // While the file is open, no program that starts can convert it.
+    await using held = await snapshotOfEarlierState(place.folder)
+    if (!held.isEarlier) return false
+    await backup.write()
+  }
   await raiseFormat(place)
   return true
 }
