@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { type Queue, step } from '../../src/cardumen.ts'
-import { receiptsBefore, sentPrefixOf } from '../../src/services/durable/runs/state/messages.ts'
+import { receiptsBefore } from '../../src/services/durable/runs/state/messages.ts'
+import { readPart } from '../../src/services/durable/runs/state/parts.ts'
 import { throwing, withJobs } from '../support/job-bed.ts'
 
 async function leftOutOf(queue: Queue): Promise<string[]> {
@@ -75,6 +76,6 @@ it('a run that continues forgets the receipts of old messages, but not its forks
     await source.send('note', 1, { key: 'fork:sent' })
     await source.fork('wait')
     await source.send('note', 2, { key: 'recent' })
-    const { revision } = (await engine.get(`${sentPrefixOf('source')}recent`)) ?? assert.fail()
-    assert.deepEqual(await receiptsBefore(engine, 'source', revision), [`${sentPrefixOf('source')}fork:sent`])
+    const { version } = (await readPart(engine, 'source', 'sent/recent')) ?? assert.fail()
+    assert.deepEqual(await receiptsBefore(engine, 'source', version), ['sent/fork:sent'])
   }))

@@ -1,6 +1,5 @@
 /** A step's key belongs to one run, in a simulated world: `m1` serves the work, and `m2` starts and reads. */
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
 import {
   defineService,
   defineTopic,
@@ -12,11 +11,12 @@ import {
   type System,
 } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
+import { describe, it } from 'node:test'
 import { z } from 'zod'
-import { purgeRuns, removeRun } from '../../src/services/durable/runs/state/retention.ts'
-import { existingRun, readRun, runKeyOf } from '../../src/services/durable/runs/state/rows.ts'
 import type { Engine } from '../../src/platform/engine.ts'
-import { decodeRow, encodeRow } from '../../src/store/rows.ts'
+import { updateOf } from '../../src/services/durable/runs/state/changes.ts'
+import { purgeRuns, removeRun } from '../../src/services/durable/runs/state/retention.ts'
+import { existingRun, readRun } from '../../src/services/durable/runs/state/rows.ts'
 import { isThorough, slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
 
@@ -63,7 +63,7 @@ describe('the runs of one key', () => {
     short: { retentionMs: 15_000 },
     briefReplace: { retentionMs: 0, replace: ['ended', 'pending'] },
   } satisfies Record<string, StartOptions>
-  const routes = ['direct', 'queue', 'segment', 'fork'] as const
+  const routes = ['direct', 'queue', 'burst', 'fork'] as const
   const command = fc.record({
     start: fc.constantFrom(...(Object.keys(starts) as (keyof typeof starts)[])),
     route: fc.constantFrom(...routes),
@@ -92,7 +92,7 @@ describe('the runs of one key', () => {
             await source.result()
             starting = source.fork('talk', { key: 'k' })
           } else {
-            const others = Array.from({ length: route === 'segment' ? 8 : 0 }, (_, other) => `${index}-${other}`)
+            const others = Array.from({ length: route === 'burst' ? 8 : 0 }, (_, other) => `${index}-${other}`)
             for (const key of others) void main.with({ ...options, key }).start()
             starting = main.with({ ...options, key: 'k' }).start()
           }
@@ -137,7 +137,7 @@ describe('the runs of one key', () => {
     assert.ok(seen.reused > 20, JSON.stringify(seen))
   })
 
-  play('in one segment differ only where a key was used', async (_, system) => {
+  play('in one burst differ only where a key was used', async (_, system) => {
     await system.serve(work)
     const { leaf } = system.open(work)
     const used = await leaf.with({ key: '3', retentionMs: 0 })()
@@ -204,39 +204,11 @@ describe('the runs of one key', () => {
   })
 })
 
-describe('a member of an earlier release', () => {
-  /** Such a member knows only the continuation among the fields that keep their names. */
-  async function storedFields(engine: Engine): Promise<{ packed: unknown[]; others: Record<string, unknown> }> {
-    const packed = decodeRow((await engine.get(runKeyOf('k'))) ?? assert.fail()) as unknown[]
-    return { packed, others: packed[12] as Record<string, unknown> }
-  }
-
-  play('finds the generation of the step keys, and no second copy of the argument', async (world, system, engine) => {
-    const waiter = defineWork('waiter', {
-      main: async (_: string) => [await keyOfStep('first'), await step.receive('go', z.null())],
-    })
-    await system.serve(waiter)
-    const run = await system.open(waiter).main.with({ key: 'k', replace: 'ended' }).start('x'.repeat(5_000))
-    while ((await run.describe()).state !== 'waiting') await world.sleep(100)
-    const { generation, functionName } = (await storedFields(engine)).others['continuation'] as {
-      generation: number
-      functionName: string
-    }
-    assert.equal(functionName, 'main')
-    assert.ok(((await engine.get(runKeyOf('k')))?.value.length ?? NaN) < 6_000)
-    assert.equal((await run.describe()).continued, undefined)
-    await run.send('go', null)
-    assert.deepEqual(await run.result(), [`k/@${generation + 1}/first`, null])
-  })
-
-  play('that has begun a run decides its keys', async (_, system, engine) => {
-    const run = await system.open(work).leaf.with({ key: 'k', replace: 'ended' }).start()
-    const { packed, others } = await storedFields(engine)
-    const value = encodeRow(packed.with(12, { ...others, hasSteps: true }))
-    await engine.transact({ then: [{ kind: 'put', key: runKeyOf('k'), value }] })
-    await system.serve(work)
-    assert.equal(await run.result(), 'k/leaf')
-  })
+play('a run that an earlier release has begun keeps its short step keys', async (_, system, engine) => {
+  const run = await system.open(work).leaf.with({ key: 'k', replace: 'ended' }).start()
+  await engine.transact(updateOf(await existingRun(engine, 'k'), { hasSteps: true, hasShortKeys: true }))
+  await system.serve(work)
+  assert.equal(await run.result(), 'k/leaf')
 })
 
 describe('the key of a step', () => {
