@@ -157,11 +157,10 @@ describe('the list of problems', () => {
     await started.promise
     await hold.start()
     const { engine } = system.internals.member
-    const list = engine.list.bind(engine)
-    const { mock } = test.mock.method(engine, 'list', async (...[prefix, options]: Parameters<typeof list>) => {
-      const listing = await list(prefix, options)
-      return options?.entriesMax === 100 && /(running|batch)\/$/.test(prefix) ? { ...listing, entries: [] } : listing
-    })
+    const count = engine.runs.count.bind(engine.runs)
+    const { mock } = test.mock.method(engine.runs, 'count', async (...query: Parameters<typeof count>) =>
+      (await count(...query)).filter(({ state }) => state !== 'running'),
+    )
     try {
       await eventually(async () => {
         const { queues, problems } = await survey(120_000)
@@ -225,30 +224,31 @@ describe('the list of problems', () => {
   it('says which parts it could not check', async (test) => {
     const { system, survey } = await open(test)
     const failure = new CardumenError('state-damaged', 'It is away.')
-    const list = test.mock.method(system.internals.member.engine, 'list', () => Promise.reject(failure))
+    const { engine } = system.internals.member
+    test.mock.method(engine, 'list', () => Promise.reject(failure))
+    test.mock.method(engine.runs, 'find', () => Promise.reject(failure))
     const { problems } = await survey()
-    list.mock.restore()
+    test.mock.restoreAll()
     assert.match(problems.find(({ why }) => why === 'It is away.')?.summary ?? '', /^Cannot check .*queues, runs/)
   })
 
   it('reads no more rows beside ten times the runs, and counts them up to a limit', slow, async (test) => {
-    // Without a served work, the queue has no owner that would read its rows too.
     const { system, work, survey } = await open(test, false)
     const { engine } = system.internals.member
     const queue = system.queue('/queues/mails')
     await queue.pause()
     const rowsReadBeside = async (jobs: number): Promise<number> => {
       await work.nothing.with({ queue }).startMany(range(jobs))
-      const { mock } = test.mock.method(engine, 'list')
+      const { mock } = test.mock.method(engine.runs, 'find')
       await survey()
       mock.restore()
       const listings = await Promise.all(mock.calls.flatMap(({ result }) => result ?? []))
-      return listings.reduce((sum, { entries }) => sum + entries.length, 0)
+      return listings.flat().length
     }
-    const [few, many] = [await rowsReadBeside(5_000), await rowsReadBeside(45_000)]
+    const [few, many] = [await rowsReadBeside(1_200), await rowsReadBeside(10_800)]
     assert.ok(few >= 100 && many < 2 * few, `${few} rows, then ${many}`)
     assert.deepEqual((await countRuns(engine, 60_000)).counts, [
-      { state: 'ready', functionName: 'nothing', count: 50_000 },
+      { state: 'ready', functionName: 'nothing', count: 12_000 },
     ])
     assert.deepEqual((await countRuns(engine, 10)).cutStates, new Set(['ready']))
   })
