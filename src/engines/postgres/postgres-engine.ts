@@ -41,6 +41,8 @@ const closeMsMax = 5_000
 const logExpiryMs = 120_000
 /** Other processes are told this soon that the standby has a commit of runs. Until then, each finds it out with a commit. */
 const confirmationMs = 100
+/** The writer of each such version tidies, since no process may live for `logExpiryMs`. It is odd, as requests often take two. */
+const versionsPerTidying = 50_001
 
 export interface PostgresOptions extends SchemaOptions {
   readonly address: string
@@ -129,6 +131,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
       },
       (version, marks, offers, hasStandby) => {
         if (hasStandby) this.#confirmation ??= setTimeout(() => this.#confirmRuns(), confirmationMs).unref()
+        if (marks.length > 0 && version % versionsPerTidying === 0) void this.#tidyRuns()
         this.#waits.onWritten(version, marks, offers)
       },
     )
@@ -247,6 +250,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   /** The watches spare the last revisions when they trim, so a quiet system would keep deleted values indefinitely. */
   async #expireLog(): Promise<void> {
     await trimLog(this.database, logKeptMs, 0).catch(reportAs(this, 'trim the log of changes', engineOutage))
+    await this.#tidyRuns()
+  }
+
+  async #tidyRuns(): Promise<void> {
     await this.database.query('call @.tidy_runs(0)').catch(reportAs(this, 'tidy the tables of runs', engineOutage))
   }
 

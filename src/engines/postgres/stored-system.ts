@@ -10,7 +10,7 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { type Database, type QueryOptions, requestTimeoutMs, type Values } from './database.ts'
-import { Obstacle, postgresFailure, sqlStateOf } from './postgres-failure.ts'
+import { isPassing, Obstacle, postgresFailure, sqlStateOf } from './postgres-failure.ts'
 import { recordOf } from './runs/records.ts'
 import { Answer } from './wire.ts'
 
@@ -20,9 +20,11 @@ export interface Row {
   readonly kept?: boolean
 }
 
-/** A search may pass over millions of runs. After `searchTurnMs`, later reads no longer wait for it, and take another connection. */
+/** A search may pass over millions of runs. If it times out while the server answers, it gets this much time. */
 const searchTimeoutMs = 90_000
-const searchTurnMs = 100
+/** After this time, later reads no longer wait for a search, and take another connection. */
+const searchTurnMs = 250
+const probeMsMax = 1_000
 
 const notReplayed = new Obstacle(
   'is a standby that has not replayed the system or its procedures yet',
@@ -103,14 +105,16 @@ export class StoredSystem {
     values: readonly unknown[],
     isSearch = false,
   ): Promise<Fields> {
-    const read = (options: () => QueryOptions): Promise<Row> =>
-      this.call(
-        database,
-        sql,
-        [this.#seenVersion, ...values],
-        isSearch ? { isRead: true, timeoutMs: searchTimeoutMs } : options(),
-      )
-    const fields = recordOf<Fields>((await this.#inOrder(read, isSearch ? searchTurnMs : undefined)).answer)
+    const read = (options: QueryOptions): Promise<Row> =>
+      this.call(database, sql, [this.#seenVersion, ...values], options)
+    let row: Row
+    try {
+      row = await this.#inOrder((options) => read(options()), isSearch ? searchTurnMs : undefined)
+    } catch (error) {
+      if (!isSearch || !isPassing(error) || !(await isAnswering(database))) throw error
+      row = await read({ isRead: true, timeoutMs: searchTimeoutMs })
+    }
+    const fields = recordOf<Fields>(row.answer)
     this.seeVersion(fields[0])
     return fields
   }
@@ -157,6 +161,14 @@ export class StoredSystem {
       endTurn()
     }
   }
+}
+
+/** False also while commits wait for the standby. */
+async function isAnswering(database: Database): Promise<boolean> {
+  const [{ status }] = await Promise.allSettled([
+    database.query('select @.durably()', [], { isRead: true, timeoutMs: probeMsMax }),
+  ])
+  return status === 'fulfilled'
 }
 
 async function isStandby(database: Database): Promise<boolean> {

@@ -141,7 +141,8 @@ begin
 
   if taken = 0 and (may_park or is_used is not true) then
     -- The reason must hold for every worker, whichever others it knows.
-    is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms) and has_blockers is not true
+    is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
+      and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})
       and not exists (select from unnest(choice.budgets || choice.whole) where reserved > 0 or interrupted > 0);
     if is_parked then ignored := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version); end if;
   end if;

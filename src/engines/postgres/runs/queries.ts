@@ -97,7 +97,12 @@ export function countQuery(filter: RunSelector, by: readonly CountedFact[], runs
 
 /** Each source is a table with a first condition. One for each state lets an index give the order by time. */
 function sourcesOf({ states, queue }: RunSelector): string[] {
-  if (states === undefined && queue === undefined) return ['@.live_runs run where true', '@.ended_runs run where true']
+  if (states === undefined && queue === undefined)
+    return [
+      "@.live_runs run where run.state = 'running'",
+      "@.live_runs run where run.state <> 'running'",
+      '@.ended_runs run where true',
+    ]
   const wanted = runStates.filter((state) => states?.includes(state) ?? true)
   const sources = wanted.map((state) => {
     const table = finishedStates.some((finished) => finished === state) ? '@.ended_runs' : '@.live_runs'

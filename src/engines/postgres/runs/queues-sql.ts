@@ -69,7 +69,7 @@ begin
     -- Claims park again the heads that the new limits still block.
     perform @.free_heads(l, '-Infinity', 'Infinity') from @.lanes l where queue = given.id and is_grouped;
   end if;
-  if kind = 'forget' then delete from @.tallies where queue = given.id and group_id = '' and turns_ms is null; end if;
+  if kind = 'forget' then delete from @.tallies where queue = given.id and group_id = ''; end if;
   with freed as (update @.lanes l set wake_ms = null where queue = given.id returning l)
   select array_agg(l) into woken from freed;
   return @.waking(effects, woken);

@@ -18,7 +18,7 @@ import { indexedName, jsonBytes, jsonNumber } from './records.ts'
 import { waitsRenewedMs } from './versions-sql.ts'
 
 /** The pause between polls while notifications arrive, or while only deadlines are awaited. */
-const slowPollMs = 1_000
+const slowPollMs = 1_200
 /** A quiet store is only asked for its version. After this many such polls, one also checks that the system is still open. */
 const shortPollsMax = 16
 const subjectsPerCheckMax = 1_024
@@ -167,7 +167,10 @@ export class RunWaits {
     const offer = this.#offers.values().find((known) => known.id === id)
     if (offer === undefined || version <= offer.claimedVersion) return
     offer.wokenVersion = Math.max(offer.wokenVersion, version)
-    for (const wait of this.#byMark.get(offer.mark) ?? []) if (wait.offer === offer) wait.end()
+    const waits = [...(this.#byMark.get(offer.mark) ?? [])]
+    // The server does not know when a worker has changed its scope, so another offer of the module stands in.
+    const woken = waits.find((wait) => wait.offer === offer) ?? waits[0]
+    woken?.end()
   }
 
   /** @param isPolled - workers and deadlines do not react to each commit while notifications arrive. */

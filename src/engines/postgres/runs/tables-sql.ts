@@ -81,6 +81,7 @@ const runs = `
 create table @.live_runs (id bigint not null, mark int not null, key bytea primary key, long_key bytea, ${runColumns.join(', ')})
   with (fillfactor = 70, ${vacuumed});
 create index on @.live_runs (lane, line, age_ms, ordinal, key) where lane is not null;
+create index on @.live_runs (at_ms) where state <> 'running';
 create index on @.live_runs (state, queue, at_ms);
 ${sparseIndexes('@.live_runs')}
 

@@ -1,0 +1,316 @@
+/** The run store on PostgreSQL under faults, and what it writes and sends. */
+import assert from 'node:assert/strict'
+import { renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, it, type TestContext } from 'node:test'
+import pg from 'pg'
+import { runsLock } from '../../src/engines/postgres/commit-order-sql.ts'
+import { Database, expanded, type Values } from '../../src/engines/postgres/database.ts'
+import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
+import { writeSql } from '../../src/engines/postgres/write-request.ts'
+import { CardumenError } from '../../src/base/cardumen-error.ts'
+import type { Engine } from '../../src/platform/engine.ts'
+import { bytes, failsWith, within } from '../conformance/engine-assertions.ts'
+import { changeOf, done, hourMs, keysOf, workerKey } from '../conformance/run-store-bed.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { PostgresRunBed } from '../support/postgres-run-bed.ts'
+import { requireStandbys, waitingCommits } from '../support/postgres-standbys.ts'
+import { until } from '../support/until.ts'
+
+const isWrite = (request: Buffer): boolean => request.includes('.write_')
+const whilePresent = [{ kind: 'present', key: workerKey }] as const
+
+describe('runs on PostgreSQL', needsPostgres, () => {
+  let shared: TestPostgres
+  before(async () => (shared = await TestPostgres.start()))
+  after(() => shared.close())
+
+  /** Holds the locks of the statement until it is disposed. */
+  async function holding(server: TestPostgres, bed: PostgresRunBed, sql: string): Promise<AsyncDisposable> {
+    const client = new pg.Client(server.url)
+    await client.connect()
+    await client.query(expanded(`begin; ${sql}`, bed.engine.database.address.schema))
+    return { [Symbol.asyncDispose]: () => client.end() }
+  }
+
+  const untilBlocked = (server: TestPostgres, count: number): Promise<unknown> =>
+    until(async () => (await server.sql('select from pg_locks where not granted')).length === count)
+
+  async function listen(t: TestContext, engines: readonly Engine[]): Promise<void> {
+    const { mock } = t.mock.method(RunWaits.prototype, 'setListening')
+    for (const engine of engines) await engine.grantLease({ ttlMs: 60_000 })
+    await until(() => mock.calls.filter((call) => call.arguments[0]).length === engines.length)
+  }
+
+  it('a step, an end and a claim share one request and commit, and use no revision', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    const counts = () => Promise.all(['@.kv', '@.log', '@.commits'].map((table) => bed.countOf(table)))
+    const atFirst = await counts()
+    await bed.start({ a: { state: 'running' }, b: { state: 'running' }, c: {} })
+    const writes = [changeOf(await bed.read('a'), {}), changeOf(await bed.read('b'), done)]
+    const { statements } = bed.proxy
+    await Promise.all([
+      ...writes.map((write) => bed.engine.transact({ conditions: whilePresent, then: [], runs: [write] })),
+      bed.store.claim(bed.offer()),
+    ])
+    assert.equal(bed.proxy.statements, statements + 1)
+    assert.equal(
+      await bed.countOf('(select xmin::text from @.live_runs union select xmin::text from @.ended_runs) x'),
+      1,
+    )
+    assert.deepEqual(await counts(), atFirst)
+  })
+
+  it('a start, a claim, a step and a removal whose answers are lost each run once', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    const losing = async <Result>(losses: number, action: () => Promise<Result>): Promise<Result> => {
+      bed.proxy.fateOf = (request) => (isWrite(request) && losses-- > 0 ? 'lose' : undefined)
+      const result = await action()
+      assert.equal(losses, -1)
+      return result
+    }
+    const version = await losing(1, () => bed.write(bed.creation('a'), bed.creation('b')))
+    assert.equal((await bed.read('a')).version, version)
+    const { runs } = await losing(2, () => bed.store.claim(bed.offer({ runsMax: 1 })))
+    const run = await bed.read('a')
+    assert.deepEqual(runs, [{ ...run, parts: undefined }])
+    const mixed = {
+      then: [{ kind: 'put', key: 'k', value: bytes('') }],
+      runs: [changeOf(run, { ...done, expiresMs: 1 })],
+    } as const
+    assert((await losing(1, () => bed.engine.transact(mixed))).succeeded)
+    assert.equal(await losing(1, () => bed.store.removeExpired(1, 10)), 1)
+    assert.deepEqual(await bed.claim(), ['b'])
+  })
+
+  it('an abandoned claim cannot commit after a later request', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: {} })
+    let delayed: Values = []
+    const abandon = (_sql: string, values: Values): Promise<never> => {
+      delayed = values
+      return Promise.reject(new CardumenError('engine-failed', 'no answer', { executed: 'unknown' }))
+    }
+    t.mock.method(Database.prototype, 'query', abandon, { times: 1 })
+    await failsWith(bed.store.claim(bed.offer()), 'engine-failed', 'unknown')
+    await bed.store.claim(bed.offer({ runsMax: 0 }))
+    await assert.rejects(bed.other.database.query(writeSql, delayed), /overtaken/)
+    assert.deepEqual(await bed.claim(), ['a'])
+  })
+
+  it('a worker that stops reading its claim holds up no other', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.limit({ concurrency: 100 })
+    const put = { facts: bed.facts(), details: bytes(''), input: new Uint8Array(1_000_000) }
+    for (let index = 0; index < 20; index++) await bed.write({ key: `large-${index}`, ifVersion: 0, put })
+    await bed.start({ last: {} })
+    bed.proxy.fateOf = (request) => (isWrite(request) ? 'withhold' : undefined)
+    const stopped = bed.store.claim(bed.offer({ runsMax: 20 }))
+    await until(
+      async () => (await shared.sql("select from pg_stat_activity where wait_event = 'ClientWrite'")).length > 0,
+    )
+    assert.deepEqual(await bed.claim(), ['last'])
+    bed.proxy.fateOf = undefined
+    bed.proxy.breakAll()
+    assert.equal((await stopped).runs.length, 20)
+  })
+
+  it("a claim in progress holds up the deletion of its worker's key, but no other key", async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: {} })
+    await using obstacle = await holding(shared, bed, 'select from @.live_runs for update')
+    const claiming = bed.store.claim(bed.offer())
+    await untilBlocked(shared, 1)
+    await bed.other.put('beside', bytes(''))
+    const deleting = bed.other.delete(workerKey)
+    await untilBlocked(shared, 2)
+    await obstacle[Symbol.asyncDispose]()
+    await deleting
+    assert.deepEqual(keysOf((await claiming).runs), ['a'])
+  })
+
+  it('writers of runs, of keys and of both never deadlock, and lose no update', async () => {
+    // The engine would repeat a request that the server has ended.
+    await using server = await TestPostgres.start({ settings: { deadlock_timeout: '1h' } })
+    await using bed = await PostgresRunBed.on(server)
+    await bed.start({ counter: { order: 0 } })
+    let count = 0
+    const work = async (first: number): Promise<void> => {
+      const engine = (await bed.engines.open()) as typeof bed.engine
+      for (let step = first; step < first + 60; step++) {
+        const run = await bed.read('counter')
+        const then = step % 3 === 0 ? [] : [{ kind: 'put', key: workerKey, value: bytes('') } as const]
+        const runs = step % 3 === 1 ? [] : [changeOf(run, { order: run.facts.order + 1 })]
+        if ((await engine.transact({ conditions: whilePresent, then, runs })).succeeded) count += runs.length
+        if (step % 10 === 0) await engine.database.query('call @.tidy_runs(0)')
+        if (step % 30 === 0) await (await engine.grantLease({ ttlMs: 60_000 })).revoke()
+      }
+    }
+    await Promise.all([0, 1, 2, 3, 4].map(work))
+    assert.equal((await bed.read('counter')).facts.order, count)
+  })
+
+  it('a crash loses no acknowledged commit that has met another', async () => {
+    await using server = await TestPostgres.start({ settings: { wal_writer_delay: '10s' } })
+    await using bed = await PostgresRunBed.on(server)
+    await using obstacle = await holding(server, bed, `select pg_advisory_xact_lock(${runsLock})`)
+    const starting = bed.start({ a: {} })
+    await untilBlocked(server, 1)
+    await obstacle[Symbol.asyncDispose]()
+    await starting
+    assert.equal(await bed.countOf('@.run_commits where is_async'), 1)
+    await server.stop('immediate')
+    await server.resume()
+    assert.deepEqual(await bed.claim(), ['a'])
+  })
+
+  it('a reader and a refused writer flush an asynchronous commit that they have not seen', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: {} })
+    // Only a transaction that has written waits for the disk.
+    await bed.other.database.query(`create table @.flushes (id serial primary key);
+      create or replace function @.flush() returns bool language sql as 'insert into @.flushes default values returning true'`)
+    const learners = [
+      () => bed.store.read(['a']),
+      () => bed.store.count({}, []),
+      () => bed.isAccepted(bed.creation('a')),
+    ]
+    for (const [index, learn] of learners.entries()) {
+      await bed.other.database.query(
+        'insert into @.run_commits (version, is_async) select max(version) + 1, true from @.run_commits',
+      )
+      await learn()
+      await learn()
+      assert.equal(await bed.countOf('@.flushes'), index + 1)
+    }
+  })
+
+  it('no writer or reader learns of a run that the standby lacks, even if the waits are cancelled', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    const [finder, starter] = [await bed.engines.open(), await bed.engines.open()]
+    await using standbys = await requireStandbys(shared, 'absent')
+    const starting = bed.isAccepted(bed.creation('a'))
+    await until(async () => (await shared.endWaits('pg_cancel_backend')) === 1)
+    await until(async () => (await bed.countOf('@.live_runs')) === 1)
+    const calls = [
+      starting,
+      bed.other.runs.read(['a']).then(keysOf),
+      finder.runs.find({}, { by: 'key', runsMax: 1 }).then(keysOf),
+      starter.transact({ then: [], runs: [bed.creation('a')] }).then(({ succeeded }) => succeeded),
+    ]
+    for (let round = 0; round < 3; round++) {
+      const waiting = until(async () => (await waitingCommits(shared)).length >= 3)
+      assert.equal(await Promise.race([...calls, waiting.then(() => 'waiting')]), 'waiting')
+      await shared.endWaits('pg_cancel_backend')
+    }
+    await standbys[Symbol.asyncDispose]()
+    assert.deepEqual(await Promise.all(calls), [true, ['a'], ['a'], false])
+  })
+
+  it('runs survive a failover to the synchronous standby, and can be read while the next standby is away', async () => {
+    await using server = await TestPostgres.start()
+    await server.addStandby()
+    await using bed = await PostgresRunBed.on(server)
+    await bed.start({ a: { state: 'running' } })
+    const run = await bed.read('a')
+    const standby = await server.failOver()
+    const version = await bed.write(changeOf(run, done))
+    await until(async () => (await bed.countOf(`@.settled_version where last_value = ${version}`)) === 1)
+    await standby.stop()
+    assert.equal((await bed.read('a')).version, version)
+  })
+
+  it('a failover that loses commits repeats no version, and ends every engine that has seen one of them', async () => {
+    await using server = await TestPostgres.start()
+    await using bed = await PostgresRunBed.on(server)
+    const innocent = await bed.engines.open()
+    await bed.start({ a: {} })
+    const copy = join(server.folder, 'copy')
+    await server.run(
+      'pg_basebackup',
+      '-h',
+      '127.0.0.1',
+      '-p',
+      String(server.port),
+      '-U',
+      'admin',
+      '-D',
+      copy,
+      '-c',
+      'fast',
+      '-N',
+    )
+    await bed.store.claim(bed.offer())
+    const lost = await bed.read('a')
+    await server.stop('immediate')
+    rmSync(server.data, { recursive: true })
+    renameSync(copy, server.data)
+    await server.resume()
+    await failsWith(bed.other.runs.read(['a']), 'state-damaged')
+    const [again] = (await innocent.runs.claim(bed.offer())).runs
+    assert(again !== undefined && again.version > lost.version)
+    await failsWith(bed.write(changeOf(lost, done)), 'state-damaged')
+  })
+
+  it('each new run wakes one idle worker, in turn, and none that is full or gone', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await listen(t, [bed.other])
+    const { mock } = t.mock.method(RunWaits.prototype, 'onNotified')
+    await bed.engine.put('gone', bytes(''))
+    for (const worker of ['w1', 'w2', 'w3', 'full']) await bed.claim({ worker })
+    await bed.claim({ worker: 'gone', whilePresent: 'gone' })
+    await bed.engine.delete('gone')
+    await bed.start({ first: {} })
+    await bed.claim({ worker: 'full', runsMax: 1 })
+    for (let index = 0; index < 6; index++) await bed.start({ [`run-${index}`]: {} })
+    await until(() => mock.callCount() === 7)
+    const woken = mock.calls.slice(1).flatMap((call) => call.arguments[0].split(',').slice(1))
+    assert.deepEqual(
+      [...Map.groupBy(woken, String).values()].map(({ length }) => length),
+      [2, 2, 2],
+    )
+  })
+
+  it('only the end of an awaited run is notified', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await listen(t, [bed.other])
+    const { mock } = t.mock.method(RunWaits.prototype, 'onNotified')
+    const version = await bed.write(bed.creation('a'), bed.creation('b'))
+    const waiting = bed.other.runs.until({ kind: 'end', key: 'a', version }, bed.signal)
+    await until(async () => (await bed.countOf('@.run_waits')) === 1)
+    await bed.change('b', done)
+    await bed.change('a', { state: 'running', owner: 'w1' })
+    const ended = await bed.change('a', done)
+    await within(waiting, 'the wait')
+    await until(() => mock.callCount() > 0)
+    assert.equal(mock.calls[0]?.arguments[0].split(',')[0], String(ended))
+  })
+
+  it('tidying forgets old answers, endings and idle groups, and keeps what limits need', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.limit({ perGroup: 1 })
+    await bed.store.changeQueue(bed.queue, {
+      kind: 'limit-group',
+      group: 'slow',
+      limits: { rate: { calls: 1, perMs: 9 * hourMs } },
+    })
+    const { cursor } = await bed.store.endings(bed.queue)
+    await bed.start({ a: { group: 'idle' }, b: { group: 'slow' }, c: { group: 'busy' }, d: { group: 'back' } })
+    await bed.claim()
+    for (const key of ['a', 'b', 'd']) await bed.change(key, done)
+    await bed.start({ e: { group: 'back' } })
+    await bed.other.database.query('call @.tidy_runs(0)')
+    assert.equal((await bed.store.endings(bed.queue, cursor)).endings.length, 3)
+    await bed.other.database.query(`call @.tidy_runs(${hourMs})`)
+    for (const rows of [
+      "@.tallies where group_id = 'idle'",
+      "@.heads where group_id = 'idle'",
+      '@.endings',
+      '@.run_commits where answer is not null',
+    ])
+      assert.equal(await bed.countOf(rows), 0, rows)
+    await failsWith(bed.store.endings(bed.queue, cursor), 'compacted')
+    await bed.start({ f: { group: 'slow' }, g: { group: 'busy' }, h: { group: 'idle' } })
+    assert.deepEqual((await bed.claim()).sort(), ['e', 'h'])
+  })
+})

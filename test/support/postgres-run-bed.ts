@@ -1,0 +1,34 @@
+/** A `RunBed` on a new system in PostgreSQL. */
+import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
+import { RunBed } from '../conformance/run-store-bed.ts'
+import type { TestPostgres } from './postgres.ts'
+import { PostgresProxy } from './postgres-proxy.ts'
+
+export class PostgresRunBed extends RunBed {
+  declare engine: PostgresEngine
+  declare other: PostgresEngine
+  /** Only `engine` goes through it. */
+  proxy!: PostgresProxy
+
+  static async on(server: TestPostgres): Promise<PostgresRunBed> {
+    const bed = new PostgresRunBed()
+    const stack = new AsyncDisposableStack()
+    const direct = server.newSystem()
+    bed.proxy = stack.use(await PostgresProxy.start(server.port))
+    const proxied = [`${direct.replace(`:${server.port}/`, `:${bed.proxy.port}/`)}&sslmode=disable`]
+    await bed.open({
+      isConsecutive: false,
+      open: async () => stack.use(await openPostgresEngine({ address: proxied.pop() ?? direct })),
+      [Symbol.asyncDispose]: () => stack.disposeAsync(),
+    })
+    return bed
+  }
+
+  async countOf(rows: string): Promise<number> {
+    return (await this.other.database.query(`select from ${rows}`)).rows.length
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}
