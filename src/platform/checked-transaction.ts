@@ -136,7 +136,6 @@ function checkValue(value: Uint8Array): number {
 function copyOperation(operation: Operation): Operation {
   if (operation.kind !== 'put') return { kind: operation.kind, key: operation.key }
   const value = new Uint8Array(operation.value)
-  if (operation.summary !== undefined) return { ...operation, value, summary: new Uint8Array(operation.summary) }
   return operation.lease === undefined
     ? { kind: 'put', key: operation.key, value }
     : { kind: 'put', key: operation.key, value, lease: operation.lease }

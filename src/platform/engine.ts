@@ -67,11 +67,6 @@ export interface Engine {
   /** Returns entries in the order of their keys' UTF-8 bytes. All are from the same moment, `revision`. */
   list(prefix: string, options?: ListOptions): Promise<Listing>
   /**
-   * Reads several ranges from one snapshot, in any order. An engine offers this if its server can filter rows. A
-   * failover may lose the entries that it returns, so read an entry again before you act on it.
-   */
-  select?(selection: Selection): Promise<readonly Entry[]>
-  /**
    * Executes `then` if all conditions hold, and `otherwise` if not. Atomic and durable, with one revision.
    * Transactions of one engine object are executed in the order of the calls. So a transaction may be sent before one
    * that it depends on is acknowledged (guard it with a condition on an epoch key).
@@ -147,15 +142,6 @@ export interface ListOptions {
   readonly entriesMax?: number
 }
 
-export interface Selection {
-  /**
-   * Each prefix has at most half of `keyBytesMax`. A filtered range returns only the rows whose value is in `values`.
-   */
-  readonly ranges: readonly { readonly prefix: string; readonly isFiltered: boolean }[]
-  readonly values: readonly Uint8Array[]
-  readonly entriesMax: number
-}
-
 export interface Listing {
   readonly entries: readonly Entry[]
   readonly revision: Revision
@@ -176,12 +162,6 @@ export type Operation =
       readonly key: string
       readonly value: Uint8Array
       readonly lease?: LeaseId
-      /**
-       * Watches may report this instead of `value`, which saves the engine a copy in its log. It must have all that any
-       * watcher of the key needs, also in earlier releases. Note that the garbage collector of files watches all keys
-       * for capabilities.
-       */
-      readonly summary?: Uint8Array
     }
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'get'; readonly key: string }

@@ -27,19 +27,6 @@ export function describeReads(makeEngines: MakeEngines): void {
       assert.deepEqual((await engine.getMany?.(['absent', ...keys])) ?? entries, entries)
     })
 
-    it('select, where an engine has it, gives the rows of its ranges that have one of the values', async () => {
-      await using engines = await makeEngines()
-      const engine = await engines.open()
-      const long = `a/${'🐟'.repeat(700)}`
-      const rows = { a: 'f', 'a/1': 'f', 'a/2': 'ff', 'a/3': '', [long]: 'f', a0: 'f', 'b/1': 'g' }
-      await Promise.all(Object.entries(rows).map(([key, value]) => engine.put(key, bytes(value))))
-      const ranges = ['a/', 'b/', 'c/'].map((prefix) => ({ prefix, isFiltered: prefix === 'a/' }))
-      const select = (entriesMax: number) => engine.select?.({ ranges, values: [bytes('f'), bytes('')], entriesMax })
-      const expected = await Promise.all(['a/1', 'a/3', long, 'b/1'].map((key) => engine.get(key)))
-      assert.deepEqual(new Set((await select(10)) ?? expected), new Set(expected))
-      assert.equal((await select(3))?.length ?? 3, 3)
-    })
-
     it('a read sees what another opener has had acknowledged', async () => {
       await using engines = await makeEngines()
       const [writer, reader] = [await engines.open(), await engines.open()]

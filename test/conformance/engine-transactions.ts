@@ -27,7 +27,7 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       const replace = (equals: number, text: string) =>
         engine.transact({
           conditions: [{ kind: 'revision', key: 'k', equals: revision(equals) }],
-          then: [{ kind: 'put', key: 'k', value: bytes(text), summary: bytes('short') }],
+          then: [{ kind: 'put', key: 'k', value: bytes(text) }],
           otherwise: [{ kind: 'put', key: 'k', value: bytes(`${text} otherwise`) }],
         })
       let at = await engine.put('k', bytes(large))

@@ -9,9 +9,11 @@ import { markOf, packMarks, WatchedKeys } from '../../src/engines/postgres/key-m
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { StoredSystem } from '../../src/engines/postgres/stored-system.ts'
 import { Watches } from '../../src/engines/postgres/watches.ts'
-import { bytes, described, WatchReader } from '../conformance/engine-assertions.ts'
+import { bytes, WatchReader } from '../conformance/engine-assertions.ts'
+import { done } from '../conformance/run-store-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
+import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { until } from '../support/until.ts'
 
 it('a commit wakes the main thread only while a watch may have its key', () => {
@@ -32,30 +34,16 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
   after(() => server.close())
   const open = () => openPostgresEngine({ address: server.newSystem() })
 
-  it('the unchanged part of a value is not sent, returned or logged', async (t) => {
-    await using engine = await open()
-    const large = randomBytes(50_000)
-    let equals = await engine.put('k', large)
-    const watch = new WatchReader(engine.watch('k', { from: revision(equals + 1) }))
-    const { mock } = t.mock.method(StoredSystem.prototype, 'call')
-    for (const parts of [
-      [large, bytes('end')],
-      [bytes('start'), large],
-      [bytes('sh'), large, bytes('rt')],
-      [bytes('short'), large, bytes('short')],
-    ]) {
-      const done = await engine.transact({
-        conditions: [{ kind: 'revision', key: 'k', equals }],
-        then: [{ kind: 'put', key: 'k', value: Buffer.concat(parts), summary: bytes('short') }],
-        otherwise: [{ kind: 'get', key: 'k' }],
-      })
-      equals = done.revision
-      const call = mock.calls.at(-1)
-      const values = call?.arguments[2] as (isRepeat: boolean) => unknown[]
-      const moved = [...values(false), (await call?.result)?.answer].filter((each) => each instanceof Uint8Array)
-      assert(Buffer.concat(moved).length < 1_000)
-    }
-    assert.deepEqual(described(await watch.take(4)), Array(4).fill(['put k=short']))
+  it('a step and an end neither send nor rewrite the input of their run', async () => {
+    await using bed = await PostgresRunBed.on(server)
+    const put = { facts: bed.facts({ state: 'running' }), details: bytes(''), input: randomBytes(50_000) }
+    await bed.write({ key: 'a', ifVersion: 0, put })
+    const storedInput = async () => (await bed.other.database.query('select xmin::text from @.run_inputs')).rows
+    const [atFirst, bytesBefore] = [await storedInput(), bed.proxy.bytes]
+    await bed.change('a', {})
+    await bed.change('a', done)
+    assert(bed.proxy.bytes - bytesBefore < 3_000)
+    assert.deepEqual(await storedInput(), atFirst)
   })
 
   it('values and files arrive in binary', async (t) => {
@@ -122,7 +110,7 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     const taken = watch.take(2)
     const put = (key: string) => ({ kind: 'put', key, value: bytes('value') }) as const
     await Promise.allSettled([
-      engine.transact({ then: [put('a/z/1'), { ...put('a/y/1'), summary: bytes('short') }, put('b/'), put('a/z/2')] }),
+      engine.transact({ then: [put('a/z/1'), put('a/y/1'), put('b/'), put('a/z/2')] }),
       engine.transact({ then: ['a/absent', 'a/old'].map((key) => ({ kind: 'delete', key })) }),
       engine.transact({ conditions: [{ kind: 'present', key: 'c' }], then: [put('a/no')], otherwise: [put('a/yes')] }),
       engine.transact({ then: [put('a/lost'), { ...put('a/ended'), lease: '1' }] }),

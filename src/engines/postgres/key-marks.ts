@@ -1,6 +1,6 @@
 /**
- * What a notification says about the changed keys besides their topics. All runs have one topic, so without this a
- * process that watches one run would read the log after every step of any other.
+ * What a notification says about the changed keys besides their topics. A topic may have many keys, so without this a
+ * process that watches one of them would read the log after every write of any other.
  *
  * A *mark* is a hash of a whole key, or of its first three segments.
  */

@@ -4,7 +4,7 @@
  * A read takes a few microseconds, less than a message to another thread. It sees everything that any process committed
  * before it began. Since writes are acknowledged after their commit, a process always reads its own writes.
  */
-import type { Change, Entry, LeaseId, Listing, ListOptions, Selection, WatchBatch } from '../../platform/engine.ts'
+import type { Change, Entry, LeaseId, Listing, ListOptions, WatchBatch } from '../../platform/engine.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision as revisionOf } from '../../base/identifiers.ts'
 import { errorOf } from '../engine-thread.ts'
@@ -64,8 +64,6 @@ type ChangeRow = readonly [
 const sql = {
   list: `SELECT ${entryColumns} FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?`,
   // An empty array may be bound as NULL.
-  among: (values: number): string => `SELECT ${entryColumns} FROM kv WHERE key >= ? AND key < ?
-    AND value IN (${Array.from({ length: values }, () => "coalesce(?, x'')").join()}) LIMIT ?`,
   // CROSS JOIN keeps the order of the wanted keys.
   many: `SELECT ${entryColumns} FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value`,
   revisionAt: 'SELECT revision FROM changes WHERE sequence = ?',
@@ -109,19 +107,6 @@ export class Reader {
         revision: revisionOf(countersOf(this.#connection).revision),
         more,
       }
-    })
-  }
-
-  select({ ranges, values, entriesMax }: Selection): Entry[] {
-    return this.#inSnapshot(() => {
-      let left = entriesMax
-      return ranges.flatMap(({ prefix, isFiltered }) => {
-        const { low, high } = prefixRange(prefix)
-        const statement = this.#connection.columns(isFiltered ? sql.among(values.length) : sql.list)
-        const rows = statement.all(low, high, ...(isFiltered ? values : []), left)
-        left -= rows.length
-        return entriesOf(rows)
-      })
     })
   }
 

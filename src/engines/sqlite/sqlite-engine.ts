@@ -12,7 +12,6 @@ import type {
   LeaseId,
   Listing,
   ListOptions,
-  Selection,
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
@@ -104,11 +103,6 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
     this.checkOpen()
     return this.#reader.list(prefix, options)
-  }
-
-  async select(selection: Selection): Promise<readonly Entry[]> {
-    this.checkOpen()
-    return this.#reader.select(selection)
   }
 
   watch(prefix: string, options: WatchOptions = {}): AsyncIterable<WatchBatch> {
