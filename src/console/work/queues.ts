@@ -7,7 +7,7 @@ import { described, pageOf, type Scanned } from './listing.ts'
 import { listInput, type Named, pathInput, type ResourceFinder } from './resources.ts'
 
 /** The most jobs that are counted in each state. The queues of a page share this limit. */
-const jobsCountedMax = 10_000
+const jobsCountedMax = 100_000
 
 export function queueOperations(context: ConsoleContext, resources: ResourceFinder) {
   const { member } = context.system.internals

@@ -22,8 +22,9 @@ export const runsPerStateMax = 1_000
 /** Failed runs are grouped by their errors, so more of them are read. */
 const failedRunsMax = 5_000
 const countedRunsMax = 100_000
-/** A query that reads more runs is costly, and is repeated only after this many times its duration. */
+/** A query that reads more runs or takes longer is costly, and is repeated only after this many times its duration. */
 const cheapRunsMax = 1_000
+const cheapMsMax = 500
 const restFactor = 9
 
 export class RunQuery {
@@ -34,6 +35,7 @@ export class RunQuery {
   /** How many runs the filter could not search. */
   readonly skipped = { large: 0, unreadable: 0 }
   readCount = 0
+  isCostly = false
   /** Set if older matches were left out. */
   older: { readonly count: number; readonly isCut: boolean } | undefined
   failure: { readonly error: unknown } | undefined
@@ -46,6 +48,7 @@ export class RunQuery {
     this.ended = this.#read(engine, criteria, known, signal).then(
       () => {
         const nowMs = performance.now()
+        this.isCostly = this.readCount > cheapRunsMax || nowMs - startMs > cheapMsMax
         this.#staleAtMs = this.isCostly ? nowMs + restFactor * (nowMs - startMs) : 0
       },
       (error: unknown) => {
@@ -61,10 +64,6 @@ export class RunQuery {
 
   get isStale(): boolean {
     return performance.now() >= this.#staleAtMs
-  }
-
-  get isCostly(): boolean {
-    return this.readCount > cheapRunsMax
   }
 
   async #read(engine: Engine, criteria: Criteria, known: readonly ListedRun[], signal: AbortSignal): Promise<void> {

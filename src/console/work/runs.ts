@@ -83,9 +83,9 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           for (const name of problem === undefined ? [summary.state] : ([summary.state, 'stuck'] as const))
             counts[name] = (counts[name] ?? 0) + 1
         const wanted = runs.filter((run) => isInState(run, filter))
-        const isCut = cutStates.some((state) =>
-          filter.state === 'stuck' ? !isEnd(state) : state === (filter.state ?? state),
-        )
+        const mayHideStuck = !cutStates.every(isEnd)
+        const isCut =
+          filter.state === 'stuck' ? mayHideStuck : cutStates.some((state) => state === (filter.state ?? state))
         const { rows, ...position } = pageOf({ rows: wanted.sort(byUrgency), isCut }, page)
         const failures = failureGroupsOf(wanted.map(({ summary }) => summary))
         const allowing = (action: Action): number => wanted.filter((run) => allows(run, action, filter)).length
@@ -119,6 +119,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           changes: await recentChanges(engine),
           refused: await refusedOf(engine),
           cutStates,
+          mayHideStuck,
           uncountedStates: older.filter(({ isCut }) => isCut).map(({ state }) => state),
           changeable: {
             retry: retried.length,

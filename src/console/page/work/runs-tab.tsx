@@ -259,6 +259,8 @@ function StateCounts(props: {
   const { runs, current } = props
   const uncounted: readonly string[] = runs?.uncountedStates ?? []
   const countOf = (state: ShownState): number => runs?.counts[state] ?? 0
+  const isCut = (state: ShownState): boolean =>
+    state === 'stuck' ? runs?.mayHideStuck === true : uncounted.includes(state)
   const total = states.reduce((sum, state) => sum + (state === 'stuck' ? 0 : countOf(state)), 0)
   const link = (state: ShownState | undefined, count: string): JSX.Element => (
     <a
@@ -279,7 +281,7 @@ function StateCounts(props: {
       {link(undefined, atLeast(total, uncounted.length > 0))}
       {states
         .filter((state) => state !== 'stopped' || state === current)
-        .map((state) => link(state, atLeast(countOf(state), uncounted.includes(state))))}
+        .map((state) => link(state, atLeast(countOf(state), isCut(state))))}
     </nav>
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Which runs have failed, keep failing or are stuck, and how many there are. Every query has a bound, so the cost does not
- * grow with the number of runs.
+ * Which runs have failed, keep failing or are stuck, and how many there are. Every query has a bound, so a survey
+ * reads only samples of a large system.
  */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RunCount, RunEntry, RunPage, RunSelector, RunStore } from '../../../../platform/run-store.ts'
@@ -85,10 +85,10 @@ async function failedRunsOf(store: RunStore, functionName: string, runsMax: numb
 export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<ProblemRuns[]> {
   const samples = await Promise.all([
     ...(['unreadable', 'incompatible'] as const).map((flag) => sampleOf(engine, { flag }, 'key')),
-    ...(['stopped', 'running'] as const).map((state) => sampleOf(engine, { states: [state] }, 'key')),
-    headsOf(engine, 'ready', 'dueMs'),
+    ...(['stopped', 'running'] as const).map((state) => sampleOf(engine, { states: [state] }, 'atMs')),
+    headsOf(engine, 'ready', 'atMs'),
     headsOf(engine, 'waiting', 'dueMs'),
-    headsOf(engine, 'waiting', 'key'),
+    headsOf(engine, 'waiting', 'atMs'),
   ])
   const stuck: ProblemRuns[] = []
   for (const { entry, isCut } of distinct(samples.flat())) {
@@ -119,8 +119,8 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
 export async function failingRuns(engine: Engine, named: readonly string[]): Promise<ProblemRuns[]> {
   const samples = await Promise.all([
     engine.runs.read(named).then((entries) => entries.map((entry) => ({ entry, isCut: true }))),
-    sampleOf(engine, { states: ['running'] }, 'key'),
-    headsOf(engine, 'ready', 'dueMs'),
+    sampleOf(engine, { states: ['running'] }, 'atMs'),
+    headsOf(engine, 'ready', 'atMs'),
     headsOf(engine, 'waiting', 'dueMs'),
   ])
   const looks = distinct(samples.flat()).map(async ({ entry, isCut }) => {
