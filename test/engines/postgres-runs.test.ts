@@ -16,6 +16,7 @@ import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { requireStandbys, waitingCommits } from '../support/postgres-standbys.ts'
 import { until } from '../support/until.ts'
+import { countFlushes } from './fixtures/routines.ts'
 
 const isWrite = (request: Buffer): boolean => request.includes('.write_')
 const whilePresent = [{ kind: 'present', key: workerKey }] as const
@@ -167,9 +168,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
   it('a reader and a refused writer flush an asynchronous commit that they have not seen', async () => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: {} })
-    // Only a transaction that has written waits for the disk.
-    await bed.other.database.query(`create table @.flushes (id serial primary key);
-      create or replace function @.flush() returns bool language sql as 'insert into @.flushes default values returning true'`)
+    const flushes = await countFlushes(shared, bed.engine)
     const learners = [
       () => bed.store.read(['a']),
       () => bed.store.count({}, []),
@@ -181,7 +180,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
       )
       await learn()
       await learn()
-      assert.equal(await bed.countOf('@.flushes'), index + 1)
+      assert.equal(await flushes(), index + 1)
     }
   })
 

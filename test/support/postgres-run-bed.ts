@@ -1,5 +1,6 @@
 /** A `RunBed` on a new system in PostgreSQL. */
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
+import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { RunBed } from '../conformance/run-store-bed.ts'
 import type { TestPostgres } from './postgres.ts'
 import { PostgresProxy } from './postgres-proxy.ts'
@@ -18,6 +19,7 @@ export class PostgresRunBed extends RunBed {
     const proxied = [`${direct.replace(`:${server.port}/`, `:${bed.proxy.port}/`)}&sslmode=disable`]
     await bed.open({
       isConsecutive: false,
+      compact: () => trimLog(bed.other.database, 0, 0),
       open: async () => stack.use(await openPostgresEngine({ address: proxied.pop() ?? direct })),
       [Symbol.asyncDispose]: () => stack.disposeAsync(),
     })

@@ -6,15 +6,7 @@
  * An open engine keeps its process alive: close it.
  */
 import { randomBytes } from 'node:crypto'
-import type {
-  Engine,
-  Entry,
-  LeaseId,
-  Listing,
-  ListOptions,
-  WatchBatch,
-  WatchOptions,
-} from '../../platform/engine.ts'
+import type { Engine, Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey } from '../../platform/checked-transaction.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'

@@ -98,6 +98,7 @@ declare
   write @.run_write; part @.part_write; part_version bigint; run_id bigint;
   old @.live_runs; new @.live_runs; olds @.live_runs[]; was_live bool; settings @.queues;
   entered @.live_runs; entered_lane @.lanes; entered_count int;
+  left_keys bytea[]; inputs @.run_inputs[]; live @.live_runs[]; ended @.live_runs[];
   moves @.move[]; ancestors @.live_runs[]; marks int[]; woken @.lanes[];
 begin
   foreach write in array writes loop ${checkConditions}
@@ -118,7 +119,7 @@ begin
       marks := marks || new.mark;
       if new.deadline_ms < coalesce(old.deadline_ms, 'Infinity') then marks := marks || ${deadlineMark}; end if;
       if old.id is null then
-        insert into @.run_inputs values (run_id, new_version, blobs[write.input]);
+        inputs := inputs || (run_id, new_version, blobs[write.input])::@.run_inputs;
       elsif write.input is not null then
         update @.run_inputs set version = new_version, input = blobs[write.input] where run = run_id;
         marks := marks || new.mark + ${endOffset};
@@ -140,7 +141,7 @@ begin
 
     was_live := ${isLive('old')};
     if was_live then ${leaveQueue}
-      delete from @.live_runs where key = write.key;
+      left_keys := left_keys || write.key;
     elsif not was_live then
       delete from @.ended_runs where key = write.key;
     end if;
@@ -148,9 +149,9 @@ begin
 
     if new.queue is distinct from settings.id then ${findSettings('new.queue')} end if;
     if ${isLive('new')} then ${enterQueue}
-      insert into @.live_runs values (new.*);
+      live := live || new;
     else
-      insert into @.ended_runs values (new.*);
+      ended := ended || new;
       marks := marks || new.mark + ${endOffset};
       continue when settings.followed_until_ms is null or new.state = old.state;
       if settings.followed_until_ms > ${clockMsSql} then
@@ -162,6 +163,11 @@ begin
       end if;
     end if;
   end loop;
+  -- Opening the indexes of a table costs more than writing a row.
+  if left_keys is not null then delete from @.live_runs where key = any(left_keys); end if;
+  if inputs is not null then insert into @.run_inputs select * from unnest(inputs); end if;
+  if live is not null then insert into @.live_runs select * from unnest(live); end if;
+  if ended is not null then insert into @.ended_runs select * from unnest(ended); end if;
   effects := (case when marks is null then effects.version else new_version end, failed, effects.marks || marks,
     effects.woken || woken, null, effects.claimed)::@.run_effects;
   if ancestors is not null then moves := moves || @.review_descendants(ancestors, new_version); end if;
