@@ -1,13 +1,18 @@
 /** The upgrade from the real earlier releases on every engine, and the expiry of the code that serves their members. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { after, before, describe, it } from 'node:test'
+import { writeFileSync } from 'node:fs'
+import { after, afterEach, before, beforeEach, describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { earlierReleases } from '../../scripts/releases.ts'
 import { sourceFiles } from '../../scripts/source-files.ts'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
 import { levels, oldestLevel, ownLevel } from '../../src/base/version.ts'
-import { slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
+import { connect } from '../../src/client.ts'
+import { placeOf, raiseFormat } from '../../src/node/conversion/earlier-system.ts'
+import { type Etcd, slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
+import { canMount, smallDisk } from '../engines/small-disk.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { commitOf, extractSources } from '../support/releases.ts'
@@ -37,14 +42,19 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
       const stack = new AsyncDisposableStack()
       const folders = new Map<string, string>()
       const folderOf = (version: string): string => folders.get(version) ?? assert.fail()
-      let newAddress: () => string | undefined
+      let postgres: TestPostgres | undefined
+      let etcd: Etcd | undefined
+      const newAddress = (): string | undefined => postgres?.newSystem() ?? etcd?.access(randomUUID()).address
       before(async () => {
         const { path } = stack.use(temporaryFolder())
         for (const { version, commit } of earlierReleases()) folders.set(version, extractSources(commit, path))
-        const postgres = engine === 'PostgreSQL' ? stack.use(await TestPostgres.start()) : undefined
-        const etcd = engine === 'etcd' ? stack.use(await startEtcd()) : undefined
-        newAddress = () => postgres?.newSystem() ?? etcd?.access(randomUUID()).address
+        postgres = engine === 'PostgreSQL' ? stack.use(await TestPostgres.start()) : undefined
       })
+      // A restore turns on the authentication of the whole etcd.
+      beforeEach(async () => {
+        etcd = engine === 'etcd' ? await startEtcd() : undefined
+      })
+      afterEach(() => etcd?.close())
       after(() => stack.disposeAsync())
 
       const first = { SQLite: '0.1.0', PostgreSQL: '0.2.0', etcd: '0.1.1' }[engine]
@@ -80,7 +90,11 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
       })
 
       it('by command loses no start that a busy member has accepted, and neither does the way back', async () => {
-        await using deployment = new Deployment(newAddress())
+        await using deployment = new Deployment(postgres?.url)
+        const previous = (...words: string[]): Promise<string> => deployment.command(folderOf('0.3.0'), ...words)
+        const enrolment = ['--address', '127.0.0.1', '--password-file', 'password']
+        writeFileSync(`${deployment.folder}/password`, 'of root')
+        if (etcd !== undefined) await previous('init', '--engine', `${newAddress()}`, ...enrolment)
         const old = await deployment.startMember(folderOf('0.3.0'))
         const keys = await old.add(1)
         const adding = assert.rejects(async () => {
@@ -88,17 +102,18 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
         })
         await deployment.command(root, 'convert', '--backup', 'before.db')
         await adding
-        await deployment.assertJobsRun(await deployment.join(), keys)
+        const system = await deployment.join()
+        await deployment.assertJobsRun(system, keys)
+        await system.close()
         assert.match(await deployment.command(root, 'convert', '--backup', 'before.db', '--json'), /"wasEarlier":false/)
 
-        await using restored = new Deployment(newAddress())
         await deployment.command(root, 'backup', 'after.db')
-        await assert.rejects(
-          restored.command(folderOf('0.3.0'), 'restore', `${deployment.folder}/after.db`),
-          /state-newer/,
-        )
-        await restored.command(folderOf('0.3.0'), 'restore', `${deployment.folder}/before.db`)
-        const listed = await restored.command(folderOf('0.3.0'), 'work', 'runs', '--json', '--limit', '100000')
+        await postgres?.sql('alter schema cardumen rename to cardumen_converted')
+        if (etcd !== undefined) await previous('host', 'leave', '--force')
+        const target = etcd === undefined ? [] : ['--engine', `${newAddress()}`, ...enrolment]
+        await assert.rejects(previous('restore', 'after.db', ...target), /state-newer/)
+        await previous('restore', 'before.db', ...target)
+        const listed = await previous('work', 'runs', '--json', '--limit', '100000')
         assert.deepEqual(
           keys.filter((key) => !listed.includes(key)),
           [],
@@ -127,6 +142,46 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
         await deployment.command(root, 'restore', 'before.db')
         await deployment.assertJobsRun(await deployment.join(), keys)
       })
+
+      it(
+        'by a thin client waits for the members, and then refuses the earlier client',
+        onlyIf(engine === 'PostgreSQL', 'on PostgreSQL'),
+        async () => {
+          const options = { engine: `${newAddress()}` }
+          await using deployment = new Deployment(options.engine)
+          const old = await deployment.startMember(folderOf('0.3.0'))
+          const previous = (await import(pathToFileURL(`${folderOf('0.3.0')}/src/client.ts`).href)) as {
+            connect: typeof connect
+          }
+          await using earlier = previous.connect(options)
+          await using client = connect(options)
+          const start = (by: typeof client) => by.import<{ job(): void }>(`${deployment.folder}/jobs.mjs`).job.start()
+          const { key } = await start(earlier)
+          await assert.rejects(start(client), { code: 'release-mismatch' })
+          await old.close()
+          assert.equal((await client.runs.get(key).describe()).key, key)
+          await assert.rejects(start(earlier), /converted for Cardumen 0\.4\.0|has format 2/)
+        },
+      )
+
+      it(
+        'that finds the disk full continues when there is room',
+        onlyIf(engine === 'SQLite' && canMount(), 'on a disk of its own'),
+        async () => {
+          using disk = smallDisk(64)
+          await using deployment = new Deployment(undefined, disk.path)
+          const old = await deployment.startMember(folderOf('0.3.0'))
+          const keys = await old.add(300)
+          await old.close()
+          for (const _ of ['before the format is raised', 'afterwards']) {
+            disk.fill()
+            await assert.rejects(deployment.join(), { code: 'disk-full' })
+            disk.free()
+            await raiseFormat(placeOf({ home: disk.path }))
+          }
+          await deployment.assertJobsRun(await deployment.join(), keys)
+        },
+      )
 
       it('may follow a migration to SQLite', onlyIf(engine !== 'SQLite', 'from a server'), async () => {
         await using deployment = new Deployment(newAddress())

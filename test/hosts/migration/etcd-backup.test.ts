@@ -144,7 +144,12 @@ describe('a backup of etcd', slowWithEtcd, () => {
         yield { key, value: new Uint8Array(), revision: 1, createdRevision: 1 }
       }
       await using transfer = await EtcdTransfer.begin(etcd.access('shop'))
-      await transfer.fill({ systemId: 'id', revision: 1, rowCount: 1, rows, get: () => undefined }, 'closed', [], {})
+      await transfer.fill(
+        { systemId: 'id', isEarlier: false, revision: 1, rowCount: 1, rows, get: () => undefined },
+        'closed',
+        [],
+        {},
+      )
       await transfer.open()
     }
     await assert.rejects(
