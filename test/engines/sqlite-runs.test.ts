@@ -160,7 +160,7 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
   it('a page of a search reads only its part of an index', slow, () => {
     using file = new StateFile()
     const { queue } = file.bed
-    file.start('done', 20_000, (name) => ({ ...done, atMs: Number.parseInt(name), tags: ['usual'] }))
+    file.start('done', 20_000, (name) => ({ ...done, atMs: Number.parseInt(name), expiresMs: 1, tags: ['usual'] }))
     file.start('rare', 3, () => ({ state: 'running', queue: 'other', tags: ['rare'], pin: 'v1', flag: 'triggered' }))
     const rare: RunSelector[] = [
       { owner: 'w0' },
@@ -175,6 +175,7 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
     const after = { key: 'done-5', ms: 15_000 }
     const orders: Omit<RunPage, 'runsMax'>[] = [
       { by: 'key', after },
+      { by: 'expiresMs' },
       { by: 'atMs', after },
       { by: 'atMs', isReversed: true },
     ]

@@ -67,6 +67,7 @@ const workerBugs: typeof bugs = [
     file: 'src/platform/claims/work-waits.ts',
     find: 'if (wait.leftKey !== undefined) return',
     replace: 'return',
+    survives: 'The wait ends with the next job or with the lease of the other worker. The conformance suite finds it.',
   },
   {
     name: 'workers-claims-not-awaited',
@@ -84,10 +85,10 @@ const workerBugs: typeof bugs = [
   },
   {
     name: 'workers-interrupted-job-goes-last',
-    breaks: 'An interrupted job goes to the end of its queue.',
-    file: 'src/services/durable/runs/state/changes.ts',
-    find: "enter.ready('release', sinceMs,",
-    replace: "enter.ready('release', sinceMs + 60_000,",
+    breaks: 'An interrupted job waits in its queue like a new one.',
+    file: 'src/platform/keyed-runs/indexed-queue.ts',
+    find: '...this.#interrupted(), ',
+    replace: '',
   },
   {
     name: 'workers-stale-claim-begins',

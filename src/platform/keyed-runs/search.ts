@@ -63,7 +63,7 @@ async function* orderedRuns(keys: Keys, filter: RunSelector, page: RunPage): Pag
   const { by, isReversed, after, runsMax } = page
   if (by === 'key') return yield* runsByKey(keys, filter, after?.key, runsMax)
   const isNarrow = indexesOf(filter)[0] !== prefixes.run || filter.prefix !== undefined
-  if (by === 'dueMs' || (by === 'atMs' && isNarrow)) {
+  if (by === 'dueMs' || (by !== 'deadlineMs' && isNarrow)) {
     const all = await collected(runsByKey(keys, filter, undefined, Infinity), by === 'dueMs' ? Infinity : sortedRunsMax)
     if (all !== undefined) return yield sortedByTime(all, by, page)
   }
@@ -147,7 +147,11 @@ async function collected(pages: Pages, runsMax: number): Promise<FoundRun[] | un
   return all
 }
 
-function sortedByTime(runs: readonly FoundRun[], by: 'atMs' | 'dueMs', { isReversed, after }: RunPage): FoundRun[] {
+function sortedByTime(
+  runs: readonly FoundRun[],
+  by: Exclude<RunPage['by'], 'key'>,
+  { isReversed, after }: RunPage,
+): FoundRun[] {
   const compare = (left: Position, right: Position): number =>
     ((left.ms ?? 0) - (right.ms ?? 0) || compareCodePoints(left.key, right.key)) * (isReversed ? -1 : 1)
   return runs

@@ -98,7 +98,7 @@ function narrowestFor({ flag, states, tag, pin, queue, prefix }: RunSelector): A
 }
 
 function accessFor(queries: Queries, filter: RunSelector, by: RunPage['by'], nowMs: number): Access {
-  if (by === 'deadlineMs' || by === 'expiresMs') return accesses[by]
+  if (by === 'deadlineMs') return accesses[by]
   const narrowest = narrowestFor(filter)
   if (by === narrowest.order || by === 'dueMs' || filter.owner !== undefined) return narrowest
   if (narrowest.serves.every((name) => filter[name] === undefined)) return accesses[by]
