@@ -35,7 +35,7 @@ export function describeModel(bed: RunBed): void {
   })
 }
 
-class Comparison {
+export class Comparison {
   readonly #bed: RunBed
   readonly #model: RunStoreModel
   readonly #draw: OperationGenerator

@@ -11,7 +11,7 @@ import { writeSql } from '../../src/engines/postgres/write-request.ts'
 import { CardumenError } from '../../src/base/cardumen-error.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { bytes, failsWith, within } from '../conformance/engine-assertions.ts'
-import { changeOf, done, hourMs, keysOf, workerKey } from '../conformance/run-store-bed.ts'
+import { changeOf, done, hourMs, keysOf, scopeOf, workerKey } from '../conformance/run-store-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { requireStandbys, waitingCommits } from '../support/postgres-standbys.ts'
@@ -283,6 +283,30 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     await within(waiting, 'the wait')
     await until(() => mock.callCount() > 0)
     assert.equal(mock.calls[0]?.arguments[0].split(',')[0], String(ended))
+  })
+
+  it('parked queues give their runs when those are due, and when a new one comes', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    const dueMs = bed.nowMs() + hourMs
+    const ids = Array.from({ length: 300 }, (_, index) => `q${100 + index}`)
+    await bed.start(Object.fromEntries(ids.map((queue) => [queue, { queue, state: 'waiting', dueMs }])))
+    await bed.start({ last: { queue: 'z' } })
+    assert.deepEqual(await bed.claim({ runsMax: 1 }), ['last'])
+    await bed.start({ sooner: { queue: 'q200', state: 'waiting', dueMs: bed.pastMs } })
+    assert.deepEqual(await bed.claim(), ['sooner'])
+    assert.equal((await bed.store.claim(bed.offer({ nowMs: dueMs - 5, queues: { only: ['q300'] } }))).retryInMs, 5)
+    assert.deepEqual(await bed.claim({ nowMs: dueMs, afterQueue: 'q397', runsMax: 3 }), ['q398', 'q399', 'q100'])
+  })
+
+  it('groups that are parked behind another work are freed when its workers leave', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.limit({ perGroup: 1 })
+    const groups = Array.from({ length: 600 }, (_, index) => String(index))
+    for (const module of ['video', 'mail'])
+      await bed.start(Object.fromEntries(groups.map((group) => [module + group, { module, group }])))
+    await bed.start({ last: { group: 'free' } })
+    assert.deepEqual(await bed.claim({ others: [{ ...scopeOf('video'), slots: 1 }] }), ['last'])
+    assert.deepEqual(await bed.claim({ runsMax: 2 }), ['mail0', 'mail1'])
   })
 
   it('tidying forgets old answers, endings and idle groups, and keeps what limits need', async () => {

@@ -13,7 +13,7 @@ import {
 import { markOf, workMarkOf } from './marks.ts'
 import { indexedName } from './records.ts'
 import { factColumns, packedPartSql, packedRunSql, readClockMsSql, shownStateSql, wholeKeySql } from './rows.ts'
-import { nameBytesMax, pinBytesMax } from './tables-sql.ts'
+import { nameBytesMax, searchedBytesMax } from './tables-sql.ts'
 
 /** A page of endings ends with the commit that has this many. */
 const endingsPerPage = 1_000
@@ -73,7 +73,7 @@ export function findQuery(filter: RunSelector, page: RunPage, lastLongKey?: stri
     }
     const scanOrder = by === 'key' && lastLongKey === undefined ? 'run.key' : order
     const limit = `limit ${limitOf(page.runsMax)}`
-    const scans = sourcesOf(filter).map(
+    const scans = sourcesOf(filter, by === 'atMs').map(
       (source) => `(select * from ${[source, ...conditions].join(' and ')} order by ${scanOrder} ${limit})`,
     )
     return `select ${packedRunSql(shownStateSql)} as packed
@@ -96,13 +96,9 @@ export function countQuery(filter: RunSelector, by: readonly CountedFact[], runs
 }
 
 /** Each source is a table with a first condition. One for each state lets an index give the order by time. */
-function sourcesOf({ states, queue }: RunSelector): string[] {
-  if (states === undefined && queue === undefined)
-    return [
-      "@.live_runs run where run.state = 'running'",
-      "@.live_runs run where run.state <> 'running'",
-      '@.ended_runs run where true',
-    ]
+function sourcesOf({ states, queue, sinceMs, untilMs }: RunSelector, isByTime = false): string[] {
+  if (!isByTime && (states ?? queue ?? sinceMs ?? untilMs) === undefined)
+    return ['@.live_runs run where true', '@.ended_runs run where true']
   const wanted = runStates.filter((state) => states?.includes(state) ?? true)
   const sources = wanted.map((state) => {
     const table = finishedStates.some((finished) => finished === state) ? '@.ended_runs' : '@.live_runs'
@@ -119,10 +115,12 @@ function conditionsOf(filter: RunSelector, bind: Bind): string[] {
   const conditions: string[] = []
   for (const fact of ['module', 'functionName', 'queue', 'group', 'owner', 'pin'] as const)
     if (filter[fact] !== undefined) conditions.push(`${factColumns[fact]} = ${bind(filter[fact])}`)
-  if (pin !== undefined) {
-    conditions.push(`substring(run.pin, 1, ${pinBytesMax}) = ${bind(Buffer.from(pin).subarray(0, pinBytesMax))}`)
-    if (module !== undefined) conditions.push(`run.work_mark = ${workMarkOf(module)}`)
+  for (const fact of ['pin', 'functionName'] as const) {
+    if (filter[fact] === undefined) continue
+    const start = Buffer.from(filter[fact]).subarray(0, searchedBytesMax)
+    conditions.push(`substring(${factColumns[fact]}, 1, ${searchedBytesMax}) = ${bind(start)}`)
   }
+  if (pin !== undefined && module !== undefined) conditions.push(`run.work_mark = ${workMarkOf(module)}`)
   if (filter.owner !== undefined) conditions.push(`run.state = 'running'`)
   if (flag !== undefined) conditions.push(`run.flag = encode(${bind(flag)}, 'escape')`)
   if (tag !== undefined) conditions.push(`run.tag_marks @> '{${markOf(tag)}}'`, `${bind(tag)} = any(run.tags)`)

@@ -9,7 +9,8 @@ import { vacuumed } from '../settings-sql.ts'
 
 /** An index entry holds a key and a group. A longer text is indexed by this many bytes and its SHA-256. */
 export const nameBytesMax = 1_024
-export const pinBytesMax = 256
+/** A pin or a function is indexed by this many of its first bytes. */
+export const searchedBytesMax = 256
 
 export const runTableNames: readonly string[] = [
   '@.live_runs',
@@ -72,7 +73,7 @@ const sparseIndexes = (table: string): string => `
 create index on ${table} (deadline_ms) where deadline_ms is not null;
 create index on ${table} (expires_ms) where expires_ms is not null;
 create index on ${table} (flag, key) where flag is not null;
-create index on ${table} (work_mark, substring(pin, 1, ${pinBytesMax})) where pin is not null;
+create index on ${table} (work_mark, substring(pin, 1, ${searchedBytesMax})) where pin is not null;
 create index on ${table} using gin (tag_marks) with (gin_pending_list_limit = 256) where tag_marks is not null;`
 
 const runs = `
@@ -81,13 +82,14 @@ const runs = `
 create table @.live_runs (id bigint not null, mark int not null, key bytea primary key, long_key bytea, ${runColumns.join(', ')})
   with (fillfactor = 70, ${vacuumed});
 create index on @.live_runs (lane, line, age_ms, ordinal, key) where lane is not null;
-create index on @.live_runs (at_ms) where state <> 'running';
+create index on @.live_runs (state, at_ms) where state <> 'running';
 create index on @.live_runs (state, queue, at_ms);
 ${sparseIndexes('@.live_runs')}
 
 -- Finished runs have their own table, so that the table that changes stays small and is quick to vacuum.
 create table @.ended_runs (like @.live_runs, primary key (key)) with (${vacuumed});
-create index on @.ended_runs (at_ms);
+create index on @.ended_runs (state, at_ms);
+create index on @.ended_runs (substring(function_name, 1, ${searchedBytesMax}), at_ms);
 create index on @.ended_runs (state, queue, at_ms);
 ${sparseIndexes('@.ended_runs')}
 

@@ -1,0 +1,47 @@
+/** The comparison with the model finds bugs that are planted in the run store's SQL, which the simulator never runs. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { Comparison } from '../conformance/run-store-against-model.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { PostgresRunBed } from '../support/postgres-run-bed.ts'
+import { editRoutine } from './fixtures/routines.ts'
+
+const seeds = 30
+const steps = 150
+
+const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, replace: string])[] = [
+  ['a stale version is accepted', 'write_runs', /write.if_version <> /, 'write.if_version > '],
+  ['an end frees no place', 'write_runs', /then -1 else/g, 'then 0 else'],
+  ['a limit admits one run too many', 'choose_runs', /whole.concurrency < 1/, 'whole.concurrency < 0'],
+  ['a delayed run begins early', 'choose_runs', /first.age_ms > offer.now_ms/, 'false'],
+  ['a rate forgets its starts', 'budget_of', /sum\(count\)/, 'sum(0)'],
+  ['a group keeps no turn', 'settle_group', /budget.turns_ms\[level\] >= new.age_ms/, 'false'],
+  ['a run stays below the floor', 'enter_lane', /not entered.is_grouped/, 'false'],
+  ['a head stays below the floor', 'lower_floor', /where/, 'where false and'],
+  ['a new run leaves its lane parked', 'enter_lane', /entered.wake_ms is not null/, 'false'],
+  ['new limits leave heads parked', 'change_queue', /and is_grouped/, 'and false'],
+  ['new limits count no earlier run', 'recount', /begin/, 'begin return;'],
+  ['a child gets no slot from its parent', 'review_descendants', /begin/, 'begin return null;'],
+  ['the runs of other workers take no place', 'choose_runs', /whole.reserved \+ 1/, '0'],
+]
+
+describe('the model notices', needsPostgres, () => {
+  let server: TestPostgres
+  before(async () => (server = await TestPostgres.start()))
+  after(() => server.close())
+
+  for (const [effect, routine, find, replace] of bugs)
+    it(`if ${effect}`, async () => {
+      await using bed = await PostgresRunBed.on(server)
+      await editRoutine(server, bed.engine, routine, find, replace)
+      const compare = async (): Promise<void> => {
+        for (let seed = 1; seed <= seeds; seed++) {
+          const comparison = new Comparison(seed, bed)
+          await comparison.limitQueues()
+          for (let step = 0; step < steps; step++) await comparison.step()
+          await bed.clear()
+        }
+      }
+      await assert.rejects(compare, ({ cause }: Error) => cause instanceof assert.AssertionError)
+    })
+})
