@@ -178,7 +178,7 @@ export class OperationGenerator {
     const name = this.pick(partNames)
     const version = this.chance(0.85) ? this.#model.partVersion(key, name) : this.pick([0, 1])
     return {
-      ...(this.chance(0.02) && { ifVersion: (run?.version ?? 0) + 1 }),
+      ...(this.chance(0.02) && { ifVersion: run === undefined ? 1 : run.version - 1 }),
       ifOwner: this.chance(0.02) ? this.pick(workers) : this.#maybe(0.3, run?.facts.owner),
       ifParts: this.#maybe(0.2, [{ name, version }]),
     }
