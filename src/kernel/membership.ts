@@ -102,7 +102,8 @@ export interface Claim
 
 /** Draws the number of a new incarnation. It is an engine revision, so it is greater than every earlier one. */
 export async function drawIncarnation(engine: Engine): Promise<Incarnation> {
-  return incarnation(await engine.put(incarnationKey, new Uint8Array(0)))
+  const revision = await engine.put(incarnationKey, new Uint8Array(0))
+  return incarnation(revision)
 }
 
 /** The members that have a row now, for a tool that does not join. */

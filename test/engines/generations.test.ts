@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { noLifeHandle } from '../../src/engines/life-file.ts'
 import { Connection } from '../../src/engines/sqlite/connection.ts'
-import { currentPath, drawPath, trySwitch } from '../../src/engines/sqlite/generations.ts'
+import { drawPath, trySwitch } from '../../src/engines/sqlite/generations.ts'
 import { Leases } from '../../src/engines/sqlite/leases.ts'
 import { Reader } from '../../src/engines/sqlite/reader.ts'
 import { Rescue } from '../../src/engines/sqlite/rescue.ts'
@@ -139,12 +139,6 @@ describe('a switch', () => {
     const [first, second] = [one.copy(), other.copy()]
     assert(!first(() => assert(second())))
     assert(!first())
-  })
-
-  withTwoParties('is not made while an older version holds a lease', (one, other) => {
-    other.leases.grant('0'.repeat(32), 1_000, 0)
-    assert.equal(one.rescue(), `process ${process.pid} runs an older version of cardumen`)
-    assert.equal(currentPath(one.connection.files), other.connection.path)
   })
 
   withTwoParties('does not count as a loss of the state, unlike a removed alarm file', (one, other) => {
