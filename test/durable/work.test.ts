@@ -6,6 +6,7 @@ import { CardumenError, defineService, defineWork, step, type System } from 'car
 import { simulate, type World } from 'cardumen/simulate'
 import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
+import { rowNameOf } from '../../src/platform/run-store.ts'
 
 function play(name: string, director: (world: World, system: System) => Promise<void>): void {
   it(name, async () => {
@@ -46,11 +47,10 @@ describe('a work', () => {
       })
       await system.serve(mails, { concurrency })
       const { engine } = system.internals.member
-      for (const method of ['get', 'list', 'transact'] as const) {
-        const ask = engine[method].bind(engine) as (...given: unknown[]) => Promise<never>
-        engine[method] = (...given: unknown[]): Promise<never> =>
-          ask(...given).then((answer) => system.sleep(tripMs).then(() => answer))
-      }
+      const afterTrip = <Answer>(answer: Answer): Promise<Answer> => system.sleep(tripMs).then(() => answer)
+      const [transact, claim] = [engine.transact.bind(engine), engine.runs.claim.bind(engine.runs)]
+      engine.transact = (transaction) => transact(transaction).then(afterTrip)
+      engine.runs.claim = (offer) => claim(offer).then(afterTrip)
       const queue = system.queue('/queues/mails')
       const runs = await Promise.all(Array.from({ length: 200 }, () => system.open(mails).send.with({ queue }).start()))
       await world.until(() => begun.length > 140, { withinMs: 60_000 })
@@ -265,8 +265,11 @@ describe('a run that is claimed in the commit that starts or wakes it', () => {
         const transact = engine.transact.bind(engine)
         let isHit = false
         mock.method(engine, 'transact', async (...[transaction]: Parameters<typeof transact>) => {
-          if (isHit || !transaction.then.some(({ kind, key }) => kind === 'put' && written.test(key)))
-            return await transact(transaction)
+          const names = (transaction.runs ?? []).flatMap(({ key, put, parts = [] }) => [
+            ...(put === undefined ? [] : [rowNameOf(key)]),
+            ...parts.flatMap(({ name, value }) => (value === undefined ? [] : rowNameOf(key, name))),
+          ])
+          if (isHit || !names.some((name) => written.test(name))) return await transact(transaction)
           isHit = true
           if (fault !== 'its answer is lost') return await sendSecond().then(() => transact(transaction))
           await transact(transaction)
