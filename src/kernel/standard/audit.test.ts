@@ -220,6 +220,7 @@ function engineOver(engine: Engine): Engine {
     systemId: engine.systemId,
     failure: undefined,
     background: engine.background,
+    runs: engine.runs,
     ...{ get: engine.get.bind(engine), list: engine.list.bind(engine), transact: engine.transact.bind(engine) },
     ...{ put: engine.put.bind(engine), delete: engine.delete.bind(engine), watch: engine.watch.bind(engine) },
     ...{
