@@ -46,7 +46,7 @@ export async function conditionOf(member: Member, id: string, row: ScheduleRow):
 
 async function readCondition({ engine, clock }: Member, id: string, row: ScheduleRow): Promise<ScheduleCondition> {
   const { template, runPrefix, nextAtMs, lastAtMs = 0, trouble: problem } = row
-  const { job, module } = template
+  const { job } = template
   const [queue, held] = await Promise.all([job && readQueue(engine, job.queue), readBacklog(engine, id)])
   const overlap = row.overlap ?? overlapIn(queue, row)
   const current = await unfinishedAt(engine, held, held.first)
