@@ -1,5 +1,6 @@
 /**
- * Offers the run store this worker's free slots for one scope, one claim at a time. The store chooses the runs.
+ * Offers the run store this worker's free slots for one scope. The store chooses the runs. A slot that becomes free is
+ * offered at once, also while a claim is unanswered, so that it shares a commit with the outcome that has freed it.
  *
  * A claimer knows only whether another claim may be worthwhile. After a claim that has left slots free, it waits until
  * the store, a timer or the end of one of its own jobs says so.
@@ -33,7 +34,8 @@ export class Claimer {
   #terms: Terms | undefined
   /** Whether a claim may find a run. */
   #isDue = false
-  #isClaiming = false
+  /** The offer of the latest claim, until that is answered. */
+  #unanswered: Offer | undefined
   #stopWaiting: (() => void) | undefined
   #lastQueue = ''
   /** The last offer has left out queues that fill too much of the table. */
@@ -67,21 +69,25 @@ export class Claimer {
   claimIfDue(): boolean {
     const terms = this.#terms
     const { member, offer: code } = this.#context
-    if (terms === undefined || !this.#isDue || this.#isClaiming || member.endError !== undefined) return false
+    if (terms === undefined || !this.#isDue || member.endError !== undefined) return false
     if (!code.has(terms.scope.module)) {
       this.#rest(obstacleRetryMs)
       return false
     }
-    const offer = this.#offerOf(terms)
+    const isUnbounded = (code.workOf(terms.scope.module, terms.scope.queue)?.slots.count ?? Infinity) === Infinity
+    if (isUnbounded && this.#unanswered !== undefined) return false
+    const offer = this.#offerOf(terms, isUnbounded)
     if (offer.runsMax <= 0) return false
     void this.#claim(offer, terms.scope.queue)
     return true
   }
 
-  #offerOf({ scope: { module, queue, queues, routes }, others, version, hasPeers }: Terms): Offer {
-    const { member, memory, offer } = this.#context
+  #offerOf(
+    { scope: { module, queue, queues, routes }, others, version, hasPeers }: Terms,
+    isUnbounded: boolean,
+  ): Offer {
+    const { member, memory } = this.#context
     const { runsMax, fullQueues } = this.#table.roomFor(module, queue)
-    const isUnbounded = (offer.workOf(module, queue)?.slots.count ?? Infinity) === Infinity
     return {
       module,
       queues: without(queues, fullQueues),
@@ -100,7 +106,7 @@ export class Claimer {
   async #claim(offer: Offer, queue: string | undefined): Promise<void> {
     const { member } = this.#context
     this.#isDue = false
-    this.#isClaiming = true
+    this.#unanswered = offer
     this.#hasFullQueues = false
     try {
       const { runs, retryInMs = Infinity } = await this.#table.claim(offer, queue, (refusal) =>
@@ -110,13 +116,14 @@ export class Claimer {
       if (last !== undefined) this.#lastQueue = last.isExempt ? '' : last.queue
       this.#lastCount = runs.length
       this.#failures = 0
+      if (this.#unanswered !== offer) return
       if (this.#isDue || runs.length === offer.runsMax || retryInMs <= 0) this.#wake()
       else this.#waitForWork(offer, offer.nowMs + retryInMs)
     } catch (error) {
       member.background.report('claim runs', error, anyOutage)
       this.#rest(backoffMs(this.#failures++, retryMsMin, retryMsMax))
     } finally {
-      this.#isClaiming = false
+      if (this.#unanswered === offer) this.#unanswered = undefined
     }
   }
 
@@ -136,6 +143,7 @@ export class Claimer {
 
   #rest(ms: number): void {
     this.#isDue = false
+    this.#stopWaiting?.()
     this.#stopWaiting = this.#context.member.clock.after(ms, () => this.#wake(), { background: true })
   }
 
