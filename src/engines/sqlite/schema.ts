@@ -127,7 +127,8 @@ function identify(database: DatabaseSync): { application: number; version: numbe
       objects: numberOf(database, 'SELECT count(*) FROM sqlite_schema'),
     }
   } finally {
-    if (!outer) database.exec('COMMIT')
+    // SQLite ends the transaction itself after some errors, as on a full disk.
+    if (!outer && database.isTransaction) database.exec('COMMIT')
   }
 }
 

@@ -12,6 +12,7 @@ export const checkDisk = 'Check the disk ("dmesg" shows its errors), then join a
 
 const busyCodes = new Set([5, 15]) // SQLITE_BUSY, SQLITE_PROTOCOL: another process blocks the file for a moment.
 const diskFullCode = 13
+const logIndexSizeCode = 4874 // SQLITE_IOERR_SHMSIZE: the first connection found no room for the log's index.
 const notDatabaseCode = 26
 const damagedCodes = new Set([11, notDatabaseCode]) // SQLITE_CORRUPT, SQLITE_NOTADB
 const unopenableCodes = new Set([8, 14, 23]) // SQLITE_READONLY, SQLITE_CANTOPEN, SQLITE_AUTH
@@ -79,6 +80,7 @@ export function openFailureOf(error: unknown, path: string): Failure {
   if (unopenableCodes.has(sqliteCode(error)))
     return refusal('state-unwritable', `${path} cannot be opened: ${messageOf(error)}`)
   if (isBusy(error)) return refusal('timed-out', `${path} is locked by another process`)
+  if (extendedCode(error) === logIndexSizeCode) return diskFull
   if (isInputOutput(error)) return refusal('engine-failed', `the disk could not read or write ${path}`, checkDisk)
   return failureOf(error, 'no')
 }
