@@ -26,14 +26,16 @@ export async function measureStored(context: Context): Promise<SuiteResult> {
     await copyRuns(server, done)
   }
   progress.say('vacuuming')
-  await server.sql('vacuum analyze large.kv')
+  await server.sql('vacuum analyze large.ended_runs, large.run_inputs')
   await server.sql('checkpoint')
   const rounds = await interleave([...members.keys()], effort.rounds, progress, async (name) => {
     const member = members.get(name)
     const alone = await member?.request('latency', { durationMs: effort.latencyMs })
     return { runMs: (alone?.medianUs ?? NaN) / 1_000, listMs: (await member?.request('listMs', null)) ?? NaN }
   })
-  const [size] = await server.sql<{ bytes: string }>("select pg_total_relation_size('large.kv') bytes")
+  const [size] = await server.sql<{ bytes: string }>(
+    "select pg_total_relation_size('large.ended_runs') + pg_total_relation_size('large.run_inputs') bytes",
+  )
   const stored = `${count.toLocaleString('en')} finished runs`
   const floor = ['a new system', { atMost: 1.25 }] as const
   return {
@@ -52,16 +54,16 @@ export async function measureStored(context: Context): Promise<SuiteResult> {
   }
 }
 
+/** The copies have negative ids, which no real run gets, and no journals. */
 async function copyRuns(server: TestPostgres, first: number): Promise<void> {
-  const firstUnder = (prefix: string): string => `(select * from large.kv where k > '${prefix}' order by k limit 1)`
-  const key = `convert_to('0-' || lpad(n::text, 17, '0'), 'UTF8')`
+  const latestOf = (table: string, column: string): string =>
+    `(select t as one from large.${table} t order by ${column} desc limit 1) latest`
   const numbers = `generate_series(${first + 1}, ${first + RUNS_A_STATEMENT}) n`
-  // The key of the index is the prefix, 16 digits of the time, and the run's key.
-  for (const [prefix, head] of [
-    ['durable/run/', "'durable/run/'"],
-    ['durable/ended/', 'substring(k, 1, 31)'],
-  ] as const)
-    await server.sql(
-      `insert into large.kv select revision, created, null, ${head} || ${key}, null, value from ${firstUnder(prefix)} one, ${numbers}`,
-    )
+  const changes = `jsonb_build_object('id', -n, 'key', '0-' || lpad(n::text, 17, '0'), 'at_ms', (one).at_ms - n)`
+  await server.sql(
+    `insert into large.ended_runs select copy.* from ${latestOf('ended_runs', 'key')}, ${numbers}, jsonb_populate_record(one, ${changes}) copy`,
+  )
+  await server.sql(
+    `insert into large.run_inputs select -n, (one).version, (one).input from ${latestOf('run_inputs', 'run')}, ${numbers}`,
+  )
 }
