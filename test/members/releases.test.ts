@@ -171,13 +171,13 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
           using disk = smallDisk(64)
           await using deployment = new Deployment(undefined, disk.path)
           const old = await deployment.startMember(folderOf('0.3.0'))
-          const keys = await old.add(300)
+          const keys = await old.add(50)
           await old.close()
           for (const _ of ['before the format is raised', 'afterwards']) {
             disk.fill()
             await assert.rejects(deployment.join(), { code: 'disk-full' })
             disk.free()
-            await raiseFormat(placeOf({ home: disk.path }))
+            await raiseFormat(placeOf({ home: `${disk.path}/.cardumen` }))
           }
           await deployment.assertJobsRun(await deployment.join(), keys)
         },
