@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { fork, type ChildProcess, type ForkOptions, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import type { Offer } from '../../src/platform/run-store.ts'
 import { within } from '../conformance/engine-assertions.ts'
 
 export type Order =
@@ -15,6 +16,7 @@ export type Order =
   | { readonly kind: 'busy'; readonly forMs: number }
   | { readonly kind: 'write-pairs' }
   | { readonly kind: 'append'; readonly guard: string }
+  | { readonly kind: 'claim-all'; readonly offer: Offer }
   | { readonly kind: 'read-folder' }
   | { readonly kind: 'close' }
 

@@ -1,10 +1,13 @@
 /** What the run store costs on SQLite, in pages read from a cold cache, and what it leaves in the file. */
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { chunksOf } from '../../src/base/chunks.ts'
 import type { RunRequest } from '../../src/engines/engine-thread.ts'
 import { noLifeHandle } from '../../src/engines/life-file.ts'
+import { backUpState } from '../../src/engines/sqlite/backup.ts'
 import { Connection } from '../../src/engines/sqlite/connection.ts'
 import { Leases } from '../../src/engines/sqlite/leases.ts'
 import { Queries } from '../../src/engines/sqlite/runs/queries.ts'
@@ -19,6 +22,7 @@ import type { Claimed, Offer, QueueLimits, RunFacts, RunPage, RunSelector } from
 import { changeOf, done, hourMs, keysOf, RunBed, scopeOf, workerKey } from '../conformance/run-store-bed.ts'
 import { firstCaseOnly, onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
+import { canMount, smallDisk } from './small-disk.ts'
 
 const countersPath = '/proc/thread-self/io'
 const hourly = { calls: 1, perMs: hourMs }
@@ -161,7 +165,14 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
     using file = new StateFile()
     const { queue } = file.bed
     file.start('done', 20_000, (name) => ({ ...done, atMs: Number.parseInt(name), expiresMs: 1, tags: ['usual'] }))
-    file.start('rare', 3, () => ({ state: 'running', queue: 'other', tags: ['rare'], pin: 'v1', flag: 'triggered' }))
+    file.start('rare', 3, () => ({
+      state: 'running',
+      functionName: 'rare',
+      queue: 'other',
+      tags: ['rare'],
+      pin: 'v1',
+      flag: 'triggered',
+    }))
     const rare: RunSelector[] = [
       { owner: 'w0' },
       { states: ['running'] },
@@ -170,12 +181,21 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
       { pin: 'v1' },
       { flag: 'triggered' },
       { prefix: 'rare' },
+      { functionName: 'rare' },
     ]
-    const usual: RunSelector[] = [{}, { states: ['done', 'failed'] }, { queue }, { tag: 'usual' }, { prefix: 'done' }]
+    const usual: RunSelector[] = [
+      {},
+      { states: ['done', 'failed'] },
+      { queue },
+      { tag: 'usual' },
+      { prefix: 'done' },
+      { functionName: 'send' },
+    ]
     const after = { key: 'done-5', ms: 15_000 }
     const orders: Omit<RunPage, 'runsMax'>[] = [
       { by: 'key', after },
       { by: 'expiresMs' },
+      { by: 'dueMs' },
       { by: 'atMs', after },
       { by: 'atMs', isReversed: true },
     ]
@@ -191,6 +211,73 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
       )
     }
   })
+
+  it(
+    'a search or a view passes neither the kept runs to reach a backlog, nor the backlog to reach its head',
+    slow,
+    () => {
+      using file = new StateFile()
+      const { queue } = file.bed
+      file.start('done', 20_000, () => ({ ...done, atMs: 2 }))
+      file.start('failed', 10, () => ({ ...done, state: 'failed', functionName: 'rare' }))
+      file.start('ready', 5_000, () => ({ atMs: 1 }))
+      file.start('waiting', 5_000, () => later)
+      // The table has over 2,500 pages, and 5,000 runs take about 350 of an index.
+      const searches: [RunSelector, RunPage['by'], found: string, pagesMax: number][] = [
+        [{ queue, states: ['ready'] }, 'dueMs', 'ready', 30],
+        [{ queue, states: ['waiting'] }, 'dueMs', 'waiting', 30],
+        [{ states: ['waiting'] }, 'dueMs', 'waiting', 30],
+        [{ functionName: 'rare', states: ['done', 'failed'] }, 'atMs', 'failed', 30],
+        [{ functionName: 'rare', states: ['done', 'failed'], queue }, 'key', 'failed', 30],
+        [{ states: ['ready'] }, 'key', 'ready', 1_000],
+        [{ states: ['done'] }, 'key', 'done', 500],
+        [{ prefix: 'ready' }, 'atMs', 'ready', 1_000],
+      ]
+      for (const [filter, by, found, pagesMax] of searches) {
+        const expected = file.queries.rows('SELECT id FROM runs WHERE state = ? ORDER BY key LIMIT 10', found).flat()
+        const pages = file.pagesReadBy(() =>
+          assert.deepEqual(findIds(file.queries, filter, { by, runsMax: 10 }, 0), expected),
+        )
+        assert(pages < pagesMax, `${JSON.stringify(filter)} by ${by} read ${pages} pages`)
+      }
+      const newest = { by: 'atMs', isReversed: true, after: { key: 'ready-3', ms: 1 }, runsMax: 10 } as const
+      assert.deepEqual(
+        findIds(file.queries, { prefix: 'ready' }, newest, 0),
+        file.queries.rows("SELECT id FROM runs WHERE key < 'ready-3' ORDER BY key DESC LIMIT 10").flat(),
+      )
+      for (const rows of [
+        "work_runs WHERE state = 'failed'",
+        "work_runs WHERE state = 'done' ORDER BY at_ms DESC LIMIT 5",
+        "work_runs WHERE indexed_key = 'k'",
+        "work_steps WHERE indexed_key = 'k'",
+      ]) {
+        const pages = file.pagesReadBy(() => file.queries.rows(`SELECT * FROM ${rows}`))
+        assert(pages < 50, `${rows} read ${pages} pages`)
+      }
+    },
+  )
+})
+
+describe('a rate on SQLite', () => {
+  const cases: [name: string, stepHours: number, hasRestarted: boolean, waitMinutes: number][] = [
+    ['is not exceeded when the clock steps forward', 24, false, 60],
+    ['does not stall when the clock steps back', -24, false, 60],
+    ['counts the time for which the machine was off', 0.75, true, 15],
+    ['waits at most its period if the machine restarts with an earlier time', -24, true, 60],
+  ]
+  for (const [name, stepHours, hasRestarted, waitMinutes] of cases)
+    it(name, ({ mock }) => {
+      using file = new StateFile()
+      file.limit({ rate: hourly })
+      file.start('job', 3, () => ({}))
+      assert.equal(file.claim({}).length, 1)
+      mock.timers.enable({ apis: ['Date'], now: Date.now() + stepHours * hourMs })
+      if (hasRestarted) file.queries.run("UPDATE run_clock SET boot_id = 'earlier'")
+      const { runs, retryInMs = 0 } = file.ask({ kind: 'claim', offer: file.bed.offer() })[0] as Claimed
+      assert.deepEqual([runs, Math.round(retryInMs / 60_000)], [[], waitMinutes])
+      file.queries.run('UPDATE run_clock SET clock_ms = clock_ms + ?', retryInMs)
+      assert.equal(file.claim({}).length, 1)
+    })
 })
 
 describe('the tables of runs', () => {
@@ -203,6 +290,53 @@ describe('the tables of runs', () => {
     assert.deepEqual(file.queries.row('SELECT revision, sequence FROM counters'), [5, 1])
     for (const table of ['runs', 'run_inputs', 'run_parts', 'run_tags', 'run_lines', 'run_lanes'])
       assert.equal(file.queries.value(`SELECT count(*) FROM ${table}`), 0, table)
+  })
+
+  it('a backup has no byte of a removed job, although its queue is followed', async () => {
+    using folder = temporaryFolder()
+    const bed = bedIn(folder.path)
+    await using engines = bed.engines
+    await bed.open(engines)
+    await bed.store.endings(bed.queue)
+    for (const key of ['erased-marker', 'other-marker']) {
+      const parts = [{ name: `inbox/${key}`, value: Buffer.from(key.repeat(1_000)) }]
+      await bed.write({ ...bed.creation(key, { group: key, tags: [key], failure: key }), parts })
+    }
+    await bed.claim()
+    await bed.write({ key: 'erased-marker', ifVersion: await bed.change('erased-marker', done), removes: true })
+    const text = readFileSync((await backUpState(folder.path, join(folder.path, 'backup'))).file, 'latin1')
+    assert.deepEqual([text.includes('erased-marker'), text.includes('other-marker')], [false, true])
+  })
+
+  it('a full disk refuses starts and claims, loses no run, and lets runs be removed', {
+    skip: slow.skip || (!canMount() && 'needs the right to mount'),
+  }, async () => {
+    using disk = smallDisk(16)
+    const bed = bedIn(disk.path)
+    await using engines = bed.engines
+    await bed.open(engines)
+    const parts = [{ name: 'journal/00000000', value: new Uint8Array(2_000).fill(1) }]
+    const expired = Array.from({ length: 1_500 }, (_, index) => ({
+      ...bed.creation(hash('sha256', String(index)), { ...done, expiresMs: index }),
+      parts,
+    }))
+    for (const writes of chunksOf(expired, 40)) await bed.write(...writes)
+    await bed.start({ kept: {} })
+    const kept = await bed.read('kept')
+    // This empties SQLite's log, whose file would otherwise have room for the removals.
+    await bed.reopen()
+    disk.fill()
+    await assert.rejects(bed.start({ refused: {} }), { code: 'disk-full', executed: 'no' })
+    await assert.rejects(bed.claim(), { code: 'disk-full' })
+    await assert.rejects(bed.change('kept', done), { code: 'disk-full' })
+    const purged = await bed.store.find({}, { by: 'key', runsMax: 256 })
+    await Promise.all(purged.map(({ key, version }) => bed.write({ key, ifVersion: version, removes: true })))
+    let removed = Infinity
+    while (removed > 0) removed = await bed.store.removeExpired(hourMs, 1_000)
+    assert.deepEqual(await bed.store.find({}, { by: 'key', runsMax: 10 }), [kept])
+    disk.free()
+    await bed.reopen()
+    assert.deepEqual(await bed.claim(), ['kept'])
   })
 
   it('unreadable limits stop only their own queue, until they are set again', () => {

@@ -10,6 +10,7 @@ import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { stateFiles } from '../../src/engines/sqlite/state-folder.ts'
 import { type Engine, valueBytesMax } from '../../src/platform/engine.ts'
 import { bytes, keysUnder, textOf, WatchReader, within } from '../conformance/engine-assertions.ts'
+import { keysOf, RunBed, workerKey } from '../conformance/run-store-bed.ts'
 import { slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
@@ -83,6 +84,36 @@ describe('a process that is stopped inside a commit', () => {
       assert.equal(database.prepare('PRAGMA integrity_check').get()?.['integrity_check'], 'ok')
     },
   )
+
+  it('shares no run with the worker that passes it, loses no step, and leaves waits working', slow, async () => {
+    using folder = temporaryFolder()
+    await using engine = await openSqliteEngine({ folder: folder.path })
+    await using stopped = await EngineProcess.start(folder.path)
+    const bed = Object.assign(new RunBed(), { engine, other: engine, nowMs: Date.now })
+    await bed.start(Object.fromEntries(Array.from({ length: 5_000 }, (_, index) => [`job-${index}`, {}])))
+    await stopped.grantWithKey(longTtlMs, workerKey)
+    const created = bed.store.until({ kind: 'change', key: 'late', version: 0 }, bed.signal)
+    const claiming = stopped.tryOrder({ kind: 'claim-all', offer: bed.offer({ worker: 'stopped' }) })
+    const own: string[] = []
+    for (let round = 1; round <= 5; round++) {
+      const before = stopped.acknowledged
+      await until(() => stopped.acknowledged > before + 1, 'further claims')
+      await stopInsideCommit(stopped.pid)
+      own.push(...(await bed.claim()))
+      assert(generationIn(folder.path) >= round)
+      stopped.signal('SIGCONT')
+    }
+    await engine.delete(workerKey)
+    const { value, code } = await within(claiming, 'its last claim')
+    assert.equal(code, undefined)
+    const theirs = String(value).split(',').sort()
+    const ownedBy = async (owner: string): Promise<string[]> =>
+      keysOf(await bed.store.find({ owner }, { by: 'key', runsMax: 5_000 }))
+    assert.deepEqual([await ownedBy('w1'), await ownedBy('stopped')], [own.sort(), theirs])
+    assert.deepEqual(keysOf(await bed.store.allParts(undefined, 5_000)), theirs)
+    await bed.start({ late: {} })
+    await within(created, 'a wait from before the switches')
+  })
 
   const steps = { 'writes its copy': 'fsync', 'proposes it': '/^symlink', switches: '/^rename' }
   for (const [step, call] of Object.entries(steps)) {

@@ -14,6 +14,7 @@ import { sendCommand } from './send.ts'
 import { stagedCommand } from './staged.ts'
 import { topicsCommand } from '../coordination/topics.ts'
 import { tuplesCommand } from '../coordination/tuples.ts'
+import { viewsCommand } from './views.ts'
 
 export const workCommand: CommandDefinition = {
   name: 'work',
@@ -41,5 +42,6 @@ export const workCommand: CommandDefinition = {
     journalsCommand,
     stagedCommand,
     damagedCommand,
+    viewsCommand,
   ],
 }

@@ -21,7 +21,7 @@ import { type Connection, openState } from './connection.ts'
 import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
 import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
 import { OuterLocks } from './outer-locks.ts'
-import { formatOfCopy, hasTable, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
+import { formatOfCopy, hasRunTables, hasTable, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
 import { type Counters, countersOf, snapshotOf, writeSnapshot } from './state-snapshot.ts'
@@ -79,12 +79,13 @@ export async function backUpState(folder: string, file: string, options: BackupO
   })
 }
 
-/** Deleted values are still in the log of changes, and in unused parts of pages. */
+/** Deleted values are still in the log of changes, in the endings of queues, and in unused parts of pages. */
 function dropDeleted(path: string): void {
   using database = openDurably(path)
   database.exec(`PRAGMA journal_mode = DELETE; DELETE FROM changes;
     UPDATE counters SET compacted_revision = revision, compacted_sequence = sequence, log_bytes = 0;
     PRAGMA user_version = ${formatOfCopy(database)}; PRAGMA auto_vacuum = INCREMENTAL`)
+  if (hasRunTables(database)) database.exec('DELETE FROM run_endings; DELETE FROM run_followed_queues')
   // A plain VACUUM would need room in the temporary folder.
   const rewritten = partialOf(path)
   try {

@@ -6,6 +6,7 @@
  * commit fails, every task in it fails with the same error. If the others have meanwhile switched to a copy of the file
  * that lacks the commit, the tasks are executed again there, and their conditions are checked again.
  */
+import { chunksOf } from '../../base/chunks.ts'
 import { applyTransaction, putsAnything } from '../../platform/apply-transaction.ts'
 import type { LeaseId } from '../../platform/engine.ts'
 import { isSameProcess, type ProcessIdentity } from '../../os/process-life.ts'
@@ -20,6 +21,7 @@ import { LogFile } from './log-file.ts'
 import { diskFull, failureOf, isBusy, isFailedSync, isInputOutput, refusal, unlessBusy } from './sqlite-failure.ts'
 import { Rescue } from './rescue.ts'
 import { Room } from './room.ts'
+import { limitOf } from './runs/queries.ts'
 import { needsRoom, RunWriter } from './runs/run-writer.ts'
 import { Store } from './store.ts'
 import type { WriterPriority } from './writer-priority.ts'
@@ -132,14 +134,25 @@ export class Writer {
     const startedMs = monotonicMs()
     const tasks = [...first]
     let outcome = this.#attempt(tasks, more, synchronous)
-    if ('code' in outcome && outcome.code === 'disk-full' && this.#room.dropBallast())
+    // The failure has also emptied SQLite's log, which earlier removals may have filled.
+    if (isDiskFull(outcome) && (this.#room.dropBallast() || tasks.some(removesRuns)))
       outcome = this.#attempt(tasks, () => [], synchronous)
+    if (isDiskFull(outcome) && tasks.some(removesRuns)) outcome = this.#commitLess(tasks) ?? outcome
     const endedMs = monotonicMs()
     if (endedMs - startedMs > stalledMs) this.#leases.onStalled(endedMs)
     if ('code' in outcome) this.#warn(outcome)
     else if (outcome.answers.some((answer) => answer.kind === 'failed' && answer.failure === diskFull))
       this.#warn(diskFull)
     return 'code' in outcome ? this.#fail(tasks, outcome) : outcome
+  }
+
+  /** Each run has pages in several indexes, so the reserve of a full disk holds the removal of only a few hundred. */
+  #commitLess(tasks: readonly Task[]): Committed | undefined {
+    const commits = smallerGroupsOf(tasks).map((group) =>
+      this.#hasFailedSync ? this.#fail(group, diskFull) : this.commit(group, () => []),
+    )
+    if (commits.length === 0) return undefined
+    return { answers: commits.flatMap(({ answers }) => answers), changed: commits.some(({ changed }) => changed) }
   }
 
   /**
@@ -364,6 +377,23 @@ export class Writer {
     this.#failure = failure.code === 'disk-full' ? undefined : failure
     return failure
   }
+}
+
+function isDiskFull(outcome: Committed | Failure): boolean {
+  return 'code' in outcome && outcome.code === 'disk-full'
+}
+
+function removesRuns(task: Task): boolean {
+  if (task.kind === 'runs') return task.request.kind === 'remove-expired'
+  return task.kind === 'transact' && (task.transaction.runs ?? []).some(({ removes }) => removes)
+}
+
+/** Empty if the work cannot be divided or reduced. */
+function smallerGroupsOf(tasks: readonly Task[]): (readonly Task[])[] {
+  if (tasks.length > 1) return chunksOf(tasks, Math.ceil(tasks.length / 2))
+  const [task] = tasks
+  if (task?.kind !== 'runs' || task.request.kind !== 'remove-expired' || task.request.runsMax < 2) return []
+  return [[{ ...task, request: { ...task.request, runsMax: Math.floor(limitOf(task.request.runsMax) / 2) } }]]
 }
 
 function lockHeld(obstacle: string | undefined): Failure {

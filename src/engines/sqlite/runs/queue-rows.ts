@@ -2,10 +2,11 @@
 import { attempt } from '../../../base/thrown.ts'
 import type { CountedStarts } from '../../../platform/claims/choice.ts'
 import { changedQueue, isUnset, type QueueState, unchangedQueue } from '../../../platform/claims/queue-state.ts'
-import { withStarts } from '../../../platform/claims/rate.ts'
+import { onOtherClock, withStarts } from '../../../platform/claims/rate.ts'
 import { wholeQueue } from '../../../platform/claims/source.ts'
 import type { GroupLimits, QueueChange, QueueLimits, QueueSettings, RecentStarts } from '../../../platform/run-store.ts'
 import { limited, type Queries } from './queries.ts'
+import { readRateClock, storeRateClock } from './rate-clock.ts'
 
 const sql = {
   state: 'SELECT limits, paused_until_ms, held_until_ms FROM run_queues WHERE queue = ?',
@@ -61,7 +62,10 @@ export function changeQueue(queries: Queries, queue: string, change: QueueChange
         ? queries.run(sql.deleteGroup, queue, change.group)
         : queries.run(sql.putGroup, queue, change.group, JSON.stringify(change.limits))
     case 'restore-starts': {
-      const { group = wholeQueue, starts } = change
+      const { group = wholeQueue } = change
+      const reading = readRateClock(queries)
+      const starts = onOtherClock(change.starts, reading.wallMs, reading.clockMs)
+      storeRateClock(queries, reading)
       return queries.run(sql.putStarts, queue, group, expiryOf(queries, queue, group, starts), JSON.stringify(starts))
     }
     case 'forget':

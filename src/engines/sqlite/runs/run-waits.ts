@@ -11,6 +11,7 @@ import type { Reader } from '../reader.ts'
 import { hasEndingAfter } from './endings.ts'
 import { lastNews, newsAfter, topicOf } from './news.ts'
 import type { Queries } from './queries.ts'
+import { readRateClock } from './rate-clock.ts'
 import { readVersion } from './run-rows.ts'
 import { chooseInTables } from './table-choice.ts'
 import { rivalsOf } from './waiting-workers.ts'
@@ -111,7 +112,11 @@ export class RunWaits {
 
   #preview(offer: Offer, runsMax: number): ReturnType<Prospects['preview']> {
     const choice = this.#read((queries) =>
-      chooseInTables({ queries, offer, clockMs: Date.now(), canWake: false }, previewVersion, runsMax),
+      chooseInTables(
+        { queries, offer, clockMs: readRateClock(queries).clockMs, canWake: false },
+        previewVersion,
+        runsMax,
+      ),
     )
     if (choice === undefined) return { runs: [], wake: never }
     return choice.blockedLines.length + choice.blockedLanes.length > unparkedMax ? undefined : choice

@@ -23,6 +23,7 @@ import { follow, removeOldEndings } from './endings.ts'
 import { topicOf } from './news.ts'
 import { limited, limitOf, Queries } from './queries.ts'
 import { changeQueue, countStarts, removeOldStarts } from './queue-rows.ts'
+import { readRateClock, storeRateClock } from './rate-clock.ts'
 import { readBytes, readParts, runColumns, runOf, type RunRow, type StoredRun } from './run-rows.ts'
 import { RunTable } from './run-table.ts'
 import { chooseInTables } from './table-choice.ts'
@@ -93,11 +94,14 @@ export class RunWriter {
     if (offer.runsMax === 0 || this.#store.revisionOf(offer.whilePresent) === undefined) return undefined
     const queries = this.#queries
     const { lines, version } = this.table
-    const clockMs = Date.now()
+    const reading = readRateClock(queries)
+    const { clockMs } = reading
     lines.flush()
     const choice = chooseInTables({ queries, offer, clockMs, canWake: true }, version, offer.runsMax)
     const runs = choice.runs.map((chosen) => this.#take(offer, chosen))
-    for (const starts of countedStartsOf(choice.runs)) countStarts(queries, starts, clockMs)
+    const counted = countedStartsOf(choice.runs)
+    for (const starts of counted) countStarts(queries, starts, clockMs)
+    if (counted.length > 0 || reading.isAfterRestart) storeRateClock(queries, reading)
     lines.flush()
     for (const { line, wake } of choice.blockedLines) lines.parkLine(line, wake)
     for (const { lane, wake } of choice.blockedLanes) lines.parkLane(lane, wake)
@@ -150,7 +154,11 @@ export class RunWriter {
   /** If rows are left, the next commit continues. */
   #sweep(): void {
     removeAbsentWorkers(this.#queries)
-    const counts = [removeOldStarts, removeOldEndings].map((remove) => remove(this.#queries, Date.now(), sweptRowsMax))
+    const { clockMs, wallMs } = readRateClock(this.#queries)
+    const counts = [
+      removeOldStarts(this.#queries, clockMs, sweptRowsMax),
+      removeOldEndings(this.#queries, wallMs, sweptRowsMax),
+    ]
     if (!counts.includes(sweptRowsMax)) this.#sweptMs = monotonicMs()
   }
 }

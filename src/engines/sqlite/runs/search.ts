@@ -1,55 +1,97 @@
-/** Finds and counts runs. The state file has no statistics, so this code chooses the index. */
+/**
+ * Finds and counts runs. The state file has no statistics, so this code chooses the index.
+ *
+ * A page can be found in two ways: by walking an index that has its order, or by sorting what a narrower index selects.
+ * Either may pass millions of runs. So both are tried with a growing budget, and a search costs a few times the cheaper one.
+ */
 import type { SQLInputValue } from 'node:sqlite'
+import { isFinished } from '../../../platform/claims/lines.ts'
 import {
   type CountedFact,
   type RunCount,
   type RunPage,
   type RunSelector,
+  type RunState,
   runStates,
 } from '../../../platform/run-store.ts'
 import { prefixRange } from '../reader.ts'
-import { limited, limitOf, type Queries } from './queries.ts'
+import { limited, limitOf, paged, type Queries } from './queries.ts'
 import { columnOf } from './run-rows.ts'
 
-/** Up to this many runs of a narrow index are sorted, which saves a walk through the index that has the order. */
-const sortedRunsMax = 4_096
+/** The first budget, in runs to sort. */
+const firstBudget = 4_096
+const budgetGrowth = 4
+/** A walk reads each run's row, while a sort mostly reads only its index. */
+const sortedPerWalked = 32
 const comparedFacts = ['module', 'functionName', 'queue', 'group', 'owner', 'pin', 'flag'] as const
 
 type Clause = readonly [sql: string, ...values: SQLInputValue[]]
 
 interface Access {
-  readonly from: string
+  /** An access that serves `states` names an index for each state, since few indexes have the states that jobs pass through. */
+  readonly from: string | ((state: RunState) => string)
   readonly order: RunPage['by']
   /** The fields of a filter that the index serves. With `states`, it has its order only within each state. */
   readonly serves: readonly (keyof RunSelector)[]
 }
 
+const indexed = (index: string): string => `runs INDEXED BY ${index}`
+
 const accesses = {
-  flag: { from: 'runs INDEXED BY runs_by_flag', order: 'key', serves: ['flag', 'prefix'] },
-  pin: { from: 'runs INDEXED BY runs_by_pin', order: 'key', serves: ['pin', 'prefix'] },
-  tag: { from: 'run_tags CROSS JOIN runs INDEXED BY runs_by_key USING (key)', order: 'key', serves: ['tag', 'prefix'] },
-  queue: { from: 'runs INDEXED BY runs_by_queue', order: 'key', serves: ['queue', 'states', 'prefix'] },
-  key: { from: 'runs INDEXED BY runs_by_key', order: 'key', serves: ['prefix'] },
-  atMs: { from: 'runs INDEXED BY runs_by_state', order: 'atMs', serves: ['states', 'sinceMs', 'untilMs'] },
-  deadlineMs: { from: 'runs INDEXED BY runs_by_deadline', order: 'deadlineMs', serves: [] },
-  expiresMs: { from: 'runs INDEXED BY runs_by_expiry', order: 'expiresMs', serves: [] },
+  flag: { from: indexed('runs_by_flag'), order: 'key', serves: ['flag', 'prefix'] },
+  pin: { from: indexed('runs_by_pin'), order: 'key', serves: ['pin', 'prefix'] },
+  tag: { from: `run_tags CROSS JOIN ${indexed('runs_by_key')} USING (key)`, order: 'key', serves: ['tag', 'prefix'] },
+  queue: {
+    from: (state) => indexed(state === 'running' ? 'runs_holding' : 'runs_by_queue'),
+    order: 'key',
+    serves: ['queue', 'states', 'prefix'],
+  },
+  dueInQueue: {
+    from: (state) => indexed(state === 'running' ? 'runs_holding' : 'runs_by_due_in_queue'),
+    order: 'dueMs',
+    serves: ['queue', 'states'],
+  },
+  functionName: {
+    from: (state) => indexed(isFinished(state) ? 'runs_by_function' : 'runs_by_state'),
+    order: 'atMs',
+    serves: ['functionName', 'states', 'sinceMs', 'untilMs'],
+  },
+  key: { from: indexed('runs_by_key'), order: 'key', serves: ['prefix'] },
+  atMs: { from: () => indexed('runs_by_state'), order: 'atMs', serves: ['states', 'sinceMs', 'untilMs'] },
+  dueMs: {
+    from: (state) => indexed(state === 'ready' || state === 'running' ? 'runs_by_state' : 'runs_by_due'),
+    order: 'dueMs',
+    serves: ['states'],
+  },
+  deadlineMs: { from: indexed('runs_by_deadline'), order: 'deadlineMs', serves: [] },
+  expiresMs: { from: indexed('runs_by_expiry'), order: 'expiresMs', serves: [] },
 } as const satisfies Record<string, Access>
+
+interface Search {
+  readonly queries: Queries
+  readonly filter: RunSelector
+  readonly nowMs: number
+}
+
+type Position = NonNullable<RunPage['after']>
 
 export function findIds(queries: Queries, given: RunSelector, page: RunPage, nowMs: number): number[] {
   const filter = narrowed(given)
   if (filter.states?.length === 0) return []
-  const { by, isReversed = false, after, runsMax } = page
-  const order = by === 'key' ? ['key'] : [columnOf[by], 'key']
-  const bounds: Clause[] = by === 'key' ? [] : [[`${columnOf[by]} IS NOT NULL`]]
-  if (after !== undefined && by !== 'key')
-    bounds.push([`(${order.join(', ')}) ${isReversed ? '<' : '>'} (?, ?)`, after.ms ?? 0, after.key])
-  const access = accessFor(queries, filter, by, nowMs)
-  const conditions = [...bounds, ...conditionsOf(filter, access, by === 'key' ? after?.key : undefined)]
-  const [select, ...values] = selectionOf(`id, ${order.join(', ')}`, access, conditions, filter, nowMs)
-  const sorting = order.map((column) => (isReversed ? `${column} DESC` : column)).join(', ')
-  return queries
-    .rows<[number]>(`${select} ORDER BY ${sorting} ${limited}`, ...values, limitOf(runsMax))
-    .map(([id]) => id)
+  const search = { queries, filter, nowMs }
+  if (page.by === 'deadlineMs') return idsIn(search, accesses.deadlineMs, page)
+  const sparse = sparseAccessFor(filter)
+  if (sparse !== undefined) return idsIn(search, sparse, page)
+  const ordered = orderedAccessFor(filter, page.by)
+  const others = alternativesTo(ordered, filter)
+  if (others.length === 0) return idsIn(search, ordered, page)
+  for (let budget = firstBudget; ; budget *= budgetGrowth) {
+    const narrow = others.find((access) => hasAtMost(search, access, budget))
+    if (narrow !== undefined) return idsIn(search, narrow, page)
+    const end = positionAfter(search, ordered, { ...page, runsMax: page.runsMax + budget / sortedPerWalked })
+    const ids = idsIn(search, ordered, page, end)
+    if (end === undefined || ids.length === page.runsMax) return ids
+  }
 }
 
 export function countRuns(
@@ -61,7 +103,7 @@ export function countRuns(
 ): RunCount[] {
   const filter = narrowed(given)
   if (filter.states?.length === 0) return []
-  const access = narrowestFor(filter)
+  const access = sparseAccessFor(filter) ?? narrowestFor({ queries, filter, nowMs })
   const columns = ['due_ms', ...by.map((name) => columnOf[name])].join(', ')
   const [select, ...values] = selectionOf(columns, access, conditionsOf(filter, access), filter, nowMs)
   const facts = by.map((name) =>
@@ -88,23 +130,76 @@ function narrowed(filter: RunSelector): RunSelector {
   return { ...filter, states: (filter.states ?? runStates).filter((state) => state === 'running') }
 }
 
-function narrowestFor({ flag, states, tag, pin, queue, prefix }: RunSelector): Access {
+/** Few runs have a flag, or are running. */
+function sparseAccessFor({ flag, states, queue }: RunSelector): Access | undefined {
   if (flag !== undefined) return accesses.flag
-  if (states?.every((state) => state === 'running') && !queue) return accesses.atMs
-  if (tag !== undefined) return accesses.tag
-  if (pin !== undefined) return accesses.pin
-  if (queue) return accesses.queue
-  return prefix ? accesses.key : accesses.atMs
+  if (states?.every((state) => state === 'running')) return queue ? accesses.queue : accesses.atMs
+  return undefined
 }
 
-function accessFor(queries: Queries, filter: RunSelector, by: RunPage['by'], nowMs: number): Access {
-  if (by === 'deadlineMs') return accesses[by]
-  const narrowest = narrowestFor(filter)
-  if (by === narrowest.order || by === 'dueMs' || filter.owner !== undefined) return narrowest
-  if (narrowest.serves.every((name) => filter[name] === undefined)) return accesses[by]
-  const served: RunSelector = Object.fromEntries(narrowest.serves.map((name) => [name, filter[name]]))
-  const [select, ...values] = selectionOf('1', narrowest, conditionsOf(served, narrowest), served, nowMs)
-  return queries.row(`${select} LIMIT 1 OFFSET ${sortedRunsMax}`, ...values) === undefined ? narrowest : accesses[by]
+/** Those that usually select the fewest runs come first. */
+function accessesFor({ tag, pin, queue, prefix, functionName }: RunSelector): Access[] {
+  const usable: Access[] = []
+  if (tag !== undefined) usable.push(accesses.tag)
+  if (pin !== undefined) usable.push(accesses.pin)
+  if (queue) usable.push(accesses.queue)
+  if (prefix) usable.push(accesses.key)
+  return [...usable, functionName === undefined ? accesses.atMs : accesses.functionName]
+}
+
+function orderedAccessFor(filter: RunSelector, by: RunPage['by']): Access {
+  if (by === 'dueMs' && filter.queue) return accesses.dueInQueue
+  return accessesFor(filter).find(({ order }) => order === by) ?? accesses[by]
+}
+
+/** The accesses that serve a part of the filter which this one does not. */
+function alternativesTo(access: Access, filter: RunSelector): Access[] {
+  const isLeft = (name: keyof RunSelector): boolean => filter[name] !== undefined && !access.serves.includes(name)
+  return accessesFor(filter).filter(({ serves }) => serves.some(isLeft))
+}
+
+function narrowestFor(search: Search): Access {
+  const [first = accesses.atMs] = accessesFor(search.filter)
+  return alternativesTo(first, search.filter).find((access) => hasAtMost(search, access, firstBudget)) ?? first
+}
+
+function servedBy({ serves }: Access, filter: RunSelector): RunSelector {
+  return Object.fromEntries(serves.map((name) => [name, filter[name]]))
+}
+
+function hasAtMost({ queries, filter, nowMs }: Search, access: Access, runsMax: number): boolean {
+  const served = servedBy(access, filter)
+  const [select, ...values] = selectionOf('1', access, conditionsOf(served, access), served, nowMs)
+  return queries.row(`${select} ${paged}`, ...values, 1, runsMax) === undefined
+}
+
+/** Where a walk is when it has passed `runsMax` runs, whether or not they match. Undefined if it ends before. */
+function positionAfter(search: Search, access: Access, page: RunPage): Position | undefined {
+  const [select, ...values] = orderedSelectionOf({ ...search, filter: servedBy(access, search.filter) }, access, page)
+  const sql = `SELECT json_quote(key), ${page.by === 'key' ? 0 : columnOf[page.by]} FROM (${select} ${paged})`
+  const row = search.queries.row<[string, number]>(sql, ...values, 1, limitOf(page.runsMax))
+  return row && { key: JSON.parse(row[0]) as string, ms: row[1] }
+}
+
+function idsIn(search: Search, access: Access, page: RunPage, end?: Position): number[] {
+  const [select, ...values] = orderedSelectionOf(search, access, page, end)
+  return search.queries.rows<[number]>(`${select} ${limited}`, ...values, limitOf(page.runsMax)).map(([id]) => id)
+}
+
+/** @param end - the first position that is left out. */
+function orderedSelectionOf({ filter, nowMs }: Search, access: Access, page: RunPage, end?: Position): Clause {
+  const { by, isReversed = false, after } = page
+  const order = by === 'key' ? ['key'] : [columnOf[by], 'key']
+  const bounds: Clause[] = []
+  if (by !== 'key') {
+    const [later, earlier] = isReversed ? ['<', '>'] : ['>', '<']
+    if (after !== undefined) bounds.push([`(${order.join(', ')}) ${later} (?, ?)`, after.ms ?? 0, after.key])
+    if (end !== undefined) bounds.push([`(${order.join(', ')}) ${earlier} (?, ?)`, end.ms ?? 0, end.key])
+    bounds.push([`${columnOf[by]} IS NOT NULL`])
+  }
+  const conditions = by === 'key' ? conditionsOf(filter, access, after?.key, end?.key) : conditionsOf(filter, access)
+  const [select, ...values] = selectionOf(`id, ${order.join(', ')}`, access, [...bounds, ...conditions], filter, nowMs)
+  return [`${select} ORDER BY ${order.map((column) => (isReversed ? `${column} DESC` : column)).join(', ')}`, ...values]
 }
 
 /** On an index by state, each state has a SELECT of its own, and SQLite merges them in order. */
@@ -115,26 +210,28 @@ function selectionOf(
   filter: RunSelector,
   nowMs: number,
 ): Clause {
-  const select = ([states, ...values]: Clause): Clause =>
-    joined([[`SELECT ${columns} FROM ${access.from} WHERE (${states})`, ...values], ...conditions], 'AND')
+  const { from } = access
+  const select = (source: string, [states, ...values]: Clause): Clause =>
+    joined([[`SELECT ${columns} FROM ${source} WHERE (${states})`, ...values], ...conditions], 'AND')
   const states = stateConditionsOf(filter, nowMs)
-  if (access.serves.includes('states')) return joined(states.map(select), 'UNION ALL')
-  return select(filter.states === undefined ? ['TRUE'] : joined(states, 'OR'))
+  if (typeof from === 'string')
+    return select(from, filter.states === undefined ? ['TRUE'] : joined([...states.values()], 'OR'))
+  const selects = Array.from(states, ([state, condition]) => select(from(state), condition))
+  return joined(selects, 'UNION ALL')
 }
 
-function stateConditionsOf({ states = runStates }: RunSelector, nowMs: number): Clause[] {
-  return runStates.flatMap((state): Clause[] => {
-    if (state !== 'waiting' || states.includes('ready') === states.includes('waiting'))
-      return states.includes(state) ? [[`state = '${state}'`]] : []
-    return [
-      [`state = 'waiting' AND ${states.includes('ready') ? 'due_ms <= ?' : '(due_ms IS NULL OR due_ms > ?)'}`, nowMs],
-    ]
-  })
+/** By the stored state. */
+function stateConditionsOf({ states = runStates }: RunSelector, nowMs: number): Map<RunState, Clause> {
+  const wanted = runStates.filter((state) => states.includes(state))
+  const conditions = new Map(wanted.map((state): [RunState, Clause] => [state, [`state = '${state}'`]]))
+  if (states.includes('ready') === states.includes('waiting')) return conditions
+  const time = states.includes('ready') ? 'due_ms <= ?' : '(due_ms IS NULL OR due_ms > ?)'
+  return conditions.set('waiting', [`state = 'waiting' AND ${time}`, nowMs])
 }
 
-function conditionsOf(filter: RunSelector, access: Access, afterKey?: string): Clause[] {
+function conditionsOf(filter: RunSelector, access: Access, afterKey?: string, endKey?: string): Clause[] {
   const { tag, prefix = '', sinceMs, untilMs } = filter
-  const conditions: Clause[] = access === accesses.queue ? [["queue <> ''"]] : []
+  const conditions: Clause[] = access.serves.includes('queue') ? [["queue <> ''"]] : []
   for (const name of comparedFacts) {
     const value = filter[name]
     if (value !== undefined) conditions.push([`${columnOf[name]} = +?`, value])
@@ -144,9 +241,9 @@ function conditionsOf(filter: RunSelector, access: Access, afterKey?: string): C
       access === accesses.tag ? 'tag = ?' : 'EXISTS (SELECT 1 FROM run_tags WHERE tag = ? AND key = runs.key)',
       tag,
     ])
-  if (prefix !== '' || afterKey !== undefined) {
+  if (prefix !== '' || afterKey !== undefined || endKey !== undefined) {
     const { low, high } = prefixRange(prefix, afterKey)
-    conditions.push(['key >= ? AND key < ?', low, high])
+    conditions.push(['key >= ? AND key < ?', low, endKey ?? high])
   }
   if (sinceMs !== undefined) conditions.push(['at_ms >= ?', sinceMs])
   if (untilMs !== undefined) conditions.push(['at_ms < ?', untilMs])

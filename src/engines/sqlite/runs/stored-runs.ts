@@ -1,12 +1,14 @@
 /** Reads the whole run store from a state file that does not change meanwhile. */
 import type { StatementSync } from 'node:sqlite'
 import { changesOf } from '../../../platform/claims/queue-state.ts'
+import { onOtherClock } from '../../../platform/claims/rate.ts'
 import { wholeQueue } from '../../../platform/claims/source.ts'
 import type { RunSnapshot, RunStoreItem } from '../../../platform/run-snapshot.ts'
 import type { QueueChange } from '../../../platform/run-store.ts'
 import type { DatabaseSync } from '../node-sqlite.ts'
 import { Queries } from './queries.ts'
 import { readAllGroupLimits, readQueueState, readStarts } from './queue-rows.ts'
+import { type ClockReading, readRateClock } from './rate-clock.ts'
 import { readAllParts, readEntry, readLatestVersion, readVersion } from './run-rows.ts'
 
 const partsPerPage = 64
@@ -27,6 +29,7 @@ export function runSnapshotOf(database: DatabaseSync): RunSnapshot {
     statements.set(text, statement)
     return statement
   })
+  const reading = readRateClock(queries)
   return {
     latestVersion: readLatestVersion(queries),
     itemCount: queries.value<number>(sql.itemCount) ?? 0,
@@ -34,7 +37,7 @@ export function runSnapshotOf(database: DatabaseSync): RunSnapshot {
       yield* runsIn(queries)
       yield* partsIn(queries)
       for (const id of queries.parsed<string>(sql.queues))
-        for (const change of changesIn(queries, id)) yield { kind: 'queue', id, change }
+        for (const change of changesIn(queries, id, reading)) yield { kind: 'queue', id, change }
     },
     has: (key, part) => readVersion(queries, key, part) > 0,
   }
@@ -57,9 +60,11 @@ function* partsIn(queries: Queries): Generator<RunStoreItem, void> {
   }
 }
 
-function* changesIn(queries: Queries, queue: string): Generator<QueueChange, void> {
+function* changesIn(queries: Queries, queue: string, { clockMs, wallMs }: ClockReading): Generator<QueueChange, void> {
   yield* changesOf(readQueueState(queries, queue))
   for (const { group, ...limits } of readAllGroupLimits(queries, queue)) yield { kind: 'limit-group', group, limits }
-  for (const group of queries.parsed<string>(sql.groupsWithStarts, queue))
-    yield { kind: 'restore-starts', ...(group !== wholeQueue && { group }), starts: readStarts(queries, queue, group) }
+  for (const group of queries.parsed<string>(sql.groupsWithStarts, queue)) {
+    const starts = onOtherClock(readStarts(queries, queue, group), clockMs, wallMs)
+    yield { kind: 'restore-starts', ...(group !== wholeQueue && { group }), starts }
+  }
 }

@@ -4,10 +4,16 @@
  * `run_lines` and `run_lanes` (`src/platform/claims/lines.ts`) are derived from `runs` in every commit. A claim that finds
  * one of them blocked *parks* it: later claims do not read it until its time has come, or a write has woken it.
  */
+import { finishedStates, type RunState } from '../../../platform/run-store.ts'
+import { runViews } from './views.ts'
 
 /** The conditions of partial indexes. A query that uses one must repeat its condition. */
 export const isHolderSql = "queue <> '' AND (state = 'running' OR is_interrupted OR keeps_slot)"
 export const mayHaveSlotSql = '(is_interrupted OR keeps_slot OR has_kept_ancestor)'
+
+/** SQLite sees that one state implies this condition, which it would not with IN. */
+const finishedOr = (...others: RunState[]): string =>
+  `(${[...others, ...finishedStates].map((state) => `state = '${state}'`).join(' OR ')})`
 
 export const runTables: string = `
   CREATE TABLE IF NOT EXISTS runs (
@@ -49,8 +55,13 @@ export const runTables: string = `
     line_due_ms REAL AS (CASE state WHEN 'ready' THEN coalesce(due_ms, started_at_ms) WHEN 'waiting' THEN due_ms END)
   );
   CREATE UNIQUE INDEX IF NOT EXISTS runs_by_key ON runs (key);
-  CREATE INDEX IF NOT EXISTS runs_by_state ON runs (state, at_ms, key, due_ms);
-  CREATE INDEX IF NOT EXISTS runs_by_queue ON runs (queue, state, key, due_ms) WHERE queue <> '';
+  CREATE INDEX IF NOT EXISTS runs_by_state ON runs (state, at_ms, key, due_ms, function_name);
+  CREATE INDEX IF NOT EXISTS runs_by_queue ON runs (queue, state, key, due_ms)
+    WHERE queue <> '' AND ${finishedOr('ready', 'waiting')};
+  CREATE INDEX IF NOT EXISTS runs_by_function ON runs (function_name, state, at_ms, key) WHERE ${finishedOr()};
+  CREATE INDEX IF NOT EXISTS runs_by_due ON runs (state, due_ms, key) WHERE due_ms IS NOT NULL AND ${finishedOr('waiting')};
+  CREATE INDEX IF NOT EXISTS runs_by_due_in_queue ON runs (queue, state, due_ms, key)
+    WHERE due_ms IS NOT NULL AND queue <> '' AND ${finishedOr('ready', 'waiting')};
   CREATE INDEX IF NOT EXISTS runs_by_deadline ON runs (deadline_ms, key) WHERE deadline_ms IS NOT NULL;
   CREATE INDEX IF NOT EXISTS runs_by_expiry ON runs (expires_ms, key) WHERE expires_ms IS NOT NULL;
   CREATE INDEX IF NOT EXISTS runs_by_pin ON runs (pin, key) WHERE pin IS NOT NULL;
@@ -119,6 +130,10 @@ export const runTables: string = `
     PRIMARY KEY (queue, group_name)
   ) WITHOUT ROWID;
   CREATE INDEX IF NOT EXISTS run_starts_by_expiry ON run_starts (expires_ms);
+  -- At most one row. Starts, and the times at which a rate allows another, are on this clock.
+  CREATE TABLE IF NOT EXISTS run_clock (
+    id INTEGER PRIMARY KEY, clock_ms REAL NOT NULL, monotonic_ms REAL NOT NULL, wall_ms REAL NOT NULL, boot_id TEXT NOT NULL
+  );
 
   -- run_endings has all endings of a followed queue after since_version.
   CREATE TABLE IF NOT EXISTS run_followed_queues (
@@ -135,4 +150,5 @@ export const runTables: string = `
     module TEXT NOT NULL, worker TEXT NOT NULL, position INTEGER NOT NULL, while_present TEXT NOT NULL, scope TEXT NOT NULL,
     PRIMARY KEY (module, worker)
   ) WITHOUT ROWID;
-  CREATE TABLE IF NOT EXISTS run_news (sequence INTEGER PRIMARY KEY, topics TEXT NOT NULL);`
+  CREATE TABLE IF NOT EXISTS run_news (sequence INTEGER PRIMARY KEY, topics TEXT NOT NULL);
+  ${runViews}`

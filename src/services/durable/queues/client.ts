@@ -100,6 +100,7 @@ export async function enterQueue(engine: Engine, { id, path }: ListedQueue): Pro
   const key = registryPrefix + id
   const entry = await engine.get(key)
   if (entry !== undefined && flawOf(() => decodeRow(entry))?.code !== 'state-damaged') return
+  // The SQL views read the path from the end of the row.
   await engine.put(key, encodeRow({ path }))
 }
 

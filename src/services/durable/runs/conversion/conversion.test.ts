@@ -9,6 +9,7 @@ import { conversionKey } from '../../../../platform/carried-runs.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import { encodeRow } from '../../../../store/rows.ts'
+import { encodePage } from '../state/journal-page.ts'
 import { existingRun } from '../state/rows.ts'
 import { convertRuns } from './client.ts'
 
@@ -16,10 +17,18 @@ const none = new Uint8Array(0)
 const garbage = Uint8Array.of(0xc1, 7)
 const waiting = { kind: 'waiting', messages: [], children: 1 }
 
-function runRow(others: object = {}, state: object = { kind: 'ready', sinceMs: 5 }, format = 1): Uint8Array {
+const stepOf = (name: string) => ({ kind: 'began', type: 'sleep', name, occurrence: 0, atMs: 6 }) as const
+
+/** A run with a step in its tail also has a page. */
+function runRow(
+  others: object = {},
+  state: object = { kind: 'ready', sinceMs: 5 },
+  format = 1,
+  tail: object[] = [],
+): Uint8Array {
   return encode([
     format,
-    ['work:w', 'f', encode([]), 5, Infinity, state, [], 0, [], 0, 0, ['q', 'g', 'A11', 7], others],
+    ['work:w', 'f', encode([]), 5, Infinity, state, [], tail.length, tail, 0, 0, ['q', 'g', 'A11', 7], others],
   ])
 }
 
@@ -37,7 +46,14 @@ const earlierRows: Record<string, Uint8Array> = {
   'durable/run/timeless': runRow({}, { kind: 'ready', sinceMs: Number.NaN }),
   'durable/run/keeper': runRow({}, waiting),
   'durable/run/repaired': runRow({}, waiting),
-  'durable/run/running': runRow({ instance: 9, hasSteps: true }, { kind: 'running', owner: 'old#1' }),
+  'durable/run/running': runRow(
+    { instance: 9, hasSteps: true, cutOffAt: '0.1.1' },
+    { kind: 'running', owner: 'old#1' },
+    1,
+    [stepOf('tail')],
+  ),
+  'durable/journal/"running"/00000000': encodeRow([stepOf('page')]),
+  'durable/journal/"running"/00000001': encodeRow([stepOf('of an earlier generation')]),
   'durable/run/child': runRow({ instance: 9, hasSteps: true, continuation: { generation: 9 }, callDeadlineAtMs: 8e12 }),
   'durable/journal/"keeper"/00000000': garbage,
   'durable/inbox/"keeper"/cancel': garbage,
@@ -105,7 +121,12 @@ async function assertConverted(engine: Engine, revision: number): Promise<void> 
   assert.deepEqual((await engine.runs.read(['damaged']))[0]?.details, garbage)
   const rowOf = async (key: string) => (await existingRun(engine, key)).row
   assert.partialDeepStrictEqual(await rowOf('second'), { input: Uint8Array.of(2, 3), job: { priority: 17 } })
-  assert.equal((await rowOf('running')).hasShortKeys, true)
+  const { hasShortKeys, pages, tail, cutOffAt } = await rowOf('running')
+  assert.deepEqual([hasShortKeys, pages, tail, cutOffAt], [true, 2, [], '0.2.0'])
+  assert.deepEqual(
+    (await engine.runs.parts('running', { prefix: '', partsMax: 10 })).map(({ value }) => value),
+    [encodePage([stepOf('page')]), encodePage([stepOf('tail')])],
+  )
   const child = await rowOf('child')
   assert.deepEqual([child.deadlineAtMs, child.continuation, child.hasShortKeys], [8e12, undefined, undefined])
   assert.deepEqual(

@@ -11,6 +11,8 @@ import {
 import {
   operationsOf,
   parseRowName,
+  type PartWrite,
+  rowNameOf,
   type RunFacts,
   type RunPut,
   type RunWrite,
@@ -18,6 +20,7 @@ import {
 import type { Row } from '../../../../store/rows.ts'
 import { putOf } from '../state/facts.ts'
 import { readableRunOf, type RunRow } from '../state/rows.ts'
+import { convertedPart, withTailAsPage } from './earlier-pages.ts'
 import { slotKeepersAmong } from './earlier-queues.ts'
 import { type EarlierRun, earlierRowOf, runPrefix } from './earlier-runs.ts'
 
@@ -58,8 +61,9 @@ export async function movesOfRuns(
   const keepers = await slotKeepersAmong(engine, runs)
   for (const { key, row, stored } of runs) {
     const state = setAside.has(key) ? stateAfterSettingAside(row) : row.state
-    const put = attempt(() => putOf({ ...row, state, keepsSlot: keepers.has(key), recorded: recordedOf(row) }))
-    moves.push(moveOfRun(stored, put))
+    const { row: paged, page } = withTailAsPage(row)
+    const put = attempt(() => putOf({ ...paged, state, keepsSlot: keepers.has(key), recorded: recordedOf(row) }))
+    moves.push(moveOfRun(stored, put, page))
   }
   return moves
 }
@@ -82,7 +86,7 @@ export async function movesOfParts(engine: Engine, rows: readonly Row[]): Promis
   return rows.map((row, index) => {
     const name = names[index]
     if (name?.part === undefined || !existing.has(name.key)) return deletionOf(row)
-    return replacementOf(row, { key: name.key, parts: [{ name: name.part, value: row.value }] })
+    return replacementOf(row, { key: name.key, parts: [convertedPart(name.part, row)] })
   })
 }
 
@@ -135,10 +139,10 @@ function moveOfCarried(stored: Row): Move {
 }
 
 /** Without a put that the store accepts, the run is set aside with its bytes. */
-function moveOfRun(stored: Row, put: RunPut | undefined): Move {
+function moveOfRun(stored: Row, put: RunPut | undefined, page?: PartWrite): Move {
   const write = { key: stored.key.slice(runPrefix.length), ifVersion: 0, put }
   if (put !== undefined && attempt(() => checkTransaction({ then: [], runs: [write] })))
-    return replacementOf(stored, write)
+    return page === undefined ? replacementOf(stored, write) : replacementWithPage(stored, write, page)
   const facts: RunFacts = {
     state: 'stopped',
     flag: 'unreadable',
@@ -158,6 +162,14 @@ function moveOfRun(stored: Row, put: RunPut | undefined): Move {
 /** A store may repeat the key in each of its operations. */
 function replacementOf({ key, value }: Row, write: RunWrite): Move {
   return { then: [{ kind: 'delete', key }], write, sizeBytes: (2 + operationsOf(write)) * key.length + value.length }
+}
+
+/** An interrupted `continueAs` may have left an unused page of that name, which must not be moved over the new one. */
+function replacementWithPage(stored: Row, write: RunWrite, page: PartWrite): Move {
+  const move = replacementOf(stored, { ...write, parts: [page] })
+  const unused = deletionOf({ key: rowNameOf(write.key, page.name) })
+  const sizeBytes = move.sizeBytes + unused.sizeBytes + (page.value?.length ?? 0)
+  return { ...move, then: [...move.then, ...unused.then], sizeBytes }
 }
 
 /** A child that has ended meanwhile could not wake its parent. */

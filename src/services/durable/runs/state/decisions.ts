@@ -7,10 +7,10 @@ import { type JobSettings, pauseMsAfter } from '../../../../platform/job-options
 import type { AttemptLimit, Entry, Outcome, Suspension } from '../../../../platform/journal.ts'
 import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
-import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { delayedState, interruptedState } from './changes.ts'
 import { failureTextOf } from './failure-text.ts'
+import { encodePage } from './journal-page.ts'
 import { inboxPrefix, pagePartOf } from './parts.ts'
 import {
   hasRecords,
@@ -119,7 +119,7 @@ export function appended(
   // A page counts as a record, so the mark of a retry alone stays in the tail.
   if (entries.some(({ kind }) => kind !== 'retried')) {
     for (const page of chunksBySize(tail, bytesOf, pageBytesMax))
-      parts.push({ name: pagePartOf(pages++), value: encodeRow(page) })
+      parts.push({ name: pagePartOf(pages++), value: encodePage(page) })
     tail = []
   }
   const row = { ...before, versions, pages, tail, received, recorded, losses: 0 }

@@ -149,7 +149,7 @@ export interface RunRow extends RunSpec {
   readonly referredTo?: string | undefined
   /** The time of the journal's last entry, and the last few members that have added entries, in order. */
   readonly recorded?: { readonly atMs: number; readonly members: readonly string[] } | undefined
-  /** The journal is this many pages, followed by `tail`. That has only marks of retries, unless the run was converted. */
+  /** The journal is this many pages, followed by `tail`. That has only marks of retries. */
   readonly pages: number
   readonly tail: readonly StoredEntry[]
   /** How many messages the run has taken from its inbox. */

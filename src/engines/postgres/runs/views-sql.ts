@@ -1,0 +1,138 @@
+/**
+ * The views for operators (`docs/reference/sql-views.md`). `../../sqlite/runs/views.ts` has the same columns. An upgrade
+ * that changes a column which they read must replace them, if they exist.
+ *
+ * They are not security barriers, which would keep an order or a join from using indexes. So the planner may apply a
+ * reader's condition to a row that the view leaves out, and each expression must itself yield null for such a row.
+ */
+import { createHash } from 'node:crypto'
+import { positionsPerPage, summarySizeDigits } from '../../../platform/step-summaries.ts'
+import { expanded } from '../database.ts'
+import { readClockMsSql, wholeKeySql } from './rows.ts'
+
+const identifierBytesMax = 63
+const shownMsMax = Date.UTC(10_000, 0)
+
+const isDue = `run.state = 'waiting' and run.due_ms <= ${readClockMsSql}`
+const isWaiting = `run.state = 'waiting' and (run.due_ms is null or run.due_ms > ${readClockMsSql})`
+const timeOf = (ms: string): string =>
+  `case when ${ms} >= 0 and ${ms} < ${shownMsMax} then to_timestamp(${ms} / 1000) end`
+
+/** A NUL, and a character that the database's encoding lacks, become "?". */
+const textRoutine = `
+create or replace function VIEWS.text_of(bytes bytea) returns text language plpgsql stable strict cost 20 as $$
+declare
+  result text := '';
+  piece text[];
+begin
+  return convert_from(bytes, 'UTF8');
+exception when data_exception then
+  for piece in select regexp_matches(encode(bytes, 'hex'), '(?:0[^0]|[1-7].)+|..(?:[89ab].)*', 'g') loop
+    begin
+      result := result || convert_from(decode(piece[1], 'hex'), 'UTF8');
+    exception when data_exception then
+      result := result || '?';
+    end;
+  end loop;
+  return result;
+end $$;
+grant execute on function VIEWS.text_of to public;`
+
+const isQueue = "kv.k > 'queues/' and kv.k < 'queues0'"
+/** The row of a queue is MessagePack, and ends with the name "path" and a text, whose first byte gives the size of its head. */
+const pathStart = "nullif(position(decode('a470617468', 'hex') in kv.value), 0) + 5"
+const path = `VIEWS.text_of(substr(kv.value, case when ${isQueue} then ${pathStart}
+    + case encode(substr(kv.value, ${pathStart}, 1), 'hex') when 'd9' then 2 when 'da' then 3 else 1 end end))`
+
+const runColumns =
+  'key, long_key, module, function_name, queue, group_id, long_group, attempt, tags, failure, started_at_ms, due_ms, at_ms'
+
+/** A state that was computed by one expression could not be looked up in an index. */
+const runs = `
+create or replace view VIEWS.work_runs as
+select VIEWS.text_of(${wholeKeySql}) as key,
+  regexp_replace(VIEWS.text_of(run.module), '^work:', '') as work,
+  VIEWS.text_of(run.function_name) as function_name,
+  ${path} as queue,
+  VIEWS.text_of(nullif(coalesce(run.long_group, run.group_id), '')) as group_name,
+  run.state,
+  coalesce(run.attempt, 1)::int as attempt,
+  to_jsonb(array(select VIEWS.text_of(tag) from unnest(run.tags) tag)) as tags,
+  VIEWS.text_of(run.failure) as error,
+  ${timeOf('run.started_at_ms')} as started_at,
+  ${timeOf('run.due_ms')} as due_at,
+  case when run.state in ('done', 'failed', 'cancelled') then ${timeOf('run.at_ms')} end as ended_at,
+  run.at_ms,
+  run.key as indexed_key
+from (
+  select state, ${runColumns} from @.ended_runs
+  union all select state, ${runColumns} from @.live_runs where state <> 'waiting'
+  union all select 'ready'::text collate "C", ${runColumns} from @.live_runs run where ${isDue}
+  union all select state, ${runColumns} from @.live_runs run where ${isWaiting}
+) run left join @.kv on kv.k = 'queues/'::bytea || run.queue and ${isQueue};`
+
+const isPage = "part.name between 'journal/00000000' and 'journal/99999999'"
+const summaryEnd = `length(part.value) - ${summarySizeDigits}`
+/** Null for a page that does not end like a summary. */
+const summarySize = `substring(encode(substr(part.value, ${summaryEnd}), 'escape') from '^]([0-9]{${summarySizeDigits}})$')::int`
+const summary = `case when ${isPage} then substr(part.value, ${summaryEnd} + 1 - ${summarySize}, ${summarySize}) end`
+
+const steps = `
+create or replace view VIEWS.work_steps as
+select VIEWS.text_of(${wholeKeySql}) as key,
+  encode(substr(part.name, 9), 'escape')::bigint * ${positionsPerPage} + step.ordinality as position,
+  step.value ->> 0 as name,
+  (step.value ->> 1)::int as occurrence,
+  step.value ->> 2 as type,
+  step.value ->> 3 as state,
+  ${timeOf('(step.value ->> 4)::float8')} as recorded_at,
+  case when step.value ->> 2 = 'step' then (step.value ->> 5)::int end as attempt,
+  case when step.value ->> 2 = 'step' then (step.value ->> 6)::float8 end as took_ms,
+  step.value ->> 7 as error,
+  run.key as indexed_key
+from (select id, key, long_key from @.ended_runs union all select id, key, long_key from @.live_runs) run
+  join @.run_parts part on part.run = run.id and ${isPage}
+  cross join jsonb_array_elements(VIEWS.text_of(${summary})::jsonb) with ordinality step;`
+
+const jobsWhere = (condition: string): string =>
+  `(select count(*)::int from @.live_runs run where run.queue = substr(kv.k, 8) and ${condition})`
+
+const queues = `
+create or replace view VIEWS.work_queues as
+select ${path} as queue,
+  coalesce(settings.paused_until_ms, 0) > ${readClockMsSql} as is_paused,
+  nullif(settings.concurrency, 'Infinity') as concurrency,
+  nullif(settings.group_concurrency, 'Infinity') as per_group,
+  ${jobsWhere("run.state = 'ready'")} + ${jobsWhere(isDue)} as ready,
+  ${jobsWhere("run.state = 'running'")} as running,
+  ${jobsWhere(isWaiting)} as waiting
+from @.kv left join @.queues settings on settings.id = substr(kv.k, 8)
+where ${isQueue};`
+
+/** The views belong to the owner of the tables. "if not exists" would need the right to create a schema that exists. */
+const script = `do $views$
+declare
+  previous_role text := current_setting('role');
+  table_owner text := (select pg_get_userbyid(relowner) from pg_class where oid = '@.system'::regclass);
+begin
+  if to_regnamespace('VIEWS') is null then
+    execute format('create schema VIEWS authorization %I', table_owner);
+  end if;
+  perform set_config('role', table_owner, true);
+${[textRoutine, runs, steps, queues].join('\n')}
+
+  perform set_config('role', previous_role, true);
+end $views$;`
+
+/** PostgreSQL would cut a longer name, perhaps to that of the system's own schema. */
+export function viewsSchemaOf(schema: string): string {
+  const name = `${schema}_views`
+  if (name.length <= identifierBytesMax) return name
+  const ending = `_${createHash('sha256').update(schema).digest('hex').slice(0, 8)}_views`
+  return schema.slice(0, identifierBytesMax - ending.length) + ending
+}
+
+/** One statement. Repeating it keeps all grants. */
+export function viewsScript(schema: string): string {
+  return expanded(script, schema).replaceAll('VIEWS', `"${viewsSchemaOf(schema)}"`)
+}
