@@ -75,11 +75,14 @@ const methods: QueueMethods = {
   },
   async storedBytes() {
     let sizeBytes = 0
-    for (let after: string | undefined = ''; after !== undefined; ) {
-      const range: { after: string; entriesMax: number } = { after, entriesMax: 1_000 }
-      const { entries, more } = await engine.list('', range)
-      for (const { key, value } of entries) sizeBytes += Buffer.byteLength(key) + value.length
-      after = more ? entries.at(-1)?.key : undefined
+    for (let after: { key: string } | undefined = { key: '' }; after !== undefined; ) {
+      const runs: Awaited<ReturnType<typeof engine.runs.find>> = await engine.runs.find(
+        {},
+        { by: 'key', after, runsMax: 1_000 },
+      )
+      for (const { key, facts, input, details } of runs)
+        sizeBytes += Buffer.byteLength(key + Object.values(facts).join('')) + input.length + details.length
+      after = runs.at(-1)
     }
     return sizeBytes
   },

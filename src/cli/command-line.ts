@@ -117,7 +117,6 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
     backupCommand,
     restoreCommand,
     migrateCommand,
-    convertCommand,
     completionCommand,
   ],
   Monitor: [consoleCommand, logsCommand, metricsCommand, reportCommand, traceCommand, waitsCommand, threadsCommand],
@@ -147,7 +146,7 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
     serviceCommand,
     upgradeCommand,
   ],
-  Durable: [workCommand],
+  Durable: [workCommand, convertCommand],
   Files: [
     putCommand,
     getCommand,

@@ -64,13 +64,13 @@ it('each layer is repaired, and outlives the version that wrote it', notQuick, (
   ),
 )
 
-it('a record has no field that 0.2.1 would drop', () =>
+it('a record with layers has a format that earlier releases refuse', () =>
   play(async ({ files, internals }) => {
     const hole = new Assembly(undefined, [{ kind: 'zeros', sizeBytes: 2 ** 40 }])
     await files.withoutHashing().put('/f', hole, { mode: 0o700, lineage: 'a\0b' })
     const [entry] = (await internals.member.engine.list(recordPrefix)).entries
     assert.ok(entry)
-    assert.equal(decodeFields(entry).length, 10)
+    assert.throws(() => decodeFields(entry), { code: 'state-newer' })
     assert.partialDeepStrictEqual(decodeRecord(entry), {
       path: '/f',
       mode: 0o700,

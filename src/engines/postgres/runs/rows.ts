@@ -1,5 +1,5 @@
 /** Converts between runs and the rows of their tables. */
-import { hash } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { compareCodePoints } from '../../../base/text.ts'
 import type { PartName, RunEntry, RunFacts, RunPart } from '../../../platform/run-store.ts'
@@ -147,7 +147,7 @@ function laneOf(facts: RunFacts): string {
   const name = traits.join() + place
   let id = knownLanes.get(name)
   if (id === undefined) {
-    id = jsonBytes(Buffer.concat([Buffer.from(traits), hash('sha256', place, 'buffer')], laneIdBytes))
+    id = jsonBytes(Buffer.concat([Buffer.from(traits), createHash('sha256').update(place).digest()], laneIdBytes))
     knownLanes.set(name, id)
   }
   return id

@@ -14,7 +14,7 @@ import type { Condition, Engine, Entry, Transaction } from '../../../../platform
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 
 const pollMs = 100
-const patienceMsFirst = 5_000
+const timeoutMsFirst = 5_000
 
 /** How many runs and parts have moved, and how many other rows were removed. */
 export type ConversionProgress = Readonly<Record<'runs' | 'parts' | 'removed', number>>
@@ -32,7 +32,7 @@ export class ConversionFence {
   readonly #options: ConversionOptions
   #revision = 0 as Revision
   #progress: ConversionProgress = { runs: 0, parts: 0, removed: 0 }
-  #patienceMs = patienceMsFirst
+  #timeoutMs = timeoutMsFirst
 
   constructor(options: ConversionOptions) {
     this.#options = options
@@ -49,12 +49,12 @@ export class ConversionFence {
         changedAtMs = clock.now()
         this.#onRow(entry)
       }
-      if (entry.value.length === 0 || clock.now() - changedAtMs >= this.#patienceMs) break
+      if (entry.value.length === 0 || clock.now() - changedAtMs >= this.#timeoutMs) break
       await sleep(clock, pollMs, signal)
     }
     await this.renew()
     // Slow processes would otherwise keep interrupting each other.
-    this.#patienceMs *= 2
+    this.#timeoutMs *= 2
     return true
   }
 
