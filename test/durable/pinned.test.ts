@@ -53,6 +53,23 @@ describe('a pinned function of a work', () => {
     assert.equal(await finish(await deployment.serve('2'), key), '1')
   })
 
+  it('leaves the rate of its queue to other jobs while its release is gone', slow, async () => {
+    await using deployment = new Deployment()
+    const queue = '/queues/shop'
+    const old = await deployment.serve('1')
+    const order = old.open(shop).order.with({ queue })
+    const keys = await Promise.all(Array.from({ length: 6 }, () => waiting(order.start())))
+    await old.queue(queue, { rate: { calls: 1, perMs: 3_600_000 } }).pause()
+    for (const key of keys) await old.runs.get(key).send('go', true)
+    await old.close()
+    const system = await deployment.serve('2')
+    await system.queue(queue).resume()
+    await until(async () => (await system.queue(queue).describe()).waiting === keys.length, 'the jobs to be set aside')
+    await system.queue(queue, { concurrency: 1 }).describe()
+    await deployment.serve('1')
+    for (const key of keys) assert.equal(await system.runs.get(key).result(), '1')
+  })
+
   it('must be a function', () => {
     assert.throws(() => pinned({} as never), { code: 'option-invalid' })
   })

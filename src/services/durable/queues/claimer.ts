@@ -38,8 +38,8 @@ export class Claimer {
   #unanswered: Offer | undefined
   #stopWaiting: (() => void) | undefined
   #lastQueue = ''
-  /** The last offer has left out queues that fill too much of the table. */
-  #hasFullQueues = false
+  /** The queues that the latest offer has left out, because they fill too much of the table. */
+  #fullQueues: readonly string[] = []
   /**
    * Where slots set no bound, a claim takes one run more than the last has got. Otherwise the first worker to hear of a
    * burst would take all of it.
@@ -62,7 +62,11 @@ export class Claimer {
 
   /** The end of a job may make room under the limits of its queue. */
   onRoom(jobModule: string | undefined): void {
-    if (this.#isDue || this.#hasFullQueues || jobModule === this.#terms?.scope.module) this.#wake()
+    if (this.#isDue || jobModule === this.#terms?.scope.module || this.#hasRoomForFullQueue()) this.#wake()
+  }
+
+  #hasRoomForFullQueue(): boolean {
+    return this.#fullQueues.some((queue) => !this.#table.isFilledBy(queue))
   }
 
   /** Returns whether it has sent a claim. */
@@ -88,6 +92,7 @@ export class Claimer {
   ): Offer {
     const { member, memory } = this.#context
     const { runsMax, fullQueues } = this.#table.roomFor(module, queue)
+    this.#fullQueues = fullQueues
     return {
       module,
       queues: without(queues, fullQueues),
@@ -107,7 +112,6 @@ export class Claimer {
     const { member } = this.#context
     this.#isDue = false
     this.#unanswered = offer
-    this.#hasFullQueues = false
     try {
       const { runs, retryInMs = Infinity } = await this.#table.claim(offer, queue, (refusal) =>
         this.#onRefused(refusal),
@@ -131,7 +135,6 @@ export class Claimer {
     const { engine, clock } = this.#context.member
     const wait = signalSource()
     const cancelTimer = atWallTime(clock, untilMs, () => this.#wake())
-    this.#hasFullQueues = offer.queues !== this.#terms?.scope.queues
     this.#stopWaiting = () => {
       cancelTimer()
       wait.abort()

@@ -3,8 +3,6 @@
  *
  * A job is always cancelled before it is deleted, so that its callers, its parent and the stream of endings learn of it.
  */
-import { reportAs } from '../../../base/background-errors.ts'
-import { engineOutage } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { RunEntry, RunPage, RunSelector } from '../../../platform/run-store.ts'
@@ -24,9 +22,7 @@ import {
   type RunRow,
   type StoredRun,
 } from '../runs/client.ts'
-
-/** Each page of `empty` holds the queue for this long, so the queue continues soon after the caller has died. */
-const holdMs = 5_000
+import { QueueHold } from './queue-hold.ts'
 
 /** Makes one request to the engine within the caller's time limit. */
 export type Ask = <Answer>(attempt: (guard: WriteGuard) => Promise<Answer>) => Promise<Answer>
@@ -60,21 +56,17 @@ export class Removal {
   /** Cancels the chosen jobs that were queued before this call, and yields their keys. No job begins meanwhile. */
   async *empty(isChosen: (row: RunRow) => boolean): AsyncGenerator<readonly string[]> {
     const { engine, clock } = this.#parts.member
-    const hold = (untilMs: number): Promise<void> => engine.runs.changeQueue(this.#id, { kind: 'hold', untilMs })
-    const askHolding: Ask = (attempt) =>
-      this.#ask(async (guard) => {
-        await guard.write(() => hold(clock.wallMs() + holdMs))
-        return await attempt(guard)
-      })
+    const hold = new QueueHold(this.#parts.member, this.#id)
     const beganAtMs = clock.wallMs()
     try {
-      const beganAt = await askHolding(() => engine.runs.latestVersion())
+      await this.#ask((guard) => guard.write(() => hold.renew()))
+      const beganAt = await this.#ask(() => engine.runs.latestVersion())
       // Neither test is enough alone: clocks differ, and an old job may be written again.
       const isMeant = ({ version, row }: StoredRun): boolean =>
         isChosen(row) && (version <= beganAt || row.startedAtMs <= beganAtMs)
       for await (const entries of askedPages(
         engine,
-        askHolding,
+        this.#ask,
         { queue: this.#id, states: ['ready', 'waiting'] },
         'atMs',
       )) {
@@ -86,8 +78,7 @@ export class Removal {
         yield keys
       }
     } finally {
-      // The caller may have given up during an outage, so this does not wait.
-      hold(0).catch(reportAs(engine, 'end the emptying of a queue', engineOutage))
+      hold.close()
     }
   }
 

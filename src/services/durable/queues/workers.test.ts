@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
 import { afterNextClaim } from '../../../../test/support/stored-runs.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { executionsMax } from '../../../platform/workers.ts'
 import type { VirtualEngine } from '../../../simulator/engine/virtual-engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
@@ -140,6 +141,41 @@ describe('a worker that starts runs without a queue', notQuick, () => {
       assert.equal(await countMoved(bed, ['m1', 'm2'], 20), 0)
     }))
 })
+
+it('a worker with two works sends no claims while a queue fills its share of the places', slow, (context) =>
+  play(async ({ world, system, begun, serve, add }) => {
+    const other = defineWork('other', { job: () => undefined })
+    const share = (executionsMax * 7) / 8
+    await Promise.all(range(share + 1).map((n) => add(n, n === 0 ? 30_000 : 600_000)))
+    await serve('m1', { concurrency: executionsMax })
+    await world.until(() => begun.length === share, { withinMs: 20_000 })
+    await world.on('m1', (own) => own.serve(other))
+    await world.sleep(500)
+    await system.open(other).job.with({ delayMs: 600_000 }).start()
+    await world.sleep(500)
+    const { mock } = context.mock.method(world.system('m1').internals.member.engine.runs, 'claim')
+    await world.sleep(500)
+    assert.equal(mock.callCount(), 0)
+    await world.until(() => begun.length > share, { withinMs: 40_000 })
+    assert.equal(begun.length, share + 1)
+  }),
+)
+
+it('no job begins while a queue is emptied, however long a page takes', notQuick, (context) =>
+  play(async ({ world, system, begun, serve, add }) => {
+    await serve('m1')
+    await add('emptied', 1, { delayMs: 2_000 })
+    const { runs } = system.internals.member.engine
+    const find = runs.find.bind(runs)
+    context.mock.method(runs, 'find').mock.mockImplementationOnce(async (selector, page) => {
+      await world.sleep(8_000)
+      return await find(selector, page)
+    })
+    assert.equal(await system.queue(queue).empty(), 1)
+    assert.deepEqual(begun, [])
+    await (await add('later')).result({ timeoutMs: 2_000 })
+  }),
+)
 
 describe('a worker with a concurrency', notQuick, () => {
   it('executes a job once whose claim was committed, but not answered', () =>

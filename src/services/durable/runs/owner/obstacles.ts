@@ -15,6 +15,7 @@ import { hasTried, incompatibilityOf } from '../code/routing.ts'
 import { afterLoadFailure, afterObstacle, afterThreadLoss, type ReleaseFields } from '../state/decisions.ts'
 import { enter } from '../state/transitions.ts'
 import type { RunRecord } from './run-record.ts'
+import { setAsideJobsLike } from './stranded-jobs.ts'
 
 /** A cleanup waits this long for the version that its run is pinned to, whose process may only be restarting. */
 const pinnedCodeGraceMs = 5_000
@@ -31,6 +32,7 @@ export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Pro
     if (!isCardumenError(error)) throw error
     return await postpone(record, `The bundle that it is pinned to cannot be opened. ${error.message}`)
   }
+  void setAsideJobsLike(record.context, record.row)
   const problem = pin ? pinProblemOf(module, pin) : `No live member can take it: none runs the functions of ${module}.`
   if (record.cancelReason === undefined)
     return await setAside(record, {

@@ -102,12 +102,21 @@ export class RunTable implements OwnRuns {
     return this.#context.offer.workOf(module, queue)?.slots
   }
 
+  get #freePlaces(): number {
+    return this.#isDraining ? 0 : executionsMax - this.#places.size - this.#promisedPlaces
+  }
+
+  /** Whether the queue's jobs fill as many places as they may. */
+  isFilledBy(queue: string): boolean {
+    return this.#filled.of(queue) >= placesPerFreePlace * this.#freePlaces
+  }
+
   /** How many runs a claim may take now. @param queue - one of the queues that it takes them from. */
   roomFor(
     module: string,
     queue: string | undefined,
   ): { readonly runsMax: number; readonly fullQueues: readonly string[] } {
-    const free = this.#isDraining ? 0 : executionsMax - this.#places.size - this.#promisedPlaces
+    const free = this.#freePlaces
     // Each job fills a place of its queue, and takes away a free place.
     const roomBeside = (filled: number): number =>
       Math.ceil((placesPerFreePlace * free - filled) / (placesPerFreePlace + 1))
@@ -115,9 +124,8 @@ export class RunTable implements OwnRuns {
     const fullQueues: string[] = []
     if (roomBeside(this.#places.size) < runsMax)
       for (const id of this.#filled.keys()) {
-        const room = roomBeside(this.#filled.of(id))
-        if (room > 0) runsMax = Math.min(runsMax, room)
-        else fullQueues.push(id)
+        if (this.isFilledBy(id)) fullQueues.push(id)
+        else runsMax = Math.min(runsMax, roomBeside(this.#filled.of(id)))
       }
     return { runsMax, fullQueues }
   }

@@ -16,6 +16,8 @@ export interface WarmPosition {
 
 export class WorkerMemory {
   executionCount = 0
+  /** The searches of `stranded-jobs.ts` that are under way. */
+  readonly strandedSearches = new Set<string>()
   /** By version and module, the functions that have reached a step. */
   readonly #withSteps = new BoundedMap<string, readonly string[]>(modulesMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
