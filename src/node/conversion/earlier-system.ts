@@ -22,7 +22,7 @@ import { beginTransfer, snapshotOf, thaw, unfinished } from '../hosts/moving/tra
 import { engineAddressOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
 import { earlierMembersRunning, raiseFormatIfStopped } from './earlier-members.ts'
 
-export interface EarlierLocation {
+export interface SystemToOpen {
   readonly folder: string
   /** Undefined for SQLite. For PostgreSQL, only the URL. */
   readonly server: EtcdAccess | undefined
@@ -43,14 +43,14 @@ interface FinalBackup {
   write(): Promise<void>
 }
 
-export function placeOf(location: SystemLocation, folder: string = stateFolderOf(location)): EarlierLocation {
+export function placeOf(location: SystemLocation, folder: string = stateFolderOf(location)): SystemToOpen {
   const address = engineAddressOf(location)
   const enrolled = isPostgresAddress(address) ? undefined : readHostFile(folder)?.engine
   return { folder, server: address === undefined ? enrolled : { ...enrolled, address } }
 }
 
 /** @throws CardumenError `release-mismatch` while earlier members are running; nothing has changed then. */
-export async function raiseFormat(place: EarlierLocation): Promise<void> {
+export async function raiseFormat(place: SystemToOpen): Promise<void> {
   if (place.server === undefined) {
     if (await raiseStateFormat(place.folder)) return
     throw earlierMembersRunning(await memberRowsOf(place))
@@ -63,7 +63,7 @@ export async function raiseFormat(place: EarlierLocation): Promise<void> {
  * Raises the format although earlier members may be running. Resolves to false if it was raised before.
  * @throws CardumenError `release-mismatch` if a process keeps a SQLite file open.
  */
-export async function shutOutEarlier(place: EarlierLocation, backup: FinalBackup | undefined): Promise<boolean> {
+export async function shutOutEarlier(place: SystemToOpen, backup: FinalBackup | undefined): Promise<boolean> {
   if (place.server === undefined) return await shutOutOfFile(place, backup)
   await using transfer = await beginTransfer(place.server, place)
   const closed = unfinished('convert')
@@ -85,7 +85,7 @@ export async function shutOutEarlier(place: EarlierLocation, backup: FinalBackup
   return wasEarlier
 }
 
-async function shutOutOfFile(place: EarlierLocation, backup: FinalBackup | undefined): Promise<boolean> {
+async function shutOutOfFile(place: SystemToOpen, backup: FinalBackup | undefined): Promise<boolean> {
   if (!(await isEarlierState(place.folder))) return false
   backup?.check()
   const members = await memberRowsOf(place)
@@ -102,7 +102,7 @@ async function shutOutOfFile(place: EarlierLocation, backup: FinalBackup | undef
 }
 
 /** Lists the rows of the members whose leases have not expired. */
-export async function earlierMembersOf(place: EarlierLocation): Promise<Pick<Engine, 'list'>> {
+export async function earlierMembersOf(place: SystemToOpen): Promise<Pick<Engine, 'list'>> {
   const none = revision(0)
   const rows = await memberRowsOf(place)
   const entries = rows.map(({ key, value }) => ({
@@ -121,13 +121,13 @@ export async function earlierMembersOf(place: EarlierLocation): Promise<Pick<Eng
   }
 }
 
-async function memberRowsOf(place: EarlierLocation): Promise<readonly LeasedRow[]> {
+async function memberRowsOf(place: SystemToOpen): Promise<readonly LeasedRow[]> {
   if (place.server === undefined) return await leasedRowsOfState(place.folder, memberRows.prefix)
   await using transfer = await beginTransfer(place.server, place)
   return await transfer.leasedRows(memberRows.prefix)
 }
 
-export async function openEarlierSnapshot(place: EarlierLocation): Promise<EarlierSnapshot> {
+export async function openEarlierSnapshot(place: SystemToOpen): Promise<EarlierSnapshot> {
   const { folder, server } = place
   await using stack = new AsyncDisposableStack()
   const transfer = server && stack.use(await beginTransfer(server, place))
