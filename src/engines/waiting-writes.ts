@@ -45,6 +45,11 @@ export class WaitingWrites<Write extends CheckedTransaction> {
     return taken
   }
 
+  /** Removes a transaction of `all`. Its promise never settles, so the caller must add another at once. */
+  withdraw(index: number): void {
+    for (const { write } of this.#waiting.splice(index, 1)) this.#waitingBytes -= write.sizeBytes
+  }
+
   /**
    * Fails all waiting transactions in an outage. Otherwise each request would wait for its own timeout, one after
    * another.

@@ -9,7 +9,8 @@
  * transactions with runs of one engine object are executed in the order of the calls, and those that wait together share
  * a commit. Errors and durability are the engine's: nothing is acknowledged or read before it is durable, and a write in
  * doubt is never committed after a later one. On ordered keys, a claim reads before it writes, so a later transaction
- * or a claim for another module may overtake it.
+ * or a claim for another module may overtake it. A store may merge an unsent claim into a later one of the same worker,
+ * scope and `others`, across claims and transactions that only write runs with `ifVersion`.
  *
  * Every store passes `test/conformance/run-store.ts`. Texts are any well-formed Unicode, and sort by their code points.
  */

@@ -62,6 +62,24 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual(await counts(), atFirst)
   })
 
+  it('unsent claims of one scope become one, which follows the writes between them', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: {}, b: {} })
+    const offer = bed.offer({ runsMax: 2 })
+    const [first, , second, relabelled] = await Promise.all([
+      bed.store.claim(offer),
+      bed.engine.transact({ then: [], runs: [bed.creation('c'), bed.creation('d')] }),
+      bed.store.claim({ ...offer, runsMax: 1 }),
+      bed.store.claim({ ...offer, label: 'next' }),
+    ])
+    assert.deepEqual(
+      [first, second, relabelled].map(({ runs }) => keysOf(runs)),
+      [['a', 'b'], ['c'], ['d']],
+    )
+    assert.equal(first.runs[0]?.version, second.runs[0]?.version)
+    assert.equal(second.runs[0]?.claim?.label, offer.label)
+  })
+
   it('a start, a claim, a step and a removal whose answers are lost each run once', async () => {
     await using bed = await PostgresRunBed.on(shared)
     const losing = async <Result>(losses: number, action: () => Promise<Result>): Promise<Result> => {

@@ -87,6 +87,15 @@ export class WriteQueue {
     return this.#waiting.add({ transaction, sizeBytes, endsRound, borrower }, resultOf)
   }
 
+  /** Removes an unsent transaction if all later ones may overtake it. See `WaitingWrites.withdraw`. */
+  withdraw(transaction: Commanding, mayOvertake: (later: Commanding) => boolean): boolean {
+    const { all } = this.#waiting
+    const index = all.findLastIndex(({ write }) => write.transaction === transaction || !mayOvertake(write.transaction))
+    if (all[index]?.write.transaction !== transaction) return false
+    this.#waiting.withdraw(index)
+    return true
+  }
+
   /** Resolves to a revision that includes all earlier transactions, and no later one. */
   position(): Promise<Revision> {
     return this.add({ transaction: { then: [] }, sizeBytes: 0 }, (done) => done.revision, true)

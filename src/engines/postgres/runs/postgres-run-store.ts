@@ -1,7 +1,6 @@
 /** The run store on PostgreSQL. Its writes wait in the engine's queue, and its reads use the engine's connections. */
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
-import type { Condition } from '../../../platform/engine.ts'
 import {
   type Claimed,
   type CountedFact,
@@ -28,12 +27,13 @@ import { byteasOrNull } from '../wire.ts'
 import type { WriteQueue } from '../write-queue.ts'
 import type { Answered } from '../write-request.ts'
 import { claimCommand, queueCommand } from './commands.ts'
+import { type Caller, divide, mayMerge, mayOvertakeClaim, type MergedClaim, merged } from './merged-claims.ts'
 import { allPartsQuery, bound, countQuery, endingsQuery, endOf, findQuery, limitOf, type Query } from './queries.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
 import { indexedName, jsonBytes, jsonNumber, recordOf, recordsOf } from './records.ts'
 import { entriesOf, entryOf, namedPartsOf, type PackedRun, partsOf } from './rows.ts'
-import type { Command } from './run-rounds.ts'
-import type { RunWaits } from './run-waits.ts'
+import type { Command, Commanding } from './run-rounds.ts'
+import type { KnownOffer, RunWaits } from './run-waits.ts'
 
 const queuesPerQuery = 1_000
 
@@ -54,6 +54,7 @@ export interface RunStoreParts {
 
 export class PostgresRunStore implements RunStore {
   readonly #engine: RunStoreParts
+  readonly #latestClaims = new Map<KnownOffer, MergedClaim>()
   readonly #batches = new ReadBatches<object, Found>((asked) => this.#read(asked))
 
   constructor(engine: RunStoreParts) {
@@ -65,22 +66,17 @@ export class PostgresRunStore implements RunStore {
       await this.#execute(undefined)
       return { runs: [], retryInMs: undefined }
     }
-    const { waits, system } = this.#engine
-    const known = waits.knownOffer(offer)
-    known.wokenVersion = 0
-    const { answer, claimed } = await this.#execute(claimCommand(offer, known.id, waits.listener), [
-      { kind: 'present', key: offer.whilePresent },
-    ])
-    const [version = system.seenVersion, retryMs = Infinity, visits] =
-      recordsOf<[number, number?, Buffer?]>(answer)[0] ?? []
-    known.claimedVersion = version
-    const chosen = recordsOf<[number, Buffer[]]>(visits).flatMap(([version, keys]) =>
-      keys.map((key) => ({ version, key })),
-    )
-    const runs = inTurns(matching(chosen, claimed ?? (await this.#readClaimed(chosen))))
-    if (runs.length < chosen.length) return { runs, retryInMs: 0 }
-    const isFinal = runs.length === offer.runsMax || retryMs === Infinity
-    return { runs, retryInMs: isFinal ? undefined : Math.max(0, retryMs - offer.nowMs) }
+    this.#engine.checkOpen()
+    const { promise, ...settlers } = Promise.withResolvers<Claimed>()
+    const known = this.#engine.waits.knownOffer(offer)
+    const earlier = this.#latestClaims.get(known)
+    const isMerged =
+      earlier !== undefined &&
+      mayMerge(earlier.offer, offer) &&
+      this.#engine.writes.withdraw(earlier.transaction, mayOvertakeClaim)
+    const callers = [...(isMerged ? earlier.callers : []), { offer, ...settlers }]
+    void this.#claimFor(callers, isMerged ? merged(earlier.offer, offer) : offer, known)
+    return await promise
   }
 
   async read(keys: readonly string[]): Promise<readonly RunEntry[]> {
@@ -181,9 +177,34 @@ export class PostgresRunStore implements RunStore {
     return this.#engine.waits.until(subject, signal)
   }
 
-  #execute(command: Command | undefined, conditions: readonly Condition[] = []): Promise<Answered> {
+  async #claimFor(callers: readonly Caller[], offer: Offer, known: KnownOffer): Promise<void> {
+    const { waits, system, writes } = this.#engine
+    const transaction: Commanding = {
+      conditions: [{ kind: 'present', key: offer.whilePresent }],
+      then: [],
+      command: claimCommand(offer, known.id, waits.listener),
+    }
+    this.#latestClaims.set(known, { offer, callers, transaction })
+    known.wokenVersion = 0
+    try {
+      const { answer, claimed } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
+      const [version = system.seenVersion, retryMs = Infinity, visits] =
+        recordsOf<[number, number?, Buffer?]>(answer)[0] ?? []
+      known.claimedVersion = version
+      const chosen = recordsOf<[number, Buffer[]]>(visits).flatMap(([version, keys]) =>
+        keys.map((key) => ({ version, key })),
+      )
+      const runs = inTurns(matching(chosen, claimed ?? (await this.#readClaimed(chosen))))
+      divide(callers, runs, runs.length < chosen.length ? -Infinity : retryMs)
+    } catch (error) {
+      for (const { reject } of callers) reject(error)
+    }
+    if (this.#latestClaims.get(known)?.transaction === transaction) this.#latestClaims.delete(known)
+  }
+
+  #execute(command: Command | undefined): Promise<Answered> {
     this.#engine.checkOpen()
-    const transaction = { conditions, then: [], command }
+    const transaction = { then: [], command }
     return this.#engine.writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
   }
 

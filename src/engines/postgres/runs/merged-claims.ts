@@ -1,0 +1,50 @@
+/**
+ * A worker sends a claim for each slot that becomes free. The unsent claims of one worker and scope become one, at the
+ * position of the last, so that the server executes the writes between them as one set, and chooses once.
+ */
+import { type Claimed, type Offer, runsPerClaimMax } from '../../../platform/run-store.ts'
+import type { Commanding } from './run-rounds.ts'
+
+export interface Caller {
+  readonly offer: Offer
+  readonly resolve: (claimed: Claimed) => void
+  readonly reject: (error: unknown) => void
+}
+
+export interface MergedClaim {
+  readonly offer: Offer
+  readonly callers: readonly Caller[]
+  readonly transaction: Commanding
+}
+
+/** Both offers are of one worker and scope. */
+export function mayMerge(earlier: Offer, later: Offer): boolean {
+  return (
+    earlier.runsMax + later.runsMax <= runsPerClaimMax &&
+    earlier.others === later.others &&
+    earlier.label === later.label &&
+    earlier.marked.length === later.marked.length &&
+    earlier.marked.every((name, index) => name === later.marked[index])
+  )
+}
+
+/** Other claims may, and writes of runs whose versions the caller already knows, such as steps and ends. */
+export function mayOvertakeClaim({ then, otherwise, runs, command }: Commanding): boolean {
+  if (then.length > 0 || otherwise !== undefined) return false
+  return runs?.every(({ ifVersion }) => ifVersion !== undefined) ?? command?.kind === 'claim'
+}
+
+export function merged(earlier: Offer, later: Offer): Offer {
+  return { ...later, runsMax: earlier.runsMax + later.runsMax }
+}
+
+/** Answers the callers in their order. */
+export function divide(callers: readonly Caller[], all: Claimed['runs'], retryMs: number): void {
+  let first = 0
+  for (const { offer, resolve } of callers) {
+    const runs = all.slice(first, first + offer.runsMax)
+    const isFinal = runs.length === offer.runsMax || retryMs === Infinity
+    resolve({ runs, retryInMs: isFinal ? undefined : Math.max(0, retryMs - offer.nowMs) })
+    first += offer.runsMax
+  }
+}
