@@ -207,7 +207,7 @@ export interface Scope {
  * - If its group has a limit, the first such run of the group takes one place under it.
  * - If its group's limits admit it, it takes a place under the queue's limits, and its group goes to the back for the
  *   rest of this claim. A scope takes at most as many places as it has free slots, which are `slots` less its running
- *   runs in all queues. It may take one if none of its runs is running in this queue.
+ *   runs in all queues. It may take one if none of its runs is running in this queue, unless it has `only` some routes.
  */
 export interface Offer extends Scope {
   readonly worker: string

@@ -134,7 +134,7 @@ class QueueClaim {
     this.#groupPlaces.add(placeOf(run.facts).group)
     const isRunning = ({ facts }: RunEntry): boolean => facts.state === 'running' && isInScope(facts, scope)
     const freeSlots = scope.slots - [...this.#state.runs.values()].filter(isRunning).length
-    const placesMax = Math.max(freeSlots, this.#runs().some(isRunning) ? 0 : 1)
+    const placesMax = Math.max(freeSlots, 'only' in scope.routes || this.#runs().some(isRunning) ? 0 : 1)
     if (!isAdmitted || this.#queuePlaces.filter((taker) => taker === scope).length >= placesMax) return
     this.#queuePlaces.push(scope)
     this.#sendToBack(run)

@@ -39,7 +39,8 @@ export class OtherWorkers {
     let places = this.#placesLeft.get(other)
     if (places === undefined) {
       const running = this.#source.runningOf(other.module).filter((lane) => isInScope(other, lane))
-      places = Math.max(other.slots - sumOf(running), running.some((lane) => lane.queue === queue) ? 0 : 1)
+      const isAwaited = 'except' in other.routes && running.every((lane) => lane.queue !== queue)
+      places = Math.max(other.slots - sumOf(running), isAwaited ? 1 : 0)
       this.#placesLeft.set(other, places)
     }
     return places
