@@ -25,7 +25,7 @@ import { encodeRow } from '../../../../store/rows.ts'
 import type { OfferedCode } from '../code/code.ts'
 import type { OwnRuns, ToldOutcome, Written } from '../code/workers.ts'
 import { changeOfRun, type ClaimRun, interruptedState, outOfQueue, type RunChange, writeOf } from '../state/changes.ts'
-import { isSuspect } from '../state/decisions.ts'
+import { isSuspect } from '../state/crashes.ts'
 import { suspectRouteOf } from '../state/facts.ts'
 import { inboxPrefix, isCancelAsked, partsBelow } from '../state/parts.ts'
 import {

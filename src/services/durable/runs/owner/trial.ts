@@ -7,7 +7,7 @@
  */
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { Clock } from '../../../../platform/clock.ts'
-import { crashesLeftOf, crashesOf, memberLossesOf, trialsBeforeStop } from '../state/decisions.ts'
+import { crashesLeftOf, crashesOf, memberLossesOf, trialsBeforeStop } from '../state/crashes.ts'
 import type { RunRow } from '../state/rows.ts'
 
 /** While other suspects wait, a trial lasts this long, and twice as long after each crash that came too late to count. */

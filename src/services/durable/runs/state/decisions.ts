@@ -9,6 +9,7 @@ import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { delayedState, interruptedState } from './changes.ts'
+import { crashesDefault, crashesLeftOf, crashesOf, isSuspect, memberLossesOf } from './crashes.ts'
 import { failureTextOf } from './failure-text.ts'
 import { encodePage } from './journal-page.ts'
 import { inboxPrefix, pagePartOf } from './parts.ts'
@@ -53,9 +54,6 @@ const loadsOfBegunRunMax = 10
 
 /** Delay before a run is retried after a temporary failure. */
 const postponeMs = 2_000
-export const crashesDefault = 5
-/** A run goes on trial (`trial.ts`) when it has at most this many crashes left. */
-export const trialsBeforeStop = 3
 
 /** The fields with which an owner gives a run up. */
 export type ReleaseFields = Pick<RunRow, 'state'> & Partial<RunRow>
@@ -243,27 +241,9 @@ export function afterMemberLoss(row: RunRow, member: string, nowMs: number): Aft
   return { ...counts, state: enter.stopped(nowMs, lossMessage(counts.memberLosses, reason)) }
 }
 
-/** The number of member crashes that count against the run. */
-export function crashesOf(row: RunRow): number {
-  return Math.min(row.losses, memberLossesOf(row))
-}
-
-/** Returns at least 1: a run from an earlier release, which allowed more crashes, may be over the limit already. */
-export function crashesLeftOf(row: RunRow): number {
-  return Math.max(1, (row.crashes ?? crashesDefault) - crashesOf(row))
-}
-
-export function isSuspect(row: RunRow): boolean {
-  return crashesOf(row) > 0 && crashesLeftOf(row) <= trialsBeforeStop
-}
-
 /** Whether another execution, even for a cleanup, would only crash one more thread or member. */
 export function hasLostTooOften(row: RunRow): boolean {
   return crashesOf(row) > 0 ? crashesOf(row) >= (row.crashes ?? crashesDefault) : row.losses >= lossesMax
-}
-
-export function memberLossesOf({ losses, memberLosses = 0 }: RunRow): number {
-  return losses === 0 ? 0 : memberLosses
 }
 
 type AfterLoss = Pick<RunRow, 'state' | 'losses' | 'memberLosses'>

@@ -2,7 +2,7 @@
 import { priorityOf } from '../../../../platform/job-options.ts'
 import type { RunFacts, RunPut } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { isSuspect } from './decisions.ts'
+import { isSuspect } from './crashes.ts'
 import { failureTextOf, shortLine } from './failure-text.ts'
 import { hasEnded, isFinished, isUntouched, type PackedDetails, type PackedInput, pinOf, type RunRow } from './rows.ts'
 

@@ -7,7 +7,6 @@
  */
 import { CardumenError, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { Address } from '../../../../base/identifiers.ts'
-import { attempt } from '../../../../base/thrown.ts'
 import { malformed } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { JobSettings, Retries, StoredPriority } from '../../../../platform/job-options.ts'
