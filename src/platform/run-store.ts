@@ -207,7 +207,8 @@ export interface Scope {
  * - If its group has a limit, the first such run of the group takes one place under it.
  * - If its group's limits admit it, it takes a place under the queue's limits, and its group goes to the back for the
  *   rest of this claim. A scope takes at most as many places as it has free slots, which are `slots` less its running
- *   runs in all queues. It may take one if none of its runs is running in this queue, unless it has `only` some routes.
+ *   runs in all queues. Those include all runs of its module that its `workers` own. It may take one place if none of
+ *   them is in this queue, unless it has `only` some routes.
  */
 export interface Offer extends Scope {
   readonly worker: string
@@ -218,7 +219,7 @@ export interface Offer extends Scope {
   readonly runsMax: number
   readonly afterQueue: string
   /** What else live workers take, including this one. The array is the same object until the workers change. */
-  readonly others: readonly (Scope & { readonly slots: number })[]
+  readonly others: readonly (Scope & { readonly slots: number; readonly workers?: readonly string[] })[]
   /** Stored in `RunEntry.claim`, with whether the run's function is one of `marked`. */
   readonly label: string
   readonly marked: readonly string[]

@@ -108,6 +108,12 @@ const examples: Readonly<Record<string, Example>> = {
     offer: besideVideo(1),
     claims: ['a'],
   },
+  'a run that is pinned to a busy worker takes no place': {
+    limits: { concurrency: 1 },
+    runs: { busy: { ...video, ...running, queue: '' }, pinned: { ...video, route: 'old' }, a: {} },
+    offer: { others: [{ ...scopeOf('video'), routes: { only: ['old'] }, slots: 1, workers: ['w0'] }] },
+    claims: ['a'],
+  },
   'a run that other workers could also take is claimed': {
     limits: { concurrency: 1 },
     runs: { a: {}, b: {} },

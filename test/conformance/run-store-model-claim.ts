@@ -132,7 +132,10 @@ class QueueClaim {
     if (hasSlot(this.#state, run)) return
     const isAdmitted = this.#groupAdmits(run)
     this.#groupPlaces.add(placeOf(run.facts).group)
-    const isRunning = ({ facts }: RunEntry): boolean => facts.state === 'running' && isInScope(facts, scope)
+    const isRunning = ({ facts }: RunEntry): boolean =>
+      facts.state === 'running' &&
+      (isInScope(facts, scope) ||
+        (facts.module === scope.module && scope.workers?.includes(facts.owner ?? '') === true))
     const freeSlots = scope.slots - [...this.#state.runs.values()].filter(isRunning).length
     const placesMax = Math.max(freeSlots, 'only' in scope.routes || this.#runs().some(isRunning) ? 0 : 1)
     if (!isAdmitted || this.#queuePlaces.filter((taker) => taker === scope).length >= placesMax) return

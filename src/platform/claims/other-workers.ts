@@ -38,7 +38,9 @@ export class OtherWorkers {
   #placesOf(other: Other, queue: string): number {
     let places = this.#placesLeft.get(other)
     if (places === undefined) {
-      const running = this.#source.runningOf(other.module).filter((lane) => isInScope(other, lane))
+      const running = this.#source
+        .runningOf(other.module)
+        .filter((lane) => isInScope(other, lane) || other.workers?.includes(lane.owner ?? '') === true)
       const isAwaited = 'except' in other.routes && running.every((lane) => lane.queue !== queue)
       places = Math.max(other.slots - sumOf(running), isAwaited ? 1 : 0)
       this.#placesLeft.set(other, places)

@@ -37,6 +37,8 @@ export interface QueueSource<Run extends Candidate> {
 }
 
 export interface LaneCount extends Lane {
+  /** Running runs are also counted by their owners. */
+  readonly owner?: string | undefined
   readonly count: number
 }
 

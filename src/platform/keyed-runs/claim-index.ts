@@ -121,7 +121,7 @@ export class ClaimIndex {
   #runningOf(module: string): LaneCount[] {
     return [...this.#holders.values()]
       .filter(({ facts }) => facts.state === 'running' && facts.module === module)
-      .map(({ facts }) => ({ ...lineOf(facts), count: 1 }))
+      .map(({ facts }) => ({ ...lineOf(facts), owner: facts.owner, count: 1 }))
   }
 
   #shortLine(): IndexedLine | undefined {

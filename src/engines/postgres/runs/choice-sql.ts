@@ -162,8 +162,9 @@ declare other @.scope; places float8[];
 begin
   foreach other in array scopes loop
     places := places || (select greatest(other.slots - count(*), case when other.has_only_routes or bool_or(run.queue = lanes[1].queue) then 0 else 1 end)
-      from (select module, route, case when is_exempt then '' else queue end as queue from @.live_runs where state = 'running') run
-      where exists (select from unnest(lanes) l where ${isInScopeSql('other', 'l')}) and ${isInScopeSql('other', 'run')});
+      from (select module, route, owner, case when is_exempt then '' else queue end as queue from @.live_runs where state = 'running') run
+      where exists (select from unnest(lanes) l where ${isInScopeSql('other', 'l')})
+        and (${isInScopeSql('other', 'run')} or run.module = other.module and run.owner = any(other.workers)));
   end loop;
   return places;
 end $$;

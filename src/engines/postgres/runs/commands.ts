@@ -18,7 +18,10 @@ export function claimCommand(offer: Offer, id: number, listener: number | undefi
     now_ms: offer.nowMs,
     runs_max: offer.runsMax,
     after_queue: jsonBytes(offer.afterQueue),
-    others: offer.others.map((other) => packedScope(other, other.slots)),
+    others: offer.others.map((other) => ({
+      ...packedScope(other, other.slots),
+      workers: other.workers?.map(jsonBytes),
+    })),
     label: jsonBytes(offer.label),
     marked: offer.marked.map(jsonBytes),
   }

@@ -146,7 +146,8 @@ create table @.version_gaps (after bigint not null, before bigint primary key);
 create sequence @.settled_version minvalue 0;
 grant select on @.settled_version to public;
 
-create type @.scope as (module bytea, has_only_queues bool, queues bytea[], has_only_routes bool, routes bytea[], slots float8);
+create type @.scope as (module bytea, has_only_queues bool, queues bytea[], has_only_routes bool, routes bytea[], slots float8,
+  workers bytea[]);
 
 -- "waits-sql.ts" explains these two tables.
 create table @.idle_offers (id bigint, listener bigint not null, work_mark int, is_idle bool not null, present_key bytea not null,

@@ -37,8 +37,8 @@ const sql = {
   wakeRate: `${wakeLanesSql} WHERE module = ? AND rate_wake_ms <= ?`,
   onlyQueues: awakeQueues('IN'),
   otherQueues: awakeQueues('NOT IN'),
-  running: `SELECT json_object('queue', line_queue, 'module', module, 'route', route, 'count', count(*))
-    FROM runs INDEXED BY runs_by_state WHERE state = 'running' AND module = ? GROUP BY line_queue, route`,
+  running: `SELECT json_object('queue', line_queue, 'module', module, 'route', route, 'owner', owner, 'count', count(*))
+    FROM runs INDEXED BY runs_by_state WHERE state = 'running' AND module = ? GROUP BY line_queue, route, owner`,
 }
 
 export function chooseInTables(look: Look, version: number, runsMax: number): TableChoice {

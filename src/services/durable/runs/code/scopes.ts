@@ -58,7 +58,8 @@ export function liveScopes(workers: KnownWorkers): Offer['others'] {
       }
       for (const { queues, routes } of scopesOf(module, namedQueuesOf(workers, module), termsOf)) {
         const id = JSON.stringify([module, queues, routes])
-        scopes.set(id, { module, queues, routes, slots: slots + (scopes.get(id)?.slots ?? 0) })
+        const { slots: earlierSlots = 0, workers: earlier = [] } = scopes.get(id) ?? {}
+        scopes.set(id, { module, queues, routes, slots: earlierSlots + slots, workers: [...earlier, worker.address] })
       }
     }
   return [...scopes.values()]
