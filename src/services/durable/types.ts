@@ -335,6 +335,7 @@ export interface RunSummary {
   readonly state: RunState
   readonly startedAtMs: number
   readonly endedAtMs?: number
+  /** The end of its delay or sleep. A run that has become ready that way has it until a worker takes it. */
   readonly wakeAtMs?: number
   readonly deadlineAtMs?: number
   /** The member that executes it now. */

@@ -301,6 +301,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string): RunSummary {
     ...(state.kind === 'waiting' &&
       state.wakeAtMs !== undefined &&
       row.delayMs !== Infinity && { wakeAtMs: state.wakeAtMs }),
+    ...(state.kind === 'ready' && state.isTimed === true && { wakeAtMs: state.sinceMs }),
     ...(state.kind === 'running' && { member: memberOf(state.owner) }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
     ...(parent !== undefined && { parent: parent.key }),
