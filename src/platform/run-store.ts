@@ -233,6 +233,8 @@ export interface Claimed {
    * another, or a pause ends. It counts from `nowMs`, and is 0 if the store has cut the claim short.
    */
   readonly retryInMs: number | undefined
+  /** The claim has met no limit, and `until` reports work at once. So the end of a run is no reason for another claim. */
+  readonly isUnlimited?: true
 }
 
 /** All given fields must match. */

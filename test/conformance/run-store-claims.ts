@@ -172,11 +172,16 @@ export function describeClaims(bed: RunBed): void {
       assert.deepEqual(await bed.claim({ runsMax: 2, routes: { except: ['pinned'] } }), ['ann-0', 'last'])
     })
 
+    const claimAt = async (nowMs: number): Promise<object> => {
+      const { runs, retryInMs } = await bed.store.claim(bed.offer({ nowMs }))
+      return { runs, retryInMs }
+    }
+
     it('a delayed run takes its place the moment it is due', async () => {
       const nowMs = bed.nowMs()
-      assertSame(await bed.store.claim(bed.offer({ nowMs })), { runs: [] })
+      assertSame(await claimAt(nowMs), { runs: [] })
       await bed.start({ delayed: { state: 'waiting', dueMs: nowMs + hourMs } })
-      assertSame(await bed.store.claim(bed.offer({ nowMs })), { runs: [], retryInMs: hourMs })
+      assertSame(await claimAt(nowMs), { runs: [], retryInMs: hourMs })
       await bed.start({ low: { priority: 1 } })
       assert.deepEqual(await bed.claim({ nowMs: nowMs + hourMs }), ['delayed', 'low'])
     })
@@ -187,10 +192,10 @@ export function describeClaims(bed: RunBed): void {
       await bed.store.changeQueue(bed.queue, { kind: 'pause', untilMs: nowMs + hourMs })
       await bed.store.changeQueue(bed.queue, { kind: 'pause', untilMs: nowMs + 1 })
       await bed.store.changeQueue(bed.queue, { kind: 'hold', untilMs: 0 })
-      assertSame(await bed.store.claim(bed.offer({ nowMs })), { runs: [], retryInMs: hourMs })
+      assertSame(await claimAt(nowMs), { runs: [], retryInMs: hourMs })
       await bed.store.changeQueue(bed.queue, { kind: 'hold', untilMs: nowMs + 2 * hourMs })
       await bed.store.changeQueue(bed.queue, { kind: 'resume' })
-      assertSame(await bed.store.claim(bed.offer({ nowMs })), { runs: [], retryInMs: 2 * hourMs })
+      assertSame(await claimAt(nowMs), { runs: [], retryInMs: 2 * hourMs })
       await bed.store.changeQueue(bed.queue, { kind: 'hold', untilMs: 0 })
       assert.deepEqual(await bed.claim(), ['a'])
     })

@@ -15,7 +15,7 @@ const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, r
   ['a limit admits one run too many', 'choose_runs', /whole.concurrency < 1/, 'whole.concurrency < 0'],
   ['a delayed run begins early', 'choose_runs', /first.age_ms > offer.now_ms/, 'false'],
   ['a rate forgets its starts', 'budget_of', /sum\(count\)/, 'sum(0)'],
-  ['a group keeps no turn', 'settle_group', /budget.turns_ms\[level\] >= new.age_ms/, 'false'],
+  ['a group keeps no turn', 'settle_heads', /due.turn_ms >= first.age_ms/g, 'false'],
   ['a run stays below the floor', 'enter_lane', /not entered.is_grouped/, 'false'],
   ['a head stays below the floor', 'lower_floor', /where/, 'where false and'],
   ['a new run leaves its lane parked', 'enter_lane', /entered.wake_ms is not null/, 'false'],

@@ -24,6 +24,9 @@ export const trimLock: string = `1128354373, ${space}`
 const flushedLock = `1128354374, ${space}`
 export const runsLock: string = `1128354375, ${space}`
 export const tidyLock: string = `1128354376, ${space}`
+export function keyLock(key: string): string {
+  return `(hashtextextended(encode(${key}, 'hex'), ${space}) & -2)`
+}
 const revisionLock = (revision: string): string => `-${space}, (${revision} % 2147483647)::int`
 
 /** The server has one table of locks for all its users. A request that needs more than this part of it takes the turn. */
@@ -67,7 +70,7 @@ begin
   select incarnation into known from @.system;
   if known = @.incarnation() and not needs_turn and cardinality(written_keys) <= ${keyLocksMax} then
     -- The lowest bit tells a write. All requests lock in the same order.
-    locks := array(select (hashtextextended(encode(k, 'hex'), ${space}) & -2) + max(writes)
+    locks := array(select ${keyLock('k')} + max(writes)
       from (select unnest(read_keys), 0 union all select unnest(written_keys), 1) u(k, writes) group by k order by 1);
   end if;
   if locks is null or cardinality(locks) > ${keyLocksMax} then

@@ -22,6 +22,7 @@ import {
   callerSql,
   commitOrderRoutines,
   isFlushOpenSql,
+  keyLock,
   latestSql,
   runsLock,
   trimLock,
@@ -41,6 +42,9 @@ export const revisionsKeptMin = 1_000
 export const logRowsPerRead = 500
 /** A read of fewer revisions than this does not measure their size first. */
 const measuredRevisionsMin = 4
+
+/** A request with more marks has written several runs. */
+const batchMarks = 5
 
 /** After a failed login at the server, PgBouncer refuses its clients for this long (`server_login_retry`). */
 const poolerRetryMs = 15_000
@@ -211,20 +215,32 @@ const lostSql = `array(select abs(wt[n]) from (select unnest(${roundSteps}) n) s
 
 /** Takes the locks, and sets `is_met` if another request had one of them. */
 const takeLocks = `
-  if run_rounds is not null then
-    is_met := not pg_try_advisory_xact_lock(${runsLock});
-    if is_met then ignored := pg_advisory_xact_lock(${runsLock}); end if;
-  end if;
-  if not is_only_runs then
+  is_met := case when run_rounds is null then false else not pg_try_advisory_xact_lock(${runsLock}) end;
+  if is_met then ignored := pg_advisory_xact_lock(${runsLock}); end if;
+  if is_only_runs and gk is null and attempt = 0 and (ck is null or ck[1] = all(ck)) then
+    ignored := pg_advisory_xact_lock_shared(${turnLock})::text || pg_advisory_xact_lock_shared(${keyLock('ck[1]')})::text;
+    -- The writes of a worker all require its key. If that is present, no condition is left to check.
+    if -1 = all(crev) then
+      perform from @.kv where k = ck[1];
+      if found then ck := null; end if;
+    end if;
+  elsif not is_only_runs then
     if not pg_try_advisory_xact_lock(${turnLock}) then
       is_met := true;
       base := @.admit(cardinality(ends) / 3 - 1, attempt > 0, ck || gk, wk);
     end if;
-  elsif ck is null and gk is null and attempt = 0 then
-    ignored := pg_advisory_xact_lock_shared(${turnLock});
   else
     base := @.admit(0, attempt > 0, ck || gk, wk);
   end if;`
+
+/** One statement for all that a request needs to know, if `is_plain` says that nothing is amiss and that it is no repetition. */
+const findStanding = `select incarnation, (${latestSql}), latest.version,
+      run_rounds is not null and latest.is_async and latest.version > seen_version,
+      id = system_id and closed is null and attempt < 2 and latest.version >= seen_version
+        and not exists (select from @.version_gaps where before > seen_version and after < seen_version)
+        and not exists (select from @.commits where writer = me and seq >= number)
+    into known, head, last_version, is_unflushed, is_plain
+    from @.system, (select c.version, c.is_async from @.run_commits c order by c.version desc limit 1) latest;`
 
 /**
  * Ends a request that has run before with its stored answer. Every repetition is recorded in `commits`, so a first attempt
@@ -260,14 +276,20 @@ const runRound = `
           failed := effects.failed;
           answer := ${part('version')} || @.num(effects.version);
         end if;
-        if run_round.command is not null and run_round.commander = any(failed) is not true then
-          effects := @.run_command(effects, run_round.command);
+        if run_round.commander is not null and run_round.commander = any(failed) is not true then
+          effects := case when run_round.command is null then @.claim(effects, run_round.offer) else @.run_command(effects, run_round.command) end;
           answer := ${part('command')} || @.sized(effects.answer);
+        end if;
+        if is_only_runs and gk is null and failed is null then
+          answer := ${part('revision')} || @.num(head);
+          continue;
         end if;`
 
 /** A request that has changed no run waits for the disk only if it has read a commit that may not be there. */
 const recordRuns = `
     if effects.version > last_version then
+      -- A worker is woken while this commit is on its way to the disk. After a batch, other requests are likely to come meanwhile.
+      is_async := is_async or is_only_runs and (effects.woken is not null or cardinality(effects.marks) > ${batchMarks}) is true;
       insert into @.run_commits (version, writer, seq, is_async, marks, answer) values (effects.version, me, number, is_async, effects.marks, answer);
     else
       is_async := is_unflushed or is_async and (not is_only_runs or ${hasStandbySql} or ${isFlushOpenSql});
@@ -286,24 +308,32 @@ create function @.apply(${requestParameters},
   out answer bytea, out said text, out first bigint, out unflushed bigint, out effects @.run_effects)
 language plpgsql ${byIndex} as $$
 declare
-  ${headVariables} is_met bool := false; is_async bool; base bigint; fresh bigint; latest_number bigint; w int; d int;
+  ${headVariables} is_plain bool; is_met bool; is_async bool; base bigint; fresh bigint; latest_number bigint; w int; d int;
   is_removed bool[]; reads bytea; keys bytea[]; rests bytea[]; touched text[]; topics text;
   ${versionVariables} run_round @.run_round; ignored text;
   is_only_runs bool := run_rounds is not null and wt is null;
 begin
   ${takeLocks}
-  ${findHead}
-  if known = @.incarnation() then
-    is_async := is_met or expects_others or ${isFlushOpenSql};
-  else
-    head := @.turn(system_id, seen); is_async := ${isFlushOpenSql};
+  ${findStanding}
+  if pg_is_in_recovery() or (is_plain and seen <= head and known = @.incarnation()) is not true then
+    ${findHead}
+    if known <> @.incarnation() then
+      head := @.turn(system_id, seen); is_met := false; expects_others := false; is_plain := false;
+    end if;
+    if run_rounds is not null then
+      ${findVersion}
+    end if;
   end if;
-  first := head; fresh := coalesce(base, head) + 1;
-  if run_rounds is not null then
-    ${findVersion}
-    effects := (last_version, null, null, null, null, '')::@.run_effects;
+  if seen < head then
+    perform from @.gaps where before > seen and after < seen;
+    if found then perform @.refuse(null, false, seen); end if;
   end if;
-  ${answerRepetition}
+  is_async := is_met or expects_others or ${isFlushOpenSql};
+  first := head;
+  effects := (last_version, null, null, null, null, '')::@.run_effects;
+  if is_plain is not true then ${answerRepetition}
+  end if;
+  if not is_only_runs then fresh := coalesce(base, head) + 1; end if;
   answer := '';
   for round in 1 .. cardinality(ends) - 3 by 3 loop
     declare failed int[]; lost int[]; puts int[]; removed int[]; missed int[];
@@ -374,29 +404,32 @@ end $$;
 -- its effects on runs.
 create procedure @.write(${requestParameters}, inout answer bytea)
 language plpgsql as $$
-declare applied record; effects @.run_effects; own_offers bigint[]; ignored text;
+declare
+  applied record; effects @.run_effects; own_offers bigint[]; ignored text;
+  has_defaults bool := not ${hasStandbySql} and current_setting('synchronous_commit') = 'on'
+    and current_setting('transaction_isolation') = 'read committed';
 begin
-  if ${hasStandbySql} or current_setting('synchronous_commit') <> 'on' or current_setting('transaction_isolation') <> 'read committed' then
-    -- The standby has the revision that the client has seen.
-    call @.begin_write(seen);
-  end if;
+  -- The standby has the revision that the client has seen.
+  if not has_defaults then call @.begin_write(seen); end if;
   applied := @.apply(${requestArguments});
-  answer := @.num(applied.first) || int4send((${hasStandbySql})::int) || applied.answer;
-  if applied.unflushed is null then
+  effects := applied.effects;
+  if applied.unflushed is not null then ignored := set_config('synchronous_commit', 'off', true); end if;
+  commit;
+  if effects.marks is not null then
+    own_offers := @.ring_runs(effects, me, wake_turn);
     commit;
-  else
-    ignored := set_config('synchronous_commit', 'off', true);
-    commit;
-    ignored := @.flush();
+  end if;
+  answer := @.num(applied.first) || int4send((${hasStandbySql})::int) || applied.answer || case when run_rounds is null then '' else
+    record_send(row(effects.version, effects.marks, own_offers, cardinality(effects.woken), effects.claimed)) end;
+  if applied.unflushed is not null then
+    if not (case when has_defaults and effects.marks is not null then @.flush_version(effects.version) else false end) then
+      ignored := @.flush();
+    end if;
     commit;
     if applied.unflushed > 0 then ignored := set_config('synchronous_commit', 'off', true) || @.mark(applied.unflushed, null); end if;
   end if;
-  if run_rounds is not null then
-    effects := applied.effects;
-    if effects.marks is not null then own_offers := @.ring_runs(effects, me, wake_turn); end if;
-    answer := answer || record_send(row(effects.version, effects.marks, own_offers, cardinality(effects.woken), effects.claimed));
+  if applied.said is not null or applied.unflushed > 0 then ${ring('applied.said')}
   end if;
-  ${ring('applied.said')}
 end $$;
 
 -- Removes a part of the log that is older than "kept_ms", but not the last revisions. It needs no turn. Returns whether more is left.

@@ -1,7 +1,7 @@
 /**
  * The limits of queues and groups.
  *
- * A *tally* counts the runs of a group that take a place, and has its recent starts and its turns. That of the empty group
+ * A *tally* counts the runs of a group that take a place, and has its recent starts. That of the empty group
  * counts the whole queue, and has the turns of the runs without a group. Runs are counted only while their queue has a limit.
  * A *budget* is a tally with its limits, as a routine holds it while it works.
  */

@@ -17,12 +17,40 @@ const isOwn = isInScopeSql('scope', 'l')
 const awakeQueuesSql = (range: string): string => `array(select distinct queue from @.lanes l
       where work_mark = offer.work_mark and l.wake_ms is null and ${range} and ${isOwn} order by queue limit page_size)`
 
-/** All parts of `run`, or null if they exceed the limits. */
-const claimedPartsSql = `(select case when count(*) <= ${claimedPartsMax} and coalesce(sum(length(value)), 0) <= ${claimedPartBytesMax}
-      then coalesce(string_agg(${packedPartSql}, '') filter (where length(value) <= ${claimedPartBytesMax}), '') end
-    from (select * from @.run_parts p where p.run = run.id limit ${claimedPartsMax + 1}) part)`
+/** All parts of `run`, or null if they exceed the limits. Most runs have none, and do not pay for the aggregates. */
+const claimedPartsSql = `case when exists (select from @.run_parts p where p.run = run.id offset 0) then @.claimed_parts(run.id) else '' end`
+
+const takeRuns = `
+    with changed as (
+      update @.live_runs run set state = 'running', owner = offer.worker, lane = null, line = null, age_ms = null,
+          is_interrupted = null, deadline_ms = null, version = new_version,
+          keeps_slot = case when is_exempt then keeps_slot when key = any(choice.keepers) then true end,
+          claim_label = offer.label, is_marked = function_name = any(offer.marked)
+        where key = any(choice.keys)
+        returning mark, ${packedRunSql('run.state', claimedPartsSql)} as packed)
+    select new_version, effects.failed, effects.marks || array_agg(mark), effects.woken,
+        effects.answer || record_send(row(new_version, choice.keys)), effects.claimed || string_agg(packed, '')
+      into effects from changed;`
+
+const raiseFloors = `
+    foreach first in array choice.floors loop
+      continue when ((new_version - own[first.lane].version) * cardinality(choice.keys) >= ${runsPerFloor}) is not true
+        or first.lane = any(raised);
+      raised := raised || first.lane;
+      this := own[first.lane];
+      continue when (first.place_ms, first.place_order) = (this.floor_ms, this.floor_order) and this.version > new_version - ${unusedVersions};
+      update @.lanes set floor_ms = first.place_ms, floor_order = first.place_order, version = new_version
+        where queue = of_queue and id = this.id;
+    end loop;`
 
 export const claimRoutines: string = `
+create function @.claimed_parts(run_id bigint) returns bytea language plpgsql stable as $$
+begin
+  return (select case when count(*) <= ${claimedPartsMax} and sum(length(value)) <= ${claimedPartBytesMax}
+      then string_agg(${packedPartSql}, '') filter (where length(value) <= ${claimedPartBytesMax}) end
+    from (select * from @.run_parts where run = run_id limit ${claimedPartsMax + 1}) part);
+end $$;
+
 -- Deletes those of the lanes that are empty, and parks the others if "until_ms" is set.
 create function @.rest_lanes(resting @.lanes[], until_ms float8, new_version bigint) returns void language plpgsql as $$
 declare this @.lanes;
@@ -65,90 +93,71 @@ begin
 end $$;
 
 -- Claims up to "wanted" runs of one queue. It appends their version and keys to the answer.
-create function @.claim_from(inout effects @.run_effects, offer @.offer, of_queue bytea, wanted int, may_park bool, clock_ms float8,
-  out taken int, out has_more bool, out retry_ms float8, out is_parked bool) language plpgsql as $$
+create function @.claim_from(effects @.run_effects, offer @.offer, of_queue bytea, wanted int, may_park bool, clock_ms float8)
+returns @.visit language plpgsql as $$
 declare
   scope @.scope := offer.scope;
   new_version bigint := effects.version + 1;
-  settings @.queues; own @.lanes[]; rest @.lanes[]; served @.lanes[]; grouped @.lanes[]; this @.lanes;
-  has_groups bool; has_blockers bool; is_used bool; choice @.choice; budget @.budget; claimed bytea; marks int[]; ignored text;
+  settings @.queues; own @.lanes[]; rest @.lanes[]; served @.lanes[]; unused @.lanes[]; this @.lanes;
+  has_groups bool; has_blockers bool; is_parked bool; choice @.choice; first @.candidate; raised int[]; ignored text;
 begin
   ${findSettings('of_queue')}
   foreach this in array array(select l from @.lanes l where queue = of_queue) loop
     if ${isInScopeSql('scope', 'this')} then
       own := own || this;
-      is_used := is_used or this.version > new_version - ${unusedVersions};
+      if this.version <= new_version - ${unusedVersions} then unused := unused || this; end if;
     else
       rest := rest || this;
     end if;
-    if this.is_grouped then
-      has_groups := true;
-      has_blockers := has_blockers or this.blockers is not null;
-    end if;
+    has_groups := has_groups or this.is_grouped;
+    has_blockers := has_blockers or this.blockers is not null;
   end loop;
-  served := own;
   if settings.is_limited and rest is not null or has_blockers then
     served := @.with_others(offer, own, case when settings.is_limited then rest end);
   end if;
   if greatest(settings.paused_until_ms, settings.held_until_ms) > offer.now_ms then
-    choice.wake_ms := greatest(settings.paused_until_ms, settings.held_until_ms);
+    perform from unnest(own) l, lateral (select from @.live_runs where lane = l.id order by line desc, age_ms desc limit 1) run limit 1;
+    if found then choice.wake_ms := greatest(settings.paused_until_ms, settings.held_until_ms); end if;
   else
-    choice := @.choose_runs(offer, settings, served, cardinality(own), has_groups is true, wanted, new_version, clock_ms);
-  end if;
-  taken := coalesce(cardinality(choice.keys), 0);
-  has_more := taken = wanted;
-  retry_ms := case when choice.is_cut_short then '-Infinity' else choice.wake_ms end;
-
-  if taken > 0 then
-    with changed as (
-      update @.live_runs run set state = 'running', owner = offer.worker, lane = null, line = null, age_ms = null,
-          is_interrupted = null, deadline_ms = null, version = new_version,
-          keeps_slot = case when is_exempt then keeps_slot when key = any(choice.keepers) then true end,
-          claim_label = offer.label, is_marked = function_name = any(offer.marked)
-        where key = any(choice.keys)
-        returning mark, ${packedRunSql('run.state', claimedPartsSql)} as packed)
-    select string_agg(packed, ''), array_agg(mark) into claimed, marks from changed;
-    effects := (new_version, effects.failed, effects.marks || marks, effects.woken,
-      effects.answer || record_send(row(new_version, choice.keys)), effects.claimed || claimed)::@.run_effects;
-    for nth in 1 .. cardinality(own) loop
-      this := own[nth];
-      continue when (new_version - this.version) * taken < ${runsPerFloor};
-      if choice.floors[nth].key is not null then
-        update @.lanes set floor_ms = choice.floors[nth].place_ms, floor_order = choice.floors[nth].place_order, version = new_version
-          where queue = of_queue and id = this.id;
-      elsif this.version <= new_version - ${unusedVersions} then
-        ignored := @.rest_lanes(array[this], null, new_version);
-      end if;
-    end loop;
+    choice := @.choose_runs(offer, settings, coalesce(served, own), cardinality(own), has_groups is true, rest is not null,
+      wanted, new_version, clock_ms);
   end if;
 
-  if has_groups or settings.is_limited then
-    if (choice.whole).is_changed then ignored := @.save_tally(of_queue, choice.whole, effects.version); end if;
-    if choice.budgets is not null then
-      grouped := array(select l from @.lanes l where queue = of_queue and is_grouped);
-      foreach budget in array choice.budgets loop
-        ignored := @.settle_group(settings, grouped, budget, null, effects.version, clock_ms);
-      end loop;
-    end if;
+  if choice.keys is not null then ${takeRuns}
+    ${raiseFloors}
+  end if;
+  if (choice.whole).is_changed then ignored := @.save_tally(of_queue, choice.whole, effects.version); end if;
+  if settings.is_limited then
+    if choice.budgets is not null then ignored := @.settle_groups(settings, choice.budgets, choice.turns, effects.version, clock_ms); end if;
     if choice.overtakers is not null then ignored := @.park_overtakers(choice.overtakers, served, cardinality(own)); end if;
     if (choice.ancestor).id is not null then
       effects := @.waking(effects, @.apply_moves(@.review_descendants(array[choice.ancestor], new_version), new_version, clock_ms));
-      has_more := true;
     end if;
     -- Other workers may have left their places to these runs.
-    if taken > 0 and settings.is_limited and rest is not null then effects := @.waking(effects, rest); end if;
+    if choice.keys is not null and rest is not null then effects := @.waking(effects, rest); end if;
+    if choice.is_cut_short then choice.wake_ms := '-Infinity'; end if;
+  elsif choice.groups is not null then
+    ignored := @.settle_heads(of_queue, choice.groups, choice.ranks, choice.turns, null, null, new_version);
   end if;
 
-  if taken = 0 and (may_park or is_used is not true) then
-    -- The reason must hold for every worker, whichever others it knows.
-    is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
-      and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})
-      and not exists (select from unnest(choice.budgets || choice.whole) where reserved > 0 or interrupted > 0);
-    if is_parked then ignored := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version); end if;
+  if may_park or unused is not null then
+    if choice.keys is not null then
+      -- A lane that had a run is kept, since the claim may visit its queue again.
+      ignored := @.rest_lanes(array(select l from unnest(unused) l
+        where id not in (select own[lane].id from unnest(choice.floors) where lane <= cardinality(own))), null, new_version);
+    elsif may_park or cardinality(unused) = cardinality(own) then
+      -- The reason must hold for every worker, whichever others it knows.
+      is_parked := coalesce(choice.wake_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
+        and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})
+        and not exists (select from unnest(choice.budgets || choice.whole) where reserved > 0 or interrupted > 0 and choice.floors <> '{}');
+      if is_parked then ignored := @.rest_lanes(own, coalesce(choice.wake_ms, 'Infinity'), effects.version); end if;
+    end if;
   end if;
+  return (effects, coalesce(cardinality(choice.keys), 0), cardinality(choice.keys) = wanted or (choice.ancestor).id is not null,
+    choice.wake_ms, is_parked, settings.is_limited)::@.visit;
 end $$;
 
--- Answers with the version and the time at which to retry, and then with what each visit of a queue has taken.
+-- Answers with the version, the time at which to retry, what each visit of a queue has taken, and whether one has limits.
 create function @.claim(effects @.run_effects, offer @.offer) returns @.run_effects language plpgsql as $$
 declare
   scope @.scope := offer.scope;
@@ -157,53 +166,63 @@ declare
   page_size int := offer.runs_max + ${idleQueuesMax} + 1;
   -- The queues of this round, those that get another, and how many runs each may give in this one.
   pending bytea[]; again bytea[]; share int;
-  later bytea[]; earlier bytea[]; visited bytea[]; of_queue bytea; is_listed bool;
-  visit record; idle_count int := 0; parked_count int := 0; retry_ms float8; parked_until_ms float8; was_idle bool;
+  visited bytea[]; of_queue bytea; is_listed bool; spot int;
+  visit @.visit; idle_count int; parked_count int; retry_ms float8; parked_until_ms float8; was_idle bool; has_limits bool;
 begin
   effects.answer := '';
   <<rounds>>
   loop
     if is_listed then
+      exit when again is null;
       pending := again;
       again := null;
     else
-      select ${awakeQueuesSql('queue > offer.after_queue')}, ${awakeQueuesSql('queue <= offer.after_queue')},
-          (select wake_ms from @.lanes l where work_mark = offer.work_mark and wake_ms < 'Infinity' and ${isOwn} order by wake_ms limit 1)
-        into later, earlier, parked_until_ms;
+      select ${awakeQueuesSql('true')},
+          (select wake_ms from @.lanes l where work_mark = offer.work_mark and wake_ms < 'Infinity' and ${isOwn} order by wake_ms limit 1),
+          (select is_idle from @.idle_offers where work_mark = offer.work_mark and id = offer.id)
+        into pending, parked_until_ms, was_idle;
       if parked_until_ms <= greatest(offer.now_ms, clock_ms) then
         update @.lanes set wake_ms = null where work_mark = offer.work_mark and wake_ms <= greatest(offer.now_ms, clock_ms);
         continue;
       end if;
-      pending := (later || earlier)[: page_size];
       is_listed := cardinality(pending) < page_size;
-      if visited is not null then
-        pending := array(select id from unnest(pending) id where id not in (select unnest(visited)));
-      end if;
-      if not is_listed then
-        visited := visited || pending;
-        page_size := page_size * 4;
+      if cardinality(pending) > 1 or visited is not null then
+        spot := width_bucket(offer.after_queue, pending);
+        if is_listed then
+          pending := pending[spot + 1 :] || pending[: spot];
+        else
+          pending := (${awakeQueuesSql('queue > offer.after_queue')} || pending[: spot])[: page_size];
+        end if;
+        if visited is not null then
+          pending := array(select id from unnest(pending) id where id not in (select unnest(visited)));
+        end if;
+        if not is_listed then
+          visited := visited || pending;
+          page_size := page_size * 4;
+        end if;
       end if;
     end if;
-    exit when pending is null;
     share := case when is_listed and again is null then greatest(1, missing / nullif(cardinality(pending), 0)) else 1 end;
     foreach of_queue in array pending loop
       visit := @.claim_from(effects, offer, of_queue, share, idle_count >= ${idleQueuesMax}, clock_ms);
       effects := visit.effects;
       missing := missing - visit.taken;
       retry_ms := least(retry_ms, visit.retry_ms);
+      has_limits := has_limits or visit.is_limited;
       if visit.has_more then
         again := again || of_queue;
-      elsif visit.is_parked then
-        parked_count := parked_count + 1;
-        if parked_count = ${parkedQueuesMax} then retry_ms := '-Infinity'; end if;
       elsif visit.taken = 0 then
-        idle_count := idle_count + 1;
+        if visit.is_parked then
+          parked_count := coalesce(parked_count, 0) + 1;
+          if parked_count = ${parkedQueuesMax} then retry_ms := '-Infinity'; end if;
+        else
+          idle_count := coalesce(idle_count, 0) + 1;
+        end if;
       end if;
       exit rounds when missing = 0 or retry_ms = '-Infinity';
     end loop;
   end loop;
 
-  select is_idle into was_idle from @.idle_offers where work_mark = offer.work_mark and id = offer.id;
   if (was_idle is true) <> (missing > 0 and offer.listener is not null) then
     effects := @.note_offer(effects, offer, was_idle is not true, of_queue);
   end if;
@@ -211,15 +230,14 @@ begin
     -- No other worker would get a run of these lanes either.
     effects.woken := (select array_agg(l) from unnest(effects.woken) l where not ${isOwn});
   end if;
-  effects.answer := record_send(row(effects.version, least(retry_ms, parked_until_ms), effects.answer));
+  effects.answer := record_send(row(effects.version, least(retry_ms, parked_until_ms), effects.answer, has_limits));
   return effects;
 end $$;
 
--- Executes the command that ends a round.
+-- Executes a command other than a claim.
 create function @.run_command(effects @.run_effects, command jsonb) returns @.run_effects language plpgsql as $$
 begin
   case command ->> 'kind'
-    when 'claim' then return @.claim(effects, jsonb_populate_record(null::@.offer, command));
     when 'remove-expired' then return @.remove_expired(effects, (command ->> 'until_ms')::float8, (command ->> 'runs_max')::bigint);
     else return @.change_queue(effects, command);
   end case;

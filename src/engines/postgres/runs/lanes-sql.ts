@@ -6,7 +6,8 @@
  * run or head is before its floor.
  *
  * A lane without groups is read straight from the index of the runs. In a grouped lane, each group has a *line* of runs and
- * a *head*, which names the first of them and the group's place. The head of an empty line has no key.
+ * a *head*, which names the first of them and the group's place. The head of an empty line has no key. Each head with
+ * a key has the latest turn of its group at its rank.
  *
  * A lane or a head with `wake_ms` is *parked*: no claim looks at it until that time, or until a write frees it.
  */
@@ -19,8 +20,6 @@ export const laneBytes = { lacksSlot: 0, priority: 1, isWaiting: 2, isGrouped: 3
 export const slotRanks = 256
 /** A head is parked until this time if an earlier run of other workers fills its group. See "blockers" in `claim-sql.ts`. */
 export const behindOthersMs = '1e300::float8'
-/** Below every `order`. */
-export const orderMin: number = -(2 ** 53)
 
 /** Whether the scope has the run or the lane. */
 export function isInScopeSql(scope: string, row: string): string {
@@ -42,23 +41,34 @@ export function descendantsSql(run: string): string {
     and position(${prefix} in coalesce(long_key, key)) = 1 order by key offset 0) below`
 }
 
+/** The current row of a head, with its `ctid`. */
+export function headSql(lane: string, group: string): string {
+  return `select ctid, * from @.heads where queue = ${lane}.queue and group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
+}
+
+export function turnNameSql(rank: string, group: string): string {
+  return `(int4send(${rank}) || ${group})`
+}
+
+/** Until when the limits of `budget` park a head. */
+const parkedUntilSql = (hasSlot: string): string =>
+  `case when ${isFullSql('budget', hasSlot)} then 'Infinity' when ${isSpentSql('budget')} then @.rate_end(budget) end`
+
 export const laneRoutines: string = `
--- Makes sure that claims find a run that was given a lane. The caller settles the run's group.
+-- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_line".
 create function @.enter_lane(run @.live_runs, new_version bigint) returns @.lanes language plpgsql as $$
-declare
-  entered @.lanes;
-  lane_queue bytea := case when run.is_exempt then '' else run.queue end;
+declare entered @.lanes;
 begin
-  select * into entered from @.lanes where queue = lane_queue and id = run.lane;
+  select * into entered from @.lanes where queue = case when run.is_exempt then '' else run.queue end and id = run.lane;
   if not found then
     insert into @.lanes values (new_version, run.age_ms, run.ordinal, null, run.work_mark,
         get_byte(run.lane, ${laneBytes.lacksSlot}) * ${slotRanks} + get_byte(run.lane, ${laneBytes.priority}),
-        run.line <> '', run.state = 'waiting', lane_queue, run.lane, run.module, run.route)
+        run.line <> '', run.state = 'waiting', case when run.is_exempt then '' else run.queue end, run.lane, run.module, run.route)
       returning * into entered;
   elsif not entered.is_grouped and (run.age_ms, run.ordinal) < (entered.floor_ms, entered.floor_order) then
-    update @.lanes set floor_ms = run.age_ms, floor_order = run.ordinal, wake_ms = null where queue = lane_queue and id = run.lane;
+    update @.lanes set floor_ms = run.age_ms, floor_order = run.ordinal, wake_ms = null where queue = entered.queue and id = run.lane;
   elsif entered.wake_ms is not null and (not entered.is_waiting or run.age_ms < entered.wake_ms) then
-    update @.lanes set wake_ms = null where queue = lane_queue and id = run.lane;
+    update @.lanes set wake_ms = null where queue = entered.queue and id = run.lane;
   end if;
   return entered;
 end $$;
@@ -69,53 +79,74 @@ begin
     where queue = of_lane.queue and id = of_lane.id and (place_ms, place_order) < (floor_ms, floor_order);
 end $$;
 
--- Brings the heads of a named group up to date, parks them if its limits admit no run, and saves its tally.
--- "entered_ms" is the least age of the runs that have entered its lines.
-create function @.settle_group(settings @.queues, grouped @.lanes[], budget @.budget, entered_ms float8, new_version bigint, clock_ms float8)
-returns void language plpgsql as $$
-declare each_lane @.lanes; old @.heads; new @.heads; level int; has_runs bool; ignored text;
+-- Makes a run the head of its line unless an older one is, and returns whether it did. The head is not parked then.
+create function @.enter_line(run @.live_runs, entered @.lanes, new_version bigint) returns bool language plpgsql as $$
+declare old record; new @.heads;
 begin
-  budget.reserved := 0;
-  foreach each_lane in array grouped loop
-    select * into old from @.heads where queue = settings.id and group_id = budget.group_id and lane = each_lane.id
-      order by version desc limit 1;
-    continue when old.key is null and entered_ms is null;
-    select old.version, age_ms, ordinal, age_ms, ordinal, null::float8, settings.id, line, lane, key into new from @.live_runs
-      where lane = each_lane.id and line = budget.group_id
-        and (age_ms, ordinal) >= (least(old.age_ms, entered_ms), case when entered_ms is null or entered_ms > old.age_ms then old.ordinal else ${orderMin} end)
-      order by age_ms, ordinal, key limit 1;
-    if found then
-      has_runs := true;
-      level := each_lane.rank - ${slotRanks};
-      if budget.turns_ms[level] >= new.age_ms then
-        new.place_ms := budget.turns_ms[level];
-        new.place_order := budget.turn_orders[level];
-      end if;
-      if ${isFullSql('budget', 'level < 0')} then
-        new.wake_ms := 'Infinity';
-      elsif ${isSpentSql('budget')} then
-        new.wake_ms := @.rate_end(budget);
-      elsif (new.place_ms, new.place_order) < (each_lane.floor_ms, each_lane.floor_order) then
-        ignored := @.lower_floor(each_lane, new.place_ms, new.place_order);
-      end if;
-    end if;
-    continue when new = old or new.key is null and old.key is null;
-    if old.version is null then
-      new.version := new_version;
-      insert into @.heads values (new.*);
-    else
-      update @.heads set version = new_version, place_ms = new.place_ms, place_order = new.place_order, age_ms = new.age_ms,
-          ordinal = new.ordinal, wake_ms = new.wake_ms, key = new.key
-        where queue = settings.id and group_id = budget.group_id and lane = each_lane.id and version = old.version;
+  ${headSql('entered', 'run.line')} into old;
+  if (old.age_ms, old.ordinal, old.key) < (run.age_ms, run.ordinal, run.key) then return false; end if;
+  select turn_ms, turn_order into new.turn_ms, new.turn_order from @.lanes l, lateral (${headSql('l', 'run.line')}) head
+    where l.queue = entered.queue and l.rank = entered.rank and l.is_grouped order by turn_order desc nulls last;
+  new := (new_version, greatest(new.turn_ms, run.age_ms), case when new.turn_ms >= run.age_ms then new.turn_order else run.ordinal end,
+    run.age_ms, run.ordinal, null, new.turn_ms, new.turn_order, entered.queue, run.line, entered.id, run.key)::@.heads;
+  update @.heads set version = new_version, place_ms = new.place_ms, place_order = new.place_order, age_ms = new.age_ms,
+      ordinal = new.ordinal, wake_ms = null, turn_ms = new.turn_ms, turn_order = new.turn_order, key = new.key
+    where ctid = old.ctid;
+  if not found then insert into @.heads values (new.*); end if;
+  if (new.place_ms, new.place_order) < (entered.floor_ms, entered.floor_order) then
+    perform @.lower_floor(entered, new.place_ms, new.place_order);
+  end if;
+  return true;
+end $$;
+
+-- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is null.
+-- The arrays of times park the heads of each group: those of runs with a slot, and the others.
+create function @.settle_heads(of_queue bytea, groups bytea[], ranks int[], turns @.turns, slot_wakes_ms float8[], wakes_ms float8[],
+  new_version bigint) returns void language plpgsql as $$
+declare ignored text[];
+begin
+  with changed as (
+    update @.heads h set version = new_version, age_ms = first.age_ms, ordinal = first.ordinal, key = first.key,
+        place_ms = case when due.turn_ms >= first.age_ms then due.turn_ms else first.age_ms end,
+        place_order = case when due.turn_ms >= first.age_ms then due.turn_order else first.ordinal end,
+        wake_ms = case when first.key is not null then due.wake_ms end, turn_ms = due.turn_ms, turn_order = due.turn_order
+      from (
+        select l, old.ctid as row_id, old.lane, old.group_id, old.age_ms, old.ordinal,
+            case when ${turnNameSql('l.rank', 'old.group_id')} = any(turns.names) then turns.at_ms else old.turn_ms end as turn_ms,
+            coalesce(turns.orders[array_position(turns.names, ${turnNameSql('l.rank', 'old.group_id')})], old.turn_order) as turn_order,
+            case when l.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+          from (select lanes as l, queue, id, rank, generate_subscripts(groups, 1) as nth from @.lanes
+              where queue = of_queue and is_grouped and (rank = any(ranks)) is not false) l,
+            lateral (${headSql('l', 'groups[nth]')}) old
+          where old.key is not null offset 0) due
+        left join lateral (select age_ms, ordinal, key from @.live_runs
+          where lane = due.lane and line = due.group_id and (age_ms, ordinal) >= (due.age_ms, due.ordinal)
+          order by age_ms, ordinal, key limit 1) first on true
+      where h.ctid = due.row_id and (h.key, h.age_ms, h.ordinal, h.turn_order, h.wake_ms)
+        is distinct from (first.key, first.age_ms, first.ordinal, due.turn_order, due.wake_ms)
+      returning due.l, h.place_ms, h.place_order, h.wake_ms)
+  select array(select @.lower_floor(l, place_ms, place_order)::text from changed
+    where wake_ms is null and (place_ms, place_order) < ((l).floor_ms, (l).floor_order)) into ignored;
+end $$;
+
+-- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run.
+create function @.settle_groups(settings @.queues, budgets @.budget[], turns @.turns, new_version bigint, clock_ms float8)
+returns void language plpgsql as $$
+declare budget @.budget; groups bytea[]; slot_wakes_ms float8[]; wakes_ms float8[]; forget_ms float8; ignored text;
+begin
+  foreach budget in array budgets loop
+    budget.reserved := 0;
+    groups := groups || budget.group_id;
+    slot_wakes_ms := slot_wakes_ms || ${parkedUntilSql('true')};
+    wakes_ms := wakes_ms || ${parkedUntilSql('false')};
+    forget_ms := case when budget.running + budget.interrupted + budget.kept = 0
+      then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms) end;
+    if budget.is_changed or budget.version is not null and forget_ms > coalesce(budget.forget_ms, 0) then
+      budget.forget_ms := forget_ms;
+      ignored := @.save_tally(settings.id, budget, new_version);
     end if;
   end loop;
-  if has_runs or budget.running + budget.interrupted + budget.kept > 0 then
-    if not budget.is_changed and budget.forget_ms is null then return; end if;
-    budget.forget_ms := null;
-  else
-    budget.forget_ms := greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms);
-  end if;
-  ignored := @.save_tally(settings.id, budget, new_version);
+  ignored := @.settle_heads(settings.id, groups, null, turns, slot_wakes_ms, wakes_ms, new_version);
 end $$;
 
 -- Frees the heads of a lane that are parked until a time in this range.
@@ -137,19 +168,22 @@ end $$;
 create function @.apply_moves(moves @.move[], new_version bigint, clock_ms float8) returns @.lanes[] language plpgsql as $$
 declare
   total record; settings @.queues; budget @.budget; ignored text;
-  all_lanes @.lanes[]; grouped @.lanes[]; woken @.lanes[]; has_parked bool;
+  budgets @.budget[]; all_lanes @.lanes[]; woken @.lanes[]; has_parked bool;
 begin
   for total in
     select queue, counted as group_id, sum(running)::int as running, sum(interrupted)::int as interrupted, sum(kept)::int as kept,
-      min(age_ms) as age_ms, bool_or(age_ms is null) as may_free
+      bool_or(may_free) as may_free
     from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
     where counted is not null group by 1, 2 order by 1, 2
   loop
     if total.group_id = '' then
+      if budgets is not null then
+        ignored := @.settle_groups(settings, budgets, null, new_version, clock_ms);
+        budgets := null;
+      end if;
       ${findSettings('total.queue')}
-      select array_agg(l), coalesce(array_agg(l) filter (where is_grouped), '{}'), bool_or(wake_ms is not null)
-        into all_lanes, grouped, has_parked from @.lanes l where queue = settings.id;
       if settings.is_limited and total.may_free then
+        select array_agg(l), bool_or(wake_ms is not null) into all_lanes, has_parked from @.lanes l where queue = settings.id;
         woken := woken || all_lanes;
         if has_parked then update @.lanes set wake_ms = null where queue = settings.id; end if;
       end if;
@@ -163,9 +197,10 @@ begin
     if total.group_id = '' then
       ignored := @.save_tally(settings.id, budget, new_version);
     else
-      ignored := @.settle_group(settings, grouped, budget, total.age_ms, new_version, clock_ms);
+      budgets := budgets || budget;
     end if;
   end loop;
+  if budgets is not null then ignored := @.settle_groups(settings, budgets, null, new_version, clock_ms); end if;
   return woken;
 end $$;
 
@@ -195,12 +230,14 @@ end $$;
 
 -- Moves a run to its other lane if it has gained or lost a slot.
 create function @.review_slot(run @.live_runs, keep_slot bool, new_version bigint) returns @.move[] language plpgsql as $$
+declare entered @.lanes;
 begin
   if run.lane is null or run.is_exempt or run.lane = @.lane_of(run, keep_slot) then return null; end if;
   run.lane := @.lane_of(run, keep_slot);
   update @.live_runs set lane = run.lane where key = run.key;
-  perform @.enter_lane(run, new_version);
-  return array[(run.queue, run.line, 0, 0, 0, null)::@.move, (run.queue, run.line, 0, 0, 0, run.age_ms)::@.move];
+  entered := @.enter_lane(run, new_version);
+  if entered.is_grouped then perform @.enter_line(run, entered, new_version); end if;
+  return array[(run.queue, run.line, 0, 0, 0, true)::@.move];
 end $$;
 
 -- Call this for the runs that have begun or ceased to keep a slot in a queue with "keep_slot".
@@ -222,8 +259,8 @@ begin
   update @.tallies set running = 0, interrupted = 0, kept = 0 where queue = settings.id and group_id = '';
   with reset as (
     update @.tallies set running = 0, interrupted = 0, kept = 0 where queue = settings.id and running + interrupted + kept > 0 returning *)
-  select array_agg((queue, group_id, 0, 0, 0, null)::@.move) into moves from reset;
-  moves := moves || array(select (queue, group_id, ${countsSql('run')}, null)::@.move from @.live_runs run
+  select array_agg((queue, group_id, 0, 0, 0, true)::@.move) into moves from reset;
+  moves := moves || array(select (queue, group_id, ${countsSql('run')}, true)::@.move from @.live_runs run
     where state in ('ready', 'running', 'waiting') and queue = settings.id and (state = 'running' or is_interrupted or keeps_slot) is true);
   if reviews_slots then
     moves := moves || array(select unnest(@.review_slot(run, settings.keep_slot, new_version)) from @.live_runs run

@@ -39,12 +39,16 @@ export function merged(earlier: Offer, later: Offer): Offer {
 }
 
 /** Answers the callers in their order. */
-export function divide(callers: readonly Caller[], all: Claimed['runs'], retryMs: number): void {
+export function divide(callers: readonly Caller[], all: Claimed['runs'], retryMs: number, isUnlimited: boolean): void {
   let first = 0
   for (const { offer, resolve } of callers) {
     const runs = all.slice(first, first + offer.runsMax)
     const isFinal = runs.length === offer.runsMax || retryMs === Infinity
-    resolve({ runs, retryInMs: isFinal ? undefined : Math.max(0, retryMs - offer.nowMs) })
+    resolve({
+      runs,
+      retryInMs: isFinal ? undefined : Math.max(0, retryMs - offer.nowMs),
+      ...(isUnlimited && { isUnlimited }),
+    })
     first += offer.runsMax
   }
 }

@@ -188,14 +188,19 @@ export class PostgresRunStore implements RunStore {
     known.wokenVersion = 0
     try {
       const { answer, claimed } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
-      const [version = system.seenVersion, retryMs = Infinity, visits] =
-        recordsOf<[number, number?, Buffer?]>(answer)[0] ?? []
+      const [version = system.seenVersion, retryMs = Infinity, visits, hasLimits] =
+        recordsOf<[number, number?, Buffer?, boolean?]>(answer)[0] ?? []
       known.claimedVersion = version
       const chosen = recordsOf<[number, Buffer[]]>(visits).flatMap(([version, keys]) =>
         keys.map((key) => ({ version, key })),
       )
       const runs = inTurns(matching(chosen, claimed ?? (await this.#readClaimed(chosen))))
-      divide(callers, runs, runs.length < chosen.length ? -Infinity : retryMs)
+      divide(
+        callers,
+        runs,
+        runs.length < chosen.length ? -Infinity : retryMs,
+        hasLimits !== true && waits.listener !== undefined,
+      )
     } catch (error) {
       for (const { reject } of callers) reject(error)
     }

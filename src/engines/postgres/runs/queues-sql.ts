@@ -62,10 +62,13 @@ begin
     perform @.recount(settings, reviews_slots, effects.version, clock_ms);
   end if;
   if own.group_id is not null then
-    perform @.apply_moves(array[(given.id, own.group_id, 0, 0, 0, null)::@.move], effects.version, clock_ms);
+    perform @.apply_moves(array[(given.id, own.group_id, 0, 0, 0, true)::@.move], effects.version, clock_ms);
   elsif reviews_slots or (settings.group_concurrency, settings.group_rate_calls, settings.group_rate_ms, settings.has_group_limits)
     is distinct from (old.group_concurrency, old.group_rate_calls, old.group_rate_ms, old.has_group_limits)
   then
+    -- A longer period counts the recent starts for longer.
+    update @.tallies set forget_ms = starts_ms[cardinality(starts_ms)] + settings.group_rate_ms
+      where queue = given.id and forget_ms < starts_ms[cardinality(starts_ms)] + settings.group_rate_ms;
     -- Claims park again the heads that the new limits still block.
     perform @.free_heads(l, '-Infinity', 'Infinity') from @.lanes l where queue = given.id and is_grouped;
   end if;

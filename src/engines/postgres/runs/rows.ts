@@ -103,6 +103,7 @@ export function rowOf(key: string, facts: RunFacts): object {
   const isInLine = facts.state === 'ready' || (facts.state === 'waiting' && facts.dueMs !== undefined)
   return {
     mark: markOf(key),
+    key: jsonBytes(indexedName(key)),
     long_key: jsonIfCut(key, indexedName(key)),
     state: facts.state,
     module: jsonBytes(facts.module),

@@ -7,7 +7,7 @@ import { indexedName, jsonBytes, jsonIfCut } from './records.ts'
 import { rowOf } from './rows.ts'
 import { idsPerVersion } from './write-sql.ts'
 
-/** A claim, a change of a queue or a removal of expired runs, as JSON for `run_command`. */
+/** A claim, a change of a queue or a removal of expired runs, as JSON. */
 export interface Command {
   readonly kind: string
   readonly [column: string]: unknown
@@ -41,7 +41,8 @@ export function runParametersOf(rounds: readonly (readonly Commanding[])[]): [By
   const packed = rounds.map((round) => {
     const writes = round.flatMap(({ runs = [] }, index) => runs.map((write) => packedWrite(write, index + 1, blobs)))
     const command = round.at(-1)?.command
-    return { writes: writes.length > 0 ? writes : undefined, command, commander: command && round.length }
+    const ending = command?.kind === 'claim' ? { offer: command } : { command }
+    return { writes: writes.length > 0 ? writes : undefined, ...ending, commander: command && round.length }
   })
   return [JSON.stringify(packed), byteasOrNull(blobs)]
 }

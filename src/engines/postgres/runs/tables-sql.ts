@@ -124,11 +124,11 @@ create index on @.lanes (work_mark, queue) where wake_ms is null;
 create index on @.lanes (work_mark, wake_ms) where wake_ms is not null;
 
 create table @.heads (version bigint, place_ms float8, place_order bigint, age_ms float8, ordinal bigint, wake_ms float8,
-  queue bytea, group_id bytea, lane bytea, key bytea, primary key (queue, group_id, lane, version)) with (${vacuumed});
+  turn_ms float8, turn_order bigint, queue bytea, group_id bytea, lane bytea, key bytea, primary key (queue, group_id, lane, version)) with (${vacuumed});
 create index on @.heads (lane, place_ms, place_order, age_ms, ordinal, key) where wake_ms is null and key is not null;
 create index on @.heads (lane, wake_ms) where wake_ms is not null;
 
--- The arrays of turns are indexed by priority. Nothing needs the row after "forget_ms".
+-- The arrays of turns are indexed by rank. Nothing needs the row after "forget_ms".
 create table @.tallies (version bigint, forget_ms float8, running int not null, interrupted int not null, kept int not null,
   queue bytea, group_id bytea, starts_ms float8[], start_counts int[], turns_ms float8[], turn_orders bigint[],
   primary key (queue, group_id, version)) with (${vacuumed});
@@ -161,15 +161,15 @@ const types = `
 create type @.part_write as (name bytea, long_name bytea, mark int, version bigint, value int);
 create type @.run_write as (transaction int, key bytea, if_version bigint, if_owner bytea, if_parts @.part_write[], needs_run bool,
   put @.live_runs, details int, input int, parts @.part_write[], removes bool);
--- "commander" is the transaction whose conditions the command needs.
-create type @.run_round as (writes @.run_write[], command jsonb, commander int);
 create type @.offer as (id bigint, listener bigint, scope @.scope, work_mark int, worker bytea, present_key bytea, now_ms float8,
   runs_max int, after_queue bytea, others jsonb, label bytea, marked bytea[]);
+-- A round may end with an offer or another command. "commander" is the transaction whose conditions that needs.
+create type @.run_round as (writes @.run_write[], offer @.offer, command jsonb, commander int);
 
 -- What a request has done so far. "woken" has a lane for each worker to wake, and "claimed" the runs that its claims return.
 create type @.run_effects as (version bigint, failed int[], marks int[], woken @.lanes[], answer bytea, claimed bytea);
--- What a write adds to the counts of a group, and the age of a run that has entered the group's line.
-create type @.move as (queue bytea, group_id bytea, running int, interrupted int, kept int, age_ms float8);
+-- What a write adds to the counts of a group, and whether that may let another run begin.
+create type @.move as (queue bytea, group_id bytea, running int, interrupted int, kept int, may_free bool);
 -- A tally with its limits. "reserved" counts the places that the current claim leaves to other workers.
 create type @.budget as (version bigint, forget_ms float8, running int, interrupted int, kept int, group_id bytea,
   starts_ms float8[], start_counts int[], turns_ms float8[], turn_orders bigint[],
@@ -177,8 +177,11 @@ create type @.budget as (version bigint, forget_ms float8, running int, interrup
 -- Candidates compare in the order of a claim. "lane" is an index of the claim's array of lanes.
 create type @.candidate as (rank int, place_ms float8, place_order bigint, age_ms float8, ordinal bigint, key bytea, line bytea,
   lane int, is_head bool);
-create type @.choice as (keys bytea[], keepers bytea[], ancestor @.live_runs, whole @.budget, budgets @.budget[],
-  floors @.candidate[], overtakers @.candidate[], wake_ms float8, is_cut_short bool);
+-- The turns that a claim gives, the latest first. A name is a rank and a group.
+create type @.turns as (at_ms float8, names bytea[], orders bigint[]);
+create type @.choice as (keys bytea[], keepers bytea[], ancestor @.live_runs, whole @.budget, budgets @.budget[], groups bytea[], ranks int[],
+  turns @.turns, floors @.candidate[], overtakers @.candidate[], wake_ms float8, is_cut_short bool);
+create type @.visit as (effects @.run_effects, taken int, has_more bool, retry_ms float8, is_parked bool, is_limited bool);
 `
 
 export const runTables: string = runs + queues + commits + types

@@ -2,8 +2,8 @@
  * How the writes of runs are ordered, and what a client may learn of them.
  *
  * A request with runs holds the *runs' lock* while it works, so versions are in the order of the commits, and limits are
- * counted exactly. If it meets another request, it commits asynchronously and waits for the disk without the lock. A client
- * that reads such a commit, or one that the standby may lack, makes a commit of its own first.
+ * counted exactly. If it meets another request or may wake a worker, it commits asynchronously and waits for the disk
+ * without the lock. A client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
  *
  * The order of locks is: the runs' lock, the writers' turn, keys, revisions (`commit-order-sql.ts`). A request that writes no
  * key shares the turn and the keys that it reads, and needs no revision. So the turn alone excludes all writers of runs.
@@ -42,6 +42,13 @@ begin
     perform @.flush();
   end if;
   return last_version;
+end $$;
+
+-- Makes this transaction write, so that its commit proves that of a version. Unlike "flush", it relies on the default settings.
+create function @.flush_version(written bigint) returns bool language plpgsql set enable_seqscan = off set jit = off as $$
+begin
+  perform from @.run_commits where version = written for key share skip locked;
+  return found;
 end $$;
 
 -- Records that the standby has this version, unless a failover has lost it.
@@ -83,12 +90,11 @@ begin
   insert into @.version_gaps values (0, next_version);
 end $$;
 
--- Removes some of the groups that nothing needs any more, and returns whether more may be left.
+-- Removes some of the tallies that nothing needs any more, and returns whether more may be left.
 create function @.forget_groups(clock_ms float8) returns bool language plpgsql ${byIndex} as $$
 declare tally @.tallies; forgotten int := 0;
 begin
   for tally in select * from @.tallies where forget_ms < clock_ms - ${answersKeptMs} order by forget_ms limit ${tidiedRowsMax} loop
-    delete from @.heads where queue = tally.queue and group_id = tally.group_id;
     delete from @.tallies where queue = tally.queue and group_id = tally.group_id and version = tally.version;
     forgotten := forgotten + 1;
   end loop;
@@ -112,6 +118,9 @@ begin
     select ctid from @.run_waits where at < clock - interval '${3 * waitsRenewedMs} ms' for update skip locked));
   select array_agg(queue), array_agg(version) into trimmed_queues, trimmed_versions
     from (select queue, max(version) as version from @.endings where recorded_ms < clock_ms - ${endingsKeptMs} group by queue) old;
+  call @.begin_tidying();
+  delete from @.heads where ctid = any(array(
+    select ctid from @.heads where key is null and coalesce(turn_ms, 0) < clock_ms - ${answersKeptMs} for update skip locked));
   while has_more loop
     call @.begin_tidying();
     perform pg_advisory_xact_lock(${runsLock}), pg_advisory_xact_lock_shared(${turnLock});

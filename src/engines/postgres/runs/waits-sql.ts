@@ -7,7 +7,7 @@
  * of the recent commits, which covers lost notifications, frozen workers and poolers.
  */
 import { byIndex } from '../settings-sql.ts'
-import { isInScopeSql } from './lanes-sql.ts'
+import { isInScopeSql, laneBytes } from './lanes-sql.ts'
 import { channelPrefix } from './marks.ts'
 import { latestVersionSql } from './tables-sql.ts'
 
@@ -15,6 +15,11 @@ import { latestVersionSql } from './tables-sql.ts'
 const newsLengthMax = 7_900
 /** A poll that is further behind checks its subjects instead. */
 const polledVersionsMax = 20_000
+
+const laneHashStart = Object.keys(laneBytes).length + 1
+
+const notifySql = (listener: string, news: string): string => `set_config('synchronous_commit', 'off', true)
+      || pg_notify('${channelPrefix}' || ${listener}, concat_ws(',', effects.version, ${news}))::text`
 
 export const waitRoutines: string = `
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it wakes another.
@@ -33,32 +38,33 @@ end $$;
 -- Notifies the listeners that wait for a commit, with its version and their marks and offers. Returns the offers of the
 -- writer itself. Each woken lane gets the next of its idle offers, counted by the writer's "turn".
 create function @.ring_runs(effects @.run_effects, me bigint, turn bigint) returns bigint[] language plpgsql ${byIndex} as $$
-declare lane @.lanes; previous bytea; offers bigint[]; listeners bigint[]; chosen int; told bigint[]; items bigint[]; own bigint[];
+declare lane @.lanes; previous bytea; offers bigint[]; chosen int; pairs bigint[]; own bigint[]; ignored text;
 begin
-  select array_agg(listener), array_agg(mark::bigint) into told, items from @.run_waits where mark = any(effects.marks) and listener <> me;
-  if effects.woken is not null then
-    foreach lane in array effects.woken loop
-      if lane.id is distinct from previous then
-        previous := lane.id;
-        select array_agg(id), array_agg(listener) into offers, listeners from @.idle_offers
-          where work_mark = lane.work_mark and is_idle and ${isInScopeSql('(scope)', 'lane')}
-            and (select revision from @.kv where k = present_key) is not null;
-      end if;
-      continue when offers is null;
-      turn := turn + 1;
-      chosen := 1 + turn % cardinality(offers);
-      if listeners[chosen] = me then
-        own := own || offers[chosen];
-      else
-        told := told || listeners[chosen];
-        items := items || offers[chosen];
-      end if;
-    end loop;
-  end if;
-  if told is not null and pg_notification_queue_usage() < 0.5 then
-    perform set_config('synchronous_commit', 'off', true),
-        pg_notify('${channelPrefix}' || listener, concat_ws(',', effects.version, case when length(news) < ${newsLengthMax} then news end))
-      from (select listener, string_agg(item::text, ',') as news from unnest(told, items) pairs(listener, item) group by listener) grouped;
+  -- Both arrays have pairs of a listener and what it is told.
+  pairs := array(select array[listener, mark] from @.run_waits where mark = any(effects.marks) and listener <> me);
+  if effects.woken is null and cardinality(pairs) = 0 then return null; end if;
+  foreach lane in array coalesce(effects.woken, '{}') loop
+    -- The rest of a lane's id stands for its queue, module and route.
+    if substring(lane.id, ${laneHashStart}) is distinct from substring(previous, ${laneHashStart}) then
+      previous := lane.id;
+      offers := array(select array[listener, id] from @.idle_offers
+        where work_mark = lane.work_mark and is_idle and ${isInScopeSql('(scope)', 'lane')}
+          and (select revision from @.kv where k = present_key) is not null);
+    end if;
+    turn := turn + 1;
+    chosen := 1 + turn % array_length(offers, 1);
+    if offers[chosen][1] <> me then
+      pairs := pairs || offers[chosen : chosen];
+    elsif chosen is not null then
+      own := own || offers[chosen][2];
+    end if;
+  end loop;
+  if cardinality(pairs) = 0 or pg_notification_queue_usage() >= 0.5 then return own; end if;
+  if cardinality(pairs) = 2 then
+    ignored := ${notifySql('pairs[1][1]', 'pairs[1][2]')};
+  else
+    perform ${notifySql('listener', `case when length(news) < ${newsLengthMax} then news end`)}
+      from (select pairs[nth][1] as listener, string_agg(pairs[nth][2]::text, ',') as news from generate_subscripts(pairs, 1) nth group by 1) grouped;
   end if;
   return own;
 end $$;

@@ -11,7 +11,7 @@ export const idsPerVersion = 1_024
 const wokenPerLaneMax = 16
 
 const assignments = Object.keys(putColumns).map((name) => `${name} = new.${name}`)
-const isLive = (run: string): string => `${run}.state in ('ready', 'running', 'waiting')`
+const isLive = (run: string): string => `${run}.state = any('{ready,running,waiting}')`
 const standingOf = (run: string): string =>
   `(${run}.state, ${run}.queue, ${run}.group_id, ${run}.keeps_slot, ${run}.is_exempt)`
 
@@ -43,9 +43,8 @@ const writeParts = `
 
 /** Takes `old` out of its queue's counts and lines. */
 const leaveQueue = `
-      if old.queue is distinct from settings.id then ${findSettings('old.queue')} end if;
       if settings.is_limited or old.line <> '' then
-        moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, null)::@.move;
+        moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, true)::@.move;
       end if;
       if old.lane is not null then
         -- The lane may be parked until a time that only this run has needed.
@@ -58,23 +57,28 @@ const leaveQueue = `
 
 /** Adds `new` to its queue's counts and lines. */
 const enterQueue = `
-      if settings.keep_slot then
-        if new.is_exempt is null then new.lane := @.lane_of(new, true); end if;
-        if new.keeps_slot and (old.keeps_slot and old.queue = new.queue) is not true then ancestors := ancestors || new; end if;
-      end if;
-      if new.line <> '' or settings.is_limited and (new.state = 'running' or new.is_interrupted or new.keeps_slot) then
-        moves := moves || (new.queue, new.group_id, ${countsSql('new')}, new.age_ms)::@.move;
+      if settings.is_limited then
+        if settings.keep_slot then
+          if new.is_exempt is null then new.lane := @.lane_of(new, true); end if;
+          if new.keeps_slot and (old.keeps_slot and old.queue = new.queue) is not true then ancestors := ancestors || new; end if;
+        end if;
+        if new.state = 'running' or new.is_interrupted or new.keeps_slot then
+          moves := moves || (new.queue, new.group_id, ${countsSql('new')}, new.lane is null)::@.move;
+        end if;
       end if;
       if new.lane is not null then
         -- The first of a series of starts has prepared the lane for the younger ones.
-        if (new.lane = entered.lane and (new.age_ms, new.ordinal) >= (entered.age_ms, entered.ordinal)) is not true then
+        if (new.lane = entered_lane.id and (new.age_ms, new.ordinal) >= (entered.age_ms, entered.ordinal)) is not true then
           entered := new;
           entered_lane := @.enter_lane(new, new_version);
-          entered_count := 0;
-          marks := marks || new.work_mark;
         end if;
-        entered_count := entered_count + 1;
-        if entered_count <= ${wokenPerLaneMax} then woken := woken || entered_lane; end if;
+        if woken[cardinality(woken) - ${wokenPerLaneMax - 1}].id is distinct from new.lane or woken[cardinality(woken)].id <> new.lane then
+          woken := woken || entered_lane;
+        end if;
+        if entered_lane.is_grouped then
+          is_head := @.enter_line(new, entered_lane, new_version);
+          if is_head and settings.is_limited then moves := moves || (new.queue, new.group_id, 0, 0, 0, false)::@.move; end if;
+        end if;
       end if;`
 
 export const writeRoutines: string = `
@@ -96,8 +100,8 @@ returns @.run_effects language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
   write @.run_write; part @.part_write; part_version bigint; run_id bigint;
-  old @.live_runs; new @.live_runs; olds @.live_runs[]; was_live bool; settings @.queues;
-  entered @.live_runs; entered_lane @.lanes; entered_count int;
+  old @.live_runs; new @.live_runs; olds @.live_runs[]; settings @.queues;
+  entered @.live_runs; entered_lane @.lanes; is_head bool;
   left_keys bytea[]; inputs @.run_inputs[]; live @.live_runs[]; ended @.live_runs[];
   moves @.move[]; ancestors @.live_runs[]; marks int[]; woken @.lanes[];
 begin
@@ -113,11 +117,11 @@ begin
     new := write.put;
     if write.details is not null then
       new.id := run_id;
-      new.key := write.key;
       new.version := new_version;
       new.details := blobs[write.details];
-      marks := marks || new.mark;
-      if new.deadline_ms < coalesce(old.deadline_ms, 'Infinity') then marks := marks || ${deadlineMark}; end if;
+      marks := marks || array_remove(array[new.mark,
+        case when new.lane is not null then new.work_mark when not ${isLive('new')} then new.mark + ${endOffset} end,
+        case when new.deadline_ms < coalesce(old.deadline_ms, 'Infinity') then ${deadlineMark} end], null);
       if old.id is null then
         inputs := inputs || (run_id, new_version, blobs[write.input])::@.run_inputs;
       elsif write.input is not null then
@@ -139,10 +143,12 @@ begin
       continue;
     end if;
 
-    was_live := ${isLive('old')};
-    if was_live then ${leaveQueue}
+    if ${isLive('old')} then
+      if old.queue is distinct from settings.id then ${findSettings('old.queue')} end if;
+      if settings.is_limited or old.lane is not null then ${leaveQueue}
+      end if;
       left_keys := left_keys || write.key;
-    elsif not was_live then
+    elsif old.id is not null then
       delete from @.ended_runs where key = write.key;
     end if;
     continue when write.removes;
@@ -152,7 +158,6 @@ begin
       live := live || new;
     else
       ended := ended || new;
-      marks := marks || new.mark + ${endOffset};
       continue when settings.followed_until_ms is null or new.state = old.state;
       if settings.followed_until_ms > ${clockMsSql} then
         insert into @.endings values (new.queue, new_version, nth, coalesce(new.long_key, new.key), new.state,
@@ -170,9 +175,9 @@ begin
   if ended is not null then insert into @.ended_runs select * from unnest(ended); end if;
   effects := (case when marks is null then effects.version else new_version end, failed, effects.marks || marks,
     effects.woken || woken, null, effects.claimed)::@.run_effects;
+  if moves is null and ancestors is null then return effects; end if;
   if ancestors is not null then moves := moves || @.review_descendants(ancestors, new_version); end if;
-  if moves is not null then effects := @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql})); end if;
-  return effects;
+  return @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql}));
 end $$;
 
 -- Answers with the number of runs that it has removed.

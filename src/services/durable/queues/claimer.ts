@@ -37,6 +37,8 @@ export class Claimer {
   /** The offer of the latest claim, until that is answered. */
   #unanswered: Offer | undefined
   #stopWaiting: (() => void) | undefined
+  /** It waits for new runs, and no limit holds any back. */
+  #isOutOfWork = false
   #lastQueue = ''
   /** The queues that the latest offer has left out, because they fill too much of the table. */
   #fullQueues: readonly string[] = []
@@ -62,7 +64,8 @@ export class Claimer {
 
   /** The end of a job may make room under the limits of its queue. */
   onRoom(jobModule: string | undefined): void {
-    if (this.#isDue || jobModule === this.#terms?.scope.module || this.#hasRoomForFullQueue()) this.#wake()
+    const mayHelp = jobModule === this.#terms?.scope.module && !this.#isOutOfWork
+    if (this.#isDue || mayHelp || this.#hasRoomForFullQueue()) this.#wake()
   }
 
   #hasRoomForFullQueue(): boolean {
@@ -113,16 +116,18 @@ export class Claimer {
     this.#isDue = false
     this.#unanswered = offer
     try {
-      const { runs, retryInMs = Infinity } = await this.#table.claim(offer, queue, (refusal) =>
-        this.#onRefused(refusal),
-      )
+      const {
+        runs,
+        retryInMs = Infinity,
+        isUnlimited = false,
+      } = await this.#table.claim(offer, queue, (refusal) => this.#onRefused(refusal))
       const last = runs.at(-1)?.facts
       if (last !== undefined) this.#lastQueue = last.isExempt ? '' : last.queue
       this.#lastCount = runs.length
       this.#failures = 0
       if (this.#unanswered !== offer) return
       if (this.#isDue || runs.length === offer.runsMax || retryInMs <= 0) this.#wake()
-      else this.#waitForWork(offer, offer.nowMs + retryInMs)
+      else this.#waitForWork(offer, offer.nowMs + retryInMs, isUnlimited)
     } catch (error) {
       member.background.report('claim runs', error, anyOutage)
       this.#rest(backoffMs(this.#failures++, retryMsMin, retryMsMax))
@@ -131,11 +136,13 @@ export class Claimer {
     }
   }
 
-  #waitForWork(offer: Offer, untilMs: number): void {
+  #waitForWork(offer: Offer, untilMs: number, isUnlimited: boolean): void {
     const { engine, clock } = this.#context.member
     const wait = signalSource()
     const cancelTimer = atWallTime(clock, untilMs, () => this.#wake())
+    this.#isOutOfWork = isUnlimited
     this.#stopWaiting = () => {
+      this.#isOutOfWork = false
       cancelTimer()
       wait.abort()
     }
