@@ -53,7 +53,7 @@ async function onSqlite(play: Play): Promise<void> {
 async function onPostgres(play: Play, hasPooler: boolean): Promise<void> {
   await using server = await TestPostgres.start()
   const port = hasPooler ? await server.pooler() : server.port
-  await using proxy = await PostgresProxy.start(port)
+  using proxy = await PostgresProxy.start(port)
   proxy.delayMs = 20
   const near = server.newSystem(port)
   const far = near.replace(`:${port}/`, `:${proxy.port}/`)

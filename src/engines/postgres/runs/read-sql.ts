@@ -10,7 +10,7 @@ const runsOfKeys = (table: string): string =>
   `select string_agg(${packedRunSql(shownStateSql)}, '') from ${table} run where key = any(keys)`
 
 export const readRoutines: string = `
--- The parts of a run from "first_name" and before "end_name". Long names with one beginning are indexed in the order of their
+-- The parts of a run between "first_name", inclusive, and "end_name". Long names with one beginning are indexed in the order of their
 -- hashes, so it sorts up to the end of the last such series.
 create function @.page_of_parts(run_id bigint, first_name bytea, end_name bytea, parts_max bigint) returns bytea language plpgsql stable as $$
 declare
