@@ -156,6 +156,23 @@ describe('the plans of the run store', needsPostgres, () => {
       assert(late < 1.2 * early, `${early} blocks became ${late}`)
     })
 
+  it('the runs that are due first are found without reading the backlog', async () => {
+    await using bed = await PostgresRunBed.on(server)
+    await fill(bed, crowd, (index) => ({
+      state: index % 3 === 0 ? 'waiting' : 'ready',
+      atMs: index,
+      dueMs: index + (index % 2) / 2,
+    }))
+    await server.sql('analyze')
+    const find = () => bed.store.find({ queue: bed.queue, states: ['ready'] }, { by: 'dueMs', runsMax: 3 })
+    assert.deepEqual(
+      (await find()).map(({ facts }) => facts.dueMs),
+      [0, 1.5, 2],
+    )
+    const blocks = await blocksOf(find)
+    assert(blocks < 80, `it has read ${blocks} blocks`)
+  })
+
   it('a search for a few runs reads few blocks', async () => {
     await using bed = await PostgresRunBed.on(server)
     const rare = {

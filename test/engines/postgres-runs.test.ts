@@ -288,6 +288,17 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     )
   })
 
+  it('a claim is unlimited only if notifications arrive and its queues have no limits', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await listen(t, [bed.other])
+    await bed.start({ a: {} })
+    assert.equal((await bed.other.runs.claim(bed.offer())).isUnlimited, true)
+    assert.equal((await bed.store.claim(bed.offer())).isUnlimited, undefined)
+    await bed.limit({ concurrency: 1 })
+    await bed.start({ b: {} })
+    assert.deepEqual(await bed.other.runs.claim(bed.offer()), { runs: [], retryInMs: undefined })
+  })
+
   it('only the end of an awaited run is notified', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await listen(t, [bed.other])

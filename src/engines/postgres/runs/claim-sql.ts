@@ -4,10 +4,15 @@ import { clockMsSql } from '../settings-sql.ts'
 import { behindOthersMs, findSettings, isInScopeSql } from './lanes-sql.ts'
 import { packedPartSql, packedRunSql } from './rows.ts'
 
-/** A lane's floor is raised after about this many runs. */
-const runsPerFloor = 64
-/** A lane is unused if its floor was not raised for this many versions. */
-const unusedVersions = 256
+/**
+ * A lane's floor is raised after about this many of its runs. An old snapshot keeps each earlier row of the lane, so that
+ * must be rare. It is a prime, since a job takes several versions.
+ */
+const runsPerFloor = 61
+/** A queue that gives no run is parked if none of its floors was raised for this many versions. */
+const idleVersions = 1_024
+/** An empty lane of a busy queue is deleted if its floor was not raised for this many versions. */
+const unusedVersions = 32_768
 /** This many queues may give nothing to a claim and stay unparked, so that a queue is not parked after each of its jobs. */
 const idleQueuesMax = 2
 /** A claim is cut short when it has parked this many queues. */
@@ -32,16 +37,18 @@ const takeRuns = `
         effects.answer || record_send(row(new_version, choice.keys)), effects.claimed || string_agg(packed, '')
       into effects from changed;`
 
-const raiseFloors = `
-    foreach first in array choice.floors loop
-      continue when ((new_version - own[first.lane].version) * cardinality(choice.keys) >= ${runsPerFloor}) is not true
-        or first.lane = any(raised);
-      raised := raised || first.lane;
-      this := own[first.lane];
-      continue when (first.place_ms, first.place_order) = (this.floor_ms, this.floor_order) and this.version > new_version - ${unusedVersions};
-      update @.lanes set floor_ms = first.place_ms, floor_order = first.place_order, version = new_version
-        where queue = of_queue and id = this.id;
-    end loop;`
+/** Raises the floors of the own lanes, and deletes those that are unused. */
+const tendLanes = `
+      foreach first in array choice.floors loop
+        continue when first.lane > cardinality(own) or own[first.lane].id = any(tended);
+        this := own[first.lane];
+        tended := tended || this.id;
+        continue when (first.place_ms, first.place_order) = (this.floor_ms, this.floor_order) and this.version > new_version - ${idleVersions};
+        update @.lanes set floor_ms = first.place_ms, floor_order = first.place_order, version = new_version
+          where queue = of_queue and id = this.id;
+      end loop;
+      ignored := @.rest_lanes(array(select l from unnest(own) l where version < new_version - ${unusedVersions} and id <> all(tended)),
+        null, new_version);`
 
 export const claimRoutines: string = `
 create function @.claimed_parts(run_id bigint) returns bytea language plpgsql stable as $$
@@ -98,14 +105,13 @@ returns @.visit language plpgsql as $$
 declare
   scope @.scope := offer.scope;
   new_version bigint := effects.version + 1;
-  settings @.queues; own @.lanes[]; rest @.lanes[]; served @.lanes[]; unused @.lanes[]; this @.lanes;
-  has_groups bool; has_blockers bool; is_parked bool; choice @.choice; first @.candidate; raised int[]; ignored text;
+  settings @.queues; own @.lanes[]; rest @.lanes[]; served @.lanes[]; this @.lanes;
+  has_groups bool; has_blockers bool; is_parked bool; choice @.choice; first @.candidate; tended bytea[]; ignored text;
 begin
   ${findSettings('of_queue')}
   foreach this in array array(select l from @.lanes l where queue = of_queue) loop
     if ${isInScopeSql('scope', 'this')} then
       own := own || this;
-      if this.version <= new_version - ${unusedVersions} then unused := unused || this; end if;
     else
       rest := rest || this;
     end if;
@@ -124,11 +130,15 @@ begin
   end if;
 
   if choice.keys is not null then ${takeRuns}
-    ${raiseFloors}
+    if new_version % ${runsPerFloor} < cardinality(choice.keys) then ${tendLanes}
+    end if;
   end if;
   if (choice.whole).is_changed then ignored := @.save_tally(of_queue, choice.whole, effects.version); end if;
   if settings.is_limited then
-    if choice.budgets is not null then ignored := @.settle_groups(settings, choice.budgets, choice.turns, effects.version, clock_ms); end if;
+    if choice.budgets is not null then
+      ignored := @.settle_groups(settings, choice.budgets, null,
+        case when served is null and settings.keep_slot is not true then choice.ranks end, choice.turns, effects.version, clock_ms);
+    end if;
     if choice.overtakers is not null then ignored := @.park_overtakers(choice.overtakers, served, cardinality(own)); end if;
     if (choice.ancestor).id is not null then
       effects := @.waking(effects, @.apply_moves(@.review_descendants(array[choice.ancestor], new_version), new_version, clock_ms));
@@ -140,12 +150,8 @@ begin
     ignored := @.settle_heads(of_queue, choice.groups, choice.ranks, choice.turns, null, null, new_version);
   end if;
 
-  if may_park or unused is not null then
-    if choice.keys is not null then
-      -- A lane that had a run is kept, since the claim may visit its queue again.
-      ignored := @.rest_lanes(array(select l from unnest(unused) l
-        where id not in (select own[lane].id from unnest(choice.floors) where lane <= cardinality(own))), null, new_version);
-    elsif may_park or cardinality(unused) = cardinality(own) then
+  if choice.keys is null then
+    if may_park or not exists (select from unnest(own) where version > new_version - ${idleVersions}) then
       -- The reason must hold for every worker, whichever others it knows.
       is_parked := coalesce(choice.wake_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
         and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})

@@ -41,6 +41,10 @@ export function descendantsSql(run: string): string {
     and position(${prefix} in coalesce(long_key, key)) = 1 order by key offset 0) below`
 }
 
+export function laneHashSql(id: string): string {
+  return `substring(${id}, ${Object.keys(laneBytes).length + 1})`
+}
+
 /** The current row of a head, with its `ctid`. */
 export function headSql(lane: string, group: string): string {
   return `select ctid, * from @.heads where queue = ${lane}.queue and group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
@@ -130,23 +134,27 @@ begin
 end $$;
 
 -- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run.
-create function @.settle_groups(settings @.queues, budgets @.budget[], turns @.turns, new_version bigint, clock_ms float8)
-returns void language plpgsql as $$
+-- The heads of "unaffected" groups stay as they are. If "ranks" is given, so do those of other ranks, unless one must be parked.
+create function @.settle_groups(settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turns @.turns,
+  new_version bigint, clock_ms float8) returns void language plpgsql as $$
 declare budget @.budget; groups bytea[]; slot_wakes_ms float8[]; wakes_ms float8[]; forget_ms float8; ignored text;
 begin
   foreach budget in array budgets loop
-    budget.reserved := 0;
-    groups := groups || budget.group_id;
-    slot_wakes_ms := slot_wakes_ms || ${parkedUntilSql('true')};
-    wakes_ms := wakes_ms || ${parkedUntilSql('false')};
     forget_ms := case when budget.running + budget.interrupted + budget.kept = 0
       then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms) end;
     if budget.is_changed or budget.version is not null and forget_ms > coalesce(budget.forget_ms, 0) then
       budget.forget_ms := forget_ms;
       ignored := @.save_tally(settings.id, budget, new_version);
     end if;
+    continue when budget.group_id = any(unaffected);
+    budget.reserved := 0;
+    groups := groups || budget.group_id;
+    slot_wakes_ms := slot_wakes_ms || ${parkedUntilSql('true')};
+    wakes_ms := wakes_ms || ${parkedUntilSql('false')};
+    if wakes_ms[cardinality(wakes_ms)] is not null then ranks := null; end if;
   end loop;
-  ignored := @.settle_heads(settings.id, groups, null, turns, slot_wakes_ms, wakes_ms, new_version);
+  if groups is null then return; end if;
+  ignored := @.settle_heads(settings.id, groups, ranks, turns, slot_wakes_ms, wakes_ms, new_version);
 end $$;
 
 -- Frees the heads of a lane that are parked until a time in this range.
@@ -168,28 +176,37 @@ end $$;
 create function @.apply_moves(moves @.move[], new_version bigint, clock_ms float8) returns @.lanes[] language plpgsql as $$
 declare
   total record; settings @.queues; budget @.budget; ignored text;
-  budgets @.budget[]; all_lanes @.lanes[]; woken @.lanes[]; has_parked bool;
+  budgets @.budget[]; unaffected bytea[]; this @.lanes; hashes bytea[]; woken @.lanes[]; has_blockers bool;
 begin
   for total in
     select queue, counted as group_id, sum(running)::int as running, sum(interrupted)::int as interrupted, sum(kept)::int as kept,
-      bool_or(may_free) as may_free
+      bool_or(may_free) as may_free, bool_and(running < 0) as has_only_ends
     from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
     where counted is not null group by 1, 2 order by 1, 2
   loop
     if total.group_id = '' then
       if budgets is not null then
-        ignored := @.settle_groups(settings, budgets, null, new_version, clock_ms);
+        ignored := @.settle_groups(settings, budgets, unaffected, null, null, new_version, clock_ms);
         budgets := null;
+        unaffected := null;
       end if;
       ${findSettings('total.queue')}
       if settings.is_limited and total.may_free then
-        select array_agg(l), bool_or(wake_ms is not null) into all_lanes, has_parked from @.lanes l where queue = settings.id;
-        woken := woken || all_lanes;
-        if has_parked then update @.lanes set wake_ms = null where queue = settings.id; end if;
+        foreach this in array array(select l from @.lanes l where queue = settings.id) loop
+          if this.wake_ms is not null then update @.lanes set wake_ms = null where queue = settings.id and id = this.id; end if;
+          has_blockers := has_blockers or this.blockers is not null;
+          -- One worker is woken for each module and route. If it fills up, it wakes another.
+          continue when ${laneHashSql('this.id')} = any(hashes);
+          hashes := hashes || ${laneHashSql('this.id')};
+          woken := woken || this;
+        end loop;
       end if;
       continue when (total.running, total.interrupted, total.kept) = (0, 0, 0);
     end if;
     budget := @.budget_of(settings, total.group_id, clock_ms);
+    if total.has_only_ends and (has_blockers or ${isFullSql('budget', 'false')}) is not true then
+      unaffected := unaffected || total.group_id;
+    end if;
     budget.running := budget.running + total.running;
     budget.interrupted := budget.interrupted + total.interrupted;
     budget.kept := budget.kept + total.kept;
@@ -200,7 +217,7 @@ begin
       budgets := budgets || budget;
     end if;
   end loop;
-  if budgets is not null then ignored := @.settle_groups(settings, budgets, null, new_version, clock_ms); end if;
+  if budgets is not null then ignored := @.settle_groups(settings, budgets, unaffected, null, null, new_version, clock_ms); end if;
   return woken;
 end $$;
 

@@ -73,7 +73,8 @@ export function findQuery(filter: RunSelector, page: RunPage, lastLongKey?: stri
     }
     const scanOrder = by === 'key' && lastLongKey === undefined ? 'run.key' : order
     const limit = `limit ${limitOf(page.runsMax)}`
-    const scans = sourcesOf(filter, by === 'atMs').map(
+    const sources = sourcesOf(filter, by === 'atMs')
+    const scans = (by === 'dueMs' ? sources.flatMap(dividedByDueTime) : sources).map(
       (source) => `(select * from ${[source, ...conditions].join(' and ')} order by ${scanOrder} ${limit})`,
     )
     return `select ${packedRunSql(shownStateSql)} as packed
@@ -108,6 +109,12 @@ function sourcesOf({ states, queue, sinceMs, untilMs }: RunSelector, isByTime = 
   if (wanted.includes('ready') && !wanted.includes('waiting'))
     sources.push(`@.live_runs run where run.state = 'waiting' and run.due_ms <= ${readClockMsSql}`)
   return sources.length > 0 ? sources : ['@.live_runs run where false']
+}
+
+/** Two indexes have the ready runs by their due time (`tables-sql.ts`). */
+function dividedByDueTime(source: string): string[] {
+  if (!source.endsWith(`run.state = 'ready'`)) return [source]
+  return [`${source} and run.due_ms = run.at_ms`, `${source} and run.due_ms <> run.at_ms`]
 }
 
 function conditionsOf(filter: RunSelector, bind: Bind): string[] {

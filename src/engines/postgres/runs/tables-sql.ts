@@ -84,6 +84,8 @@ create table @.live_runs (id bigint not null, mark int not null, key bytea prima
 create index on @.live_runs (lane, line, age_ms, ordinal, key) where lane is not null;
 create index on @.live_runs (state, at_ms) where state <> 'running';
 create index on @.live_runs (state, queue, at_ms);
+-- Most ready runs are due since their start, so the indexes above also have them in this order.
+create index on @.live_runs (state, due_ms) where state = 'waiting' or state = 'ready' and due_ms <> at_ms;
 ${sparseIndexes('@.live_runs')}
 
 -- Finished runs have their own table, so that the table that changes stays small and is quick to vacuum.

@@ -7,7 +7,7 @@
  * of the recent commits, which covers lost notifications, frozen workers and poolers.
  */
 import { byIndex } from '../settings-sql.ts'
-import { isInScopeSql, laneBytes } from './lanes-sql.ts'
+import { isInScopeSql, laneHashSql } from './lanes-sql.ts'
 import { channelPrefix } from './marks.ts'
 import { latestVersionSql } from './tables-sql.ts'
 
@@ -15,8 +15,6 @@ import { latestVersionSql } from './tables-sql.ts'
 const newsLengthMax = 7_900
 /** A poll that is further behind checks its subjects instead. */
 const polledVersionsMax = 20_000
-
-const laneHashStart = Object.keys(laneBytes).length + 1
 
 const notifySql = (listener: string, news: string): string => `set_config('synchronous_commit', 'off', true)
       || pg_notify('${channelPrefix}' || ${listener}, concat_ws(',', effects.version, ${news}))::text`
@@ -44,8 +42,7 @@ begin
   pairs := array(select array[listener, mark] from @.run_waits where mark = any(effects.marks) and listener <> me);
   if effects.woken is null and cardinality(pairs) = 0 then return null; end if;
   foreach lane in array coalesce(effects.woken, '{}') loop
-    -- The rest of a lane's id stands for its queue, module and route.
-    if substring(lane.id, ${laneHashStart}) is distinct from substring(previous, ${laneHashStart}) then
+    if ${laneHashSql('lane.id')} is distinct from ${laneHashSql('previous')} then
       previous := lane.id;
       offers := array(select array[listener, id] from @.idle_offers
         where work_mark = lane.work_mark and is_idle and ${isInScopeSql('(scope)', 'lane')}
