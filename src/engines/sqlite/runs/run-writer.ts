@@ -111,6 +111,7 @@ export class RunWriter {
       runs,
       clockMs,
       retryInMs: runs.length < offer.runsMax ? retryInMsOf(choice.wake, offer, clockMs) : undefined,
+      ...(!choice.hasMetLimits && { isUnlimited: true }),
     }
   }
 

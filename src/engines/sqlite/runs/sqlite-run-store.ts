@@ -45,7 +45,7 @@ export class SqliteRunStore implements RunStore {
     const result = await this.#ask<ClaimResult>({ kind: 'claim', offer })
     if ((result?.runs.length ?? 0) < offer.runsMax)
       this.#waits.work.onClaimed(offer, result && { retryInMs: result.retryInMs, clockMs: result.clockMs })
-    return { runs: result?.runs ?? [], retryInMs: result?.retryInMs }
+    return { runs: result?.runs ?? [], retryInMs: result?.retryInMs, ...(result?.isUnlimited && { isUnlimited: true }) }
   }
 
   read(keys: readonly string[]): Promise<readonly RunEntry[]> {

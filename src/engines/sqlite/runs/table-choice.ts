@@ -3,6 +3,7 @@ import type { SQLInputValue } from 'node:sqlite'
 import { choose } from '../../../platform/claims/choice.ts'
 import type { Lane, Line } from '../../../platform/claims/lines.ts'
 import type { Chosen } from '../../../platform/claims/queue-choice.ts'
+import { isLimited } from '../../../platform/claims/queue-choice.ts'
 import { type ClaimSource, earlierOf, type LaneCount, type Wake } from '../../../platform/claims/source.ts'
 import type { Among } from '../../../platform/run-store.ts'
 import { wakeLanesSql } from './line-table.ts'
@@ -13,6 +14,8 @@ import type { StoredRun } from './run-rows.ts'
 export interface TableChoice {
   readonly runs: readonly Chosen<StoredRun>[]
   readonly wake: Wake
+  /** One of the queues that were looked at has a limit. */
+  readonly hasMetLimits: boolean
   readonly blockedLines: readonly { readonly line: Line; readonly wake: Wake }[]
   readonly blockedLanes: readonly { readonly lane: Lane; readonly wake: Wake }[]
 }
@@ -62,7 +65,13 @@ export function chooseInTables(look: Look, version: number, runsMax: number): Ta
     if (choice.isBlocked) blockedLanes.push(...ownLanes.map((lane) => ({ lane, wake: ofQueue })))
     wake = earlierOf(wake, ofQueue)
   }
-  return { runs, wake, blockedLanes, blockedLines: queues.flatMap(({ blockedLines }) => blockedLines) }
+  return {
+    runs,
+    wake,
+    hasMetLimits: queues.some(({ queue }) => isLimited(queue)),
+    blockedLanes,
+    blockedLines: queues.flatMap(({ blockedLines }) => blockedLines),
+  }
 }
 
 /** Returns when the next of the offer's other lanes wakes. */
