@@ -109,7 +109,7 @@ export const parts: Readonly<Record<string, Part>> = {
     ],
   },
   'previous-release': {
-    about: "a rolling upgrade from the previous release, and its own tests against today's package",
+    about: "an upgrade from the previous release, and its own tests against today's package",
     stages: [script('test:previous-release')],
   },
   'newer-etcd': {
