@@ -13,6 +13,7 @@ export interface Stage {
   readonly files?: readonly string[]
   /** A folder of the checkout, whose programs come before the machine's. */
   readonly programs?: string
+  readonly env?: Readonly<Record<string, string>>
 }
 
 interface Part {
@@ -85,6 +86,20 @@ export const parts: Readonly<Record<string, Part>> = {
         (name) => `test/${name}`,
       ),
     ],
+  },
+  'run-stores': {
+    about: 'the models of runs and queues on real servers, and the plans and planted bugs of the SQL',
+    stages: [
+      {
+        name: 'more seeds of the model of run stores',
+        npm: [...thorough, '--test-name-pattern=^the operations of seed'],
+        env: { SEEDS: '30' },
+        files: ['sqlite', 'postgres', 'etcd', 'virtual'].map((name) => `test/conformance/${name}.test.ts`),
+      },
+    ],
+    tests: ['engines/postgres-run-bugs', 'engines/postgres-run-plans', 'durable/queue-model'].map(
+      (name) => `test/${name}`,
+    ),
   },
   hosts: {
     about: 'enrolment, migration and deployment of hosts, and services on several',

@@ -72,7 +72,7 @@ export async function runStages(
   return { report: reportOf(results), isPassed: results.every(({ isPassed }) => isPassed) }
 }
 
-async function runStage({ name, npm, files = [], programs }: Stage): Promise<Ending> {
+async function runStage({ name, npm, files = [], programs, env }: Stage): Promise<Ending> {
   console.log(`\n=== ${name}`)
   const startMs = performance.now()
   using folder = mkdtempDisposableSync(join(tmpdir(), 'cardumen-ci-'))
@@ -83,7 +83,7 @@ async function runStage({ name, npm, files = [], programs }: Stage): Promise<End
   }
   const child = spawn('npm', ['--silent', ...npm, ...files], {
     ...{ cwd: root, timeout: stageMsMax, stdio: ['ignore', 'pipe', 'inherit'] },
-    env: { ...process.env, ...own, TEST_SUMMARY: summary },
+    env: { ...process.env, ...own, ...env, TEST_SUMMARY: summary },
   })
   const failures: string[][] = []
   let open: string[] | undefined

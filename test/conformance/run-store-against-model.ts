@@ -16,7 +16,7 @@ import { sortedBy } from './run-store-model-claim.ts'
 import { RunStoreModel } from './run-store-model.ts'
 
 const firstSeed = Number(process.env['PROPERTY_SEED'] ?? 1)
-const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 30 : 3))
+const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 6 : 3))
 const steps = 150
 const emptyClaimsMax = 20
 
