@@ -71,7 +71,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
       longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.95 }, SQLite: { atLeast: 0.7, goal: 0.95 } }),
       {
         ...MEDIAN_WAIT,
-        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 13, goal: 1 }, SQLite: { atMost: 3.5, goal: 1 } } },
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4.5, goal: 1 }, SQLite: { atMost: 3.5, goal: 1 } } },
       },
       { what: 'the same, p99', load: STEADY, field: 'p99WaitMs' },
       {
@@ -84,7 +84,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         what: 'write-ahead log for a job',
         load: STEADY,
         field: 'logKb',
-        bounds: { PostgreSQL: { atMost: 15, goal: 4.5 } },
+        bounds: { PostgreSQL: { atMost: 6, goal: 4.5 } },
       },
       {
         what: "a worker's memory",
@@ -137,13 +137,13 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     variant: { workers: 10 },
     contenders: [...ENGINES, FLOOR, 'Graphile Worker', 'BullMQ'],
     warmUp: { ...END_TO_END, jobs: 3_000 },
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.24 }, SQLite: { atLeast: 0.36 } }), MEDIAN_WAIT],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.45 }, SQLite: { atLeast: 0.36 } }), MEDIAN_WAIT],
   },
   'many-groups': {
     variant: { hasLimits: true, groups: 500, roundTripMs: 2 },
     contenders: ['PostgreSQL', 'BullMQ'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.42, goal: 0.9 } })],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.9 } })],
   },
   pooler: {
     variant: { hasPooler: true },
@@ -160,7 +160,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     variant: { hasLimits: true },
     contenders: [...ENGINES, 'BullMQ'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.42 }, SQLite: { atLeast: 0.55 } })],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.6 }, SQLite: { atLeast: 0.55 } })],
   },
 }
 
