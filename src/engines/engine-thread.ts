@@ -13,7 +13,7 @@
 import { parentPort, Worker } from 'node:worker_threads'
 import { isUnexpected } from '../base/background-errors.ts'
 import type { Done } from '../platform/apply-transaction.ts'
-import type { LeaseId, Transaction } from '../platform/engine.ts'
+import type { Condition, LeaseId, Transaction } from '../platform/engine.ts'
 import type { Offer, QueueChange } from '../platform/run-store.ts'
 import type { TimeSample } from '../platform/system-time.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
@@ -51,7 +51,12 @@ interface RunTask {
 
 export type RunRequest =
   | { readonly kind: 'claim'; readonly offer: Offer }
-  | { readonly kind: 'change-queue'; readonly queue: string; readonly change: QueueChange }
+  | {
+      readonly kind: 'change-queue'
+      readonly queue: string
+      readonly change: QueueChange
+      readonly conditions: readonly Condition[]
+    }
   | { readonly kind: 'remove-expired'; readonly untilMs: number; readonly runsMax: number }
   | { readonly kind: 'follow'; readonly queue: string }
 

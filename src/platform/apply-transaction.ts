@@ -108,7 +108,7 @@ export function changesRun({ put, parts = [], removes }: RunWrite): boolean {
   return put !== undefined || parts.length > 0 || removes === true
 }
 
-function holds(condition: Condition, table: TransactionTable): boolean {
+export function holds(condition: Condition, table: TransactionTable): boolean {
   if (condition.kind === 'value') {
     const entry = table.get(condition.key)
     return entry !== undefined && equalBytes(entry.value, condition.equals)

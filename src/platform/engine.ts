@@ -15,6 +15,7 @@ import type { CardumenError } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Signal } from '../base/signal.ts'
 import type { ObjectStore } from './object-store.ts'
+import type { Condition } from './condition.ts'
 import type { RunStore, RunWrite } from './run-store.ts'
 import type { Staging } from './staging.ts'
 import type { SystemTime } from './system-time.ts'
@@ -150,11 +151,7 @@ export interface Listing {
 }
 
 /** Something about one row of the engine that must hold for a transaction. */
-export type Condition =
-  | { readonly kind: 'absent'; readonly key: string }
-  | { readonly kind: 'present'; readonly key: string }
-  | { readonly kind: 'revision'; readonly key: string; readonly equals: Revision }
-  | { readonly kind: 'value'; readonly key: string; readonly equals: Uint8Array }
+export type { Condition }
 
 export type Operation =
   | {

@@ -15,6 +15,7 @@
  * Every store passes `test/conformance/run-store.ts`. Texts are any well-formed Unicode, and sort by their code points.
  */
 import type { Signal } from '../base/signal.ts'
+import type { Condition } from './condition.ts'
 
 export const runStates = ['ready', 'running', 'waiting', 'stopped', 'done', 'failed', 'cancelled'] as const
 export type RunState = (typeof runStates)[number]
@@ -48,8 +49,11 @@ export interface RunStore {
   latestVersion(): Promise<number>
   /** One item for each id. A queue that was never changed has no limits. */
   queues(ids: readonly string[]): Promise<readonly QueueSettings[]>
-  /** Every claim that commits afterwards obeys the change. It is safe to repeat. */
-  changeQueue(id: string, change: QueueChange): Promise<void>
+  /**
+   * Every claim that commits afterwards obeys the change. It is safe to repeat.
+   * Resolves to false, and changes nothing, unless all conditions hold.
+   */
+  changeQueue(id: string, change: QueueChange, conditions?: readonly Condition[]): Promise<boolean>
   /**
    * A page of the writes after the cursor that gave a run of the queue another, finished state, in the order of their
    * commits. Without a cursor it returns no ending, and the cursor of this moment. A cursor is valid in any process.
@@ -265,7 +269,7 @@ export interface RunPage {
   readonly runsMax: number
 }
 
-export type CountedFact = 'state' | 'module' | 'functionName' | 'queue' | 'owner'
+export type CountedFact = 'state' | 'module' | 'functionName' | 'queue' | 'owner' | 'isExempt'
 
 export interface RunCount extends Partial<Pick<RunFacts, CountedFact>> {
   readonly count: number

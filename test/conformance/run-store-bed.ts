@@ -132,7 +132,7 @@ export class RunBed {
     return this.write(changeOf(await this.read(key), facts))
   }
 
-  limit(limits: QueueLimits): Promise<void> {
+  limit(limits: QueueLimits): Promise<boolean> {
     return this.store.changeQueue(this.queue, { kind: 'limit', limits })
   }
 

@@ -72,6 +72,37 @@ export function describeReads(bed: RunBed): void {
       assert.deepEqual(await bed.store.allParts(undefined, 10), [])
     })
 
+    it('a queue is changed only if the conditions hold', async () => {
+      const stale = await bed.other.put('fence', bytes('first'))
+      const current = await bed.other.put('fence', bytes('second'))
+      const changes = [
+        { kind: 'pause', untilMs: Infinity },
+        { kind: 'limit-group', group: 'ann', limits: { concurrency: 1 } },
+        { kind: 'forget' },
+      ] as const
+      for (const change of changes) {
+        const changeAt = (equals: typeof stale): Promise<boolean> =>
+          bed.store.changeQueue(bed.queue, change, [{ kind: 'revision', key: 'fence', equals }])
+        const before = await bed.other.runs.queues([bed.queue])
+        assert.equal(await changeAt(stale), false)
+        assert.deepEqual(await bed.other.runs.queues([bed.queue]), before)
+        assert.equal(await changeAt(current), true)
+        assert.notDeepEqual(await bed.other.runs.queues([bed.queue]), before)
+      }
+    })
+
+    it('a count tells exempt runs from the others', async () => {
+      await bed.start({ a: {}, b: {}, c: { isExempt: true }, d: done })
+      const counts = await bed.store.count({ queue: bed.queue }, ['isExempt'])
+      assert.deepEqual(
+        new Map(counts.map(({ isExempt, count }) => [isExempt, count])),
+        new Map([
+          [undefined, 3],
+          [true, 1],
+        ]),
+      )
+    })
+
     it('a forgotten queue has no settings, and keeps its runs', async () => {
       await bed.start({ a: { group: 'ann' }, b: { group: 'ann' } })
       await bed.limit({ concurrency: 1 })

@@ -69,7 +69,11 @@ class StateFile implements Disposable {
   }
 
   limit(limits: QueueLimits, queues: readonly string[] = [this.bed.queue]): void {
-    this.ask(...queues.map((queue): RunRequest => ({ kind: 'change-queue', queue, change: { kind: 'limit', limits } })))
+    this.ask(
+      ...queues.map(
+        (queue): RunRequest => ({ kind: 'change-queue', queue, conditions: [], change: { kind: 'limit', limits } }),
+      ),
+    )
   }
 
   claim(offer: Partial<Offer>): Claimed['runs'] {
@@ -344,7 +348,7 @@ describe('the tables of runs', () => {
     file.limit({ concurrency: 1 })
     file.transact({ then: [], runs: [file.bed.creation('a'), file.bed.creation('b', { queue: 'other' })] })
     file.queries.run("UPDATE run_queues SET limits = '{'")
-    file.ask({ kind: 'change-queue', queue: file.bed.queue, change: { kind: 'resume' } })
+    file.ask({ kind: 'change-queue', queue: file.bed.queue, conditions: [], change: { kind: 'resume' } })
     assert.deepEqual(keysOf(file.claim({})), ['b'])
     file.limit({})
     assert.deepEqual(keysOf(file.claim({})), ['a'])

@@ -5,6 +5,7 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import type { Signal } from '../../base/signal.ts'
+import type { Condition } from '../condition.ts'
 import { factsAt } from '../claims/lines.ts'
 import type {
   Claimed,
@@ -129,9 +130,9 @@ export class KeyedRunStore implements RunStore {
     return settings
   }
 
-  async changeQueue(id: string, change: QueueChange): Promise<void> {
+  async changeQueue(id: string, change: QueueChange, conditions: readonly Condition[] = []): Promise<boolean> {
     this.#keys.checkOpen()
-    await changeQueue(this.#keys, this.writes, id, change)
+    return await changeQueue(this.#keys, this.writes, id, change, conditions)
   }
 
   async endings(queue: string, cursor?: number): ReturnType<RunStore['endings']> {

@@ -2,7 +2,7 @@
 import { prefixDeletion } from '../apply-transaction.ts'
 import { changedQueue, isUnset, settingsOf } from '../claims/queue-state.ts'
 import { wholeQueue } from '../claims/source.ts'
-import type { Transaction } from '../engine.ts'
+import type { Condition, Transaction } from '../engine.ts'
 import type { GroupLimits, QueueChange, QueueSettings } from '../run-store.ts'
 import { deletion, hasVersion, type Keys, pagesOf, put } from './keys.ts'
 import { below, prefixes } from './layout.ts'
@@ -23,10 +23,17 @@ async function readGroupLimits(keys: Keys, id: string): Promise<QueueSettings['g
   return groups
 }
 
-export async function changeQueue(keys: Keys, writes: Writes, id: string, change: QueueChange): Promise<void> {
+export async function changeQueue(
+  keys: Keys,
+  writes: Writes,
+  id: string,
+  change: QueueChange,
+  conditions: readonly Condition[],
+): Promise<boolean> {
   for (;;) {
-    const { succeeded } = await writes.transact(await transactionOf(keys, id, change))
-    if (succeeded) return
+    const { conditions: own = [], then } = await transactionOf(keys, id, change)
+    if ((await writes.transact({ conditions: [...conditions, ...own], then })).succeeded) return true
+    if (conditions.length > 0 && !(await writes.transact({ conditions, then: [] })).succeeded) return false
   }
 }
 

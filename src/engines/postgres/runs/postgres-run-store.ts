@@ -1,6 +1,7 @@
 /** The run store on PostgreSQL. Its writes wait in the engine's queue, and its reads use the engine's connections. */
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
+import type { Condition } from '../../../platform/engine.ts'
 import {
   type Claimed,
   type CountedFact,
@@ -110,9 +111,11 @@ export class PostgresRunStore implements RunStore {
 
   async count(filter: RunSelector, by: readonly CountedFact[], runsMax = Infinity): Promise<readonly RunCount[]> {
     const { packed } = await this.#query(countQuery(filter, by, runsMax))
-    return recordsOf<[number, number | undefined, ...(Buffer | string | undefined)[]]>(packed).map(
+    return recordsOf<[number, number | undefined, ...(Buffer | string | boolean | undefined)[]]>(packed).map(
       ([count, firstDueMs, ...facts]) => ({
-        ...Object.fromEntries(by.map((name, index) => [name, facts[index]?.toString()])),
+        ...Object.fromEntries(
+          by.map((name, index) => [name, name === 'isExempt' ? facts[index] || undefined : facts[index]?.toString()]),
+        ),
         count,
         firstDueMs,
       }),
@@ -145,8 +148,8 @@ export class PostgresRunStore implements RunStore {
     return ids.map((id) => found.get(id) ?? { limits: {}, groupLimits: [], pausedUntilMs: undefined })
   }
 
-  async changeQueue(id: string, change: QueueChange): Promise<void> {
-    await this.#execute(queueCommand(id, change))
+  async changeQueue(id: string, change: QueueChange, conditions: readonly Condition[] = []): Promise<boolean> {
+    return (await this.#execute(queueCommand(id, change), conditions)).succeeded
   }
 
   async endings(
@@ -207,9 +210,9 @@ export class PostgresRunStore implements RunStore {
     if (this.#latestClaims.get(known)?.transaction === transaction) this.#latestClaims.delete(known)
   }
 
-  #execute(command: Command | undefined): Promise<Answered> {
+  #execute(command: Command | undefined, conditions: readonly Condition[] = []): Promise<Answered> {
     this.#engine.checkOpen()
-    const transaction = { then: [], command }
+    const transaction = { conditions, then: [], command }
     return this.#engine.writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
   }
 

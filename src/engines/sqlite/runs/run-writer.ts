@@ -4,6 +4,7 @@
  * Whatever changes a run or a queue advances the revision, by which a commit is recognised in a copy of the file. A claim
  * that gets nothing may park lines without that, since it is safe to repeat and to lose.
  */
+import { holds } from '../../../platform/apply-transaction.ts'
 import { countedStartsOf, retryInMsOf } from '../../../platform/claims/choice.ts'
 import type { Chosen } from '../../../platform/claims/queue-choice.ts'
 import type { LastClaim } from '../../../platform/claims/work-waits.ts'
@@ -81,7 +82,9 @@ export class RunWriter {
       case 'claim':
         return this.#claim(request.offer)
       case 'change-queue':
-        return this.#changeQueue(request.queue, request.change)
+        if (!request.conditions.every((condition) => holds(condition, this.#store))) return false
+        this.#changeQueue(request.queue, request.change)
+        return true
       case 'remove-expired':
         return this.#removeExpired(request.untilMs, request.runsMax)
       case 'follow':

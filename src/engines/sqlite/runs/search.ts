@@ -118,7 +118,7 @@ export function countRuns(
   )
   return rows.map(([json, count, firstDueMs]) => {
     const shared = (JSON.parse(json) as unknown[])
-      .map((value, index) => [by[index], value])
+      .map((value, index) => [by[index], by[index] === 'isExempt' ? value === 1 || null : value])
       .filter(([, value]) => value !== null)
     return { ...(Object.fromEntries(shared) as object), count, firstDueMs: firstDueMs ?? undefined }
   })

@@ -1,5 +1,6 @@
 /** The run store of the embedded engine on the main thread. It reads the file itself, and sends writes to `run-writer.ts`. */
 import type { Signal } from '../../../base/signal.ts'
+import type { Condition } from '../../../platform/engine.ts'
 import { factsAt } from '../../../platform/claims/lines.ts'
 import { settingsOf } from '../../../platform/claims/queue-state.ts'
 import type {
@@ -83,8 +84,8 @@ export class SqliteRunStore implements RunStore {
     )
   }
 
-  async changeQueue(queue: string, change: QueueChange): Promise<void> {
-    await this.#ask({ kind: 'change-queue', queue, change: structuredClone(change) })
+  async changeQueue(queue: string, change: QueueChange, conditions: readonly Condition[] = []): Promise<boolean> {
+    return this.#ask(structuredClone({ kind: 'change-queue', queue, change, conditions }))
   }
 
   async endings(queue: string, cursor?: number): ReturnType<RunStore['endings']> {

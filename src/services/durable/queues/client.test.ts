@@ -6,6 +6,7 @@ import { countStoredRuns } from '../../../../test/support/stored-runs.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { sleep } from '../../../kernel/sleep.ts'
+import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
@@ -58,6 +59,11 @@ function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Prom
             begun.push(label)
             if (label === 'bad') throw new Error('It fails.')
             if (label === 'limited') await worker.queue(path).pause({ forMs: 2_000 })
+            if (label === 'tidy') {
+              const step = durableStep()
+              await step('book', () => 1, { undo: () => sleep(clock, 5_000, undefined) })
+              await step.sleep('nap', 60_000)
+            }
             if (label === 'sleeper') await durableStep().sleep('nap', 60_000)
             if (label.startsWith('short')) await sleep(clock, 10, undefined)
             if (label !== 'parent') return 'done'
@@ -73,6 +79,36 @@ function play(limits: QueueOptions, director: (bed: Bed) => Promise<void>): Prom
 }
 
 describe('a managed queue', notQuick, () => {
+  it('counts a job that cleans up as waiting', () =>
+    play({}, async ({ system, queue, add }) => {
+      const { clock, engine } = system.internals.member
+      const [job] = await add(['tidy'])
+      await sleep(clock, 1_000, undefined)
+      await job?.cancel()
+      await sleep(clock, 1_000, undefined)
+      assert.equal((await engine.runs.read(['tidy']))[0]?.facts.state, 'running')
+      assert.partialDeepStrictEqual(await queue.describe(), { ready: 0, running: 0, waiting: 1 })
+    }))
+
+  it('keeps the endings for a consumer that pauses for longer than the store keeps them', () =>
+    play({}, async ({ system, queue, add }) => {
+      const { clock, engine } = system.internals.member
+      const read = engine.runs.endings.bind(engine.runs)
+      let askedMs = clock.now()
+      engine.runs.endings = (id, cursor) => {
+        assert.ok(clock.now() - askedMs < endingsKeptMs, 'a store may have forgotten the endings by now')
+        askedMs = clock.now()
+        return read(id, cursor)
+      }
+      const stream = (await queue.endings())[Symbol.asyncIterator]()
+      for (const key of ['first', 'second']) {
+        await outcomes(await add([key]))
+        await sleep(clock, endingsKeptMs, undefined)
+        assert.partialDeepStrictEqual(await stream.next(), { value: { key } })
+      }
+      await stream.return?.()
+    }))
+
   it('is emptied, answers callers and parents, and can retry a job', () =>
     play({ concurrency: 5 }, async ({ world, system, queue, add, rowCount }) => {
       await queue.pause()

@@ -13,7 +13,6 @@ import {
   warnOfUnknownOptions,
   warnOnce,
 } from '../../../base/options.ts'
-import { linkedSignal } from '../../../base/signal.ts'
 import { originalOf } from '../../../base/view.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesBelow } from '../../../kernel/engine-rows.ts'
@@ -21,7 +20,6 @@ import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { checkGroup } from '../../../platform/job-options.ts'
 import {
-  endingsKeptMs,
   type GroupLimits,
   type QueueChange,
   type QueueLimits,
@@ -59,8 +57,9 @@ import type {
   QueuePauseOptions,
   RetryFailedOptions,
 } from '../types.ts'
+import { EndingReader } from './ending-reader.ts'
 import { type Ask, askedPages, Removal } from './removal.ts'
-import { registryPrefix, unfinishedStates } from './rows.ts'
+import { countedStateOf, registryPrefix, unfinishedStates } from './rows.ts'
 
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
@@ -279,7 +278,7 @@ class QueueClient implements Queue {
     await ask((guard) => this.#change(id, { kind: 'limit-group', group, limits }, guard))
   }
 
-  #change(id: string, change: QueueChange, guard: WriteGuard): Promise<void> {
+  #change(id: string, change: QueueChange, guard: WriteGuard): Promise<boolean> {
     return guard.write(() => this.#parts().member.engine.runs.changeQueue(id, change))
   }
 
@@ -374,33 +373,12 @@ class QueueClient implements Queue {
     checkOptionNames('endings', options, ['signal', 'timeoutMs'])
     const queue = await this.#open(observe, options)
     const { cursor } = await queue.ask(() => this.#parts().member.engine.runs.endings(queue.id))
-    return this.#endingsAfter(cursor, queue, options)
+    return this.#endedJobs(new EndingReader(() => this.#parts().member, queue, cursor, options.signal))
   }
 
-  /** Continues where it was after a failure of the engine, and on the system's next member. */
-  async *#endingsAfter(first: number, queue: ListedQueue, { signal }: RunCallOptions): AsyncGenerator<EndedJob> {
-    for (let cursor = first; ; ) {
-      const { member } = this.#parts()
-      const { runs } = member.engine
-      const read = (): ReturnType<typeof runs.endings> => runs.endings(queue.id, cursor)
-      const page = await askAbout(member, queue, { signal, timeoutMs: Infinity }, () =>
-        read().catch(recoverWith(undefined, 'compacted')),
-      )
-      if (page === undefined)
-        throw new CardumenError(
-          'compacted',
-          'The reader fell too far behind, and has missed endings: call endings() again.',
-        )
-      cursor = page.cursor
-      for (const { key, state, atMs } of page.endings)
-        yield Object.assign(this.#parts().runs.get(key), { state, endedAtMs: atMs })
-      if (page.endings.length > 0) continue
-      using wait = linkedSignal(signal)
-      // The store records endings only while it is asked for them. The timer also keeps the process alive.
-      const cancel = member.clock.after(endingsKeptMs / 5, () => wait.abort())
-      await runs.until({ kind: 'ending', queue: queue.id, cursor }, wait.signal)
-      cancel()
-    }
+  async *#endedJobs(reader: EndingReader): AsyncGenerator<EndedJob> {
+    for await (const { key, state, atMs } of reader)
+      yield Object.assign(this.#parts().runs.get(key), { state, endedAtMs: atMs })
   }
 
   async #open(use: ResourceUse, { signal, timeoutMs }: RunCallOptions): Promise<ListedQueue & { readonly ask: Ask }> {
@@ -466,9 +444,10 @@ async function countJobs(engine: Engine, queue: string): Promise<QueueCounts & P
   const found = await engine.runs.count({ queue, states: [...unfinishedStates, 'failed', 'stopped'] }, [
     'state',
     'owner',
+    'isExempt',
   ])
   const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
-  for (const { state, count } of found) counts[state === 'stopped' ? 'failed' : (state as keyof QueueCounts)] += count
+  for (const each of found) counts[countedStateOf(each)] += each.count
   const owner = found.find(({ state }) => state === 'running')?.owner ?? (await workerOfLatestJob(engine, queue))
   return owner === undefined ? counts : { ...counts, owner: memberOf(owner as Address) }
 }

@@ -10,7 +10,7 @@ import { readWorkerRow } from '../runs/client.ts'
 import { totalOf } from '../runs/read/inspect.ts'
 import type { QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
 import { describeQueue, type ListedQueue } from './client.ts'
-import { registryPrefix, unfinishedStates } from './rows.ts'
+import { countedStateOf, registryPrefix, unfinishedStates } from './rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
 /** A queue counts its stopped jobs as failed. */
@@ -51,14 +51,14 @@ export async function surveyQueue(
   jobsMax: number,
 ): Promise<QueueSurvey> {
   const found = await countByState(engine, queue.id, jobsMax + 1)
-  const countOf = (state: keyof QueueCounts): number =>
-    totalOf(found.filter((each) => (each.state === 'stopped' ? 'failed' : each.state) === state))
+  const countOf = (state: keyof QueueCounts): number => totalOf(found.filter((each) => countedStateOf(each) === state))
   const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
   for (const state of states) counts[state] = Math.min(jobsMax, countOf(state))
-  const cutStates = states.filter((state) => countOf(state) > jobsMax)
+  const isCut = (state: keyof QueueCounts): boolean => totalOf(found.filter((each) => each.state === state)) > jobsMax
+  const cutStates = states.filter((state) => countOf(state) > jobsMax || isCut(state))
   const sinceMs = cutStates.includes('ready')
     ? (await oldestReadyJobs(engine, queue.id, 1))[0]?.facts.dueMs
-    : found.find(({ state }) => state === 'ready')?.firstDueMs
+    : found.find((each) => countedStateOf(each) === 'ready')?.firstDueMs
   return {
     ...(await describeQueue(engine, queue, counts)),
     id: queue.id,
@@ -69,9 +69,9 @@ export async function surveyQueue(
 
 /** Most queues are short, and take one query. */
 async function countByState({ runs: store }: Engine, queue: string, jobsMax: number): Promise<readonly RunCount[]> {
-  const together = await store.count({ queue, states: storedStates }, ['state'], jobsMax)
+  const together = await store.count({ queue, states: storedStates }, ['state', 'isExempt'], jobsMax)
   if (totalOf(together) < jobsMax) return together
-  const counts = storedStates.map((state) => store.count({ queue, states: [state] }, ['state'], jobsMax))
+  const counts = storedStates.map((state) => store.count({ queue, states: [state] }, ['state', 'isExempt'], jobsMax))
   return (await Promise.all(counts)).flat()
 }
 
@@ -111,13 +111,22 @@ export async function sampledQueues(engine: Engine): Promise<{
 export async function readQueueLevels({ engine }: Reader): Promise<readonly QueueLevel[]> {
   const { queues } = await sampledQueues(engine)
   if (queues.length === 0) return []
-  const together = await engine.runs.count({ states: unfinishedStates }, ['queue', 'state'], countedTogetherMax)
+  const together = await engine.runs.count(
+    { states: unfinishedStates },
+    ['queue', 'state', 'isExempt'],
+    countedTogetherMax,
+  )
   const isComplete = totalOf(together) < countedTogetherMax
   const levels = queues.map(async ({ id, path }) => {
     const counts = isComplete
       ? together.filter(({ queue }) => queue === id)
-      : await engine.runs.count({ queue: id, states: unfinishedStates }, ['state'])
-    return { id, path, ready: totalOf(counts.filter(({ state }) => state === 'ready')), unfinished: totalOf(counts) }
+      : await engine.runs.count({ queue: id, states: unfinishedStates }, ['state', 'isExempt'])
+    return {
+      id,
+      path,
+      ready: totalOf(counts.filter((each) => countedStateOf(each) === 'ready')),
+      unfinished: totalOf(counts),
+    }
   })
   return await Promise.all(levels)
 }

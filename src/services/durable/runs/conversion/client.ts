@@ -62,11 +62,7 @@ async function convert(options: ConversionOptions, fence: ConversionFence): Prom
       await fence.renew(counter, moves.filter(({ write }) => counter === 'removed' || write !== undefined).length)
     }
   }
-  for await (const { id, change } of queueChanges(options)) {
-    // The change itself can have no condition.
-    await fence.renew()
-    await engine.runs.changeQueue(id, change)
-  }
+  for await (const { id, change } of queueChanges(options)) await fence.changeQueue(id, change)
   for (const prefix of indexPrefixes) await moveAll(prefix, 'removed', deletionsOf)
   const setAside = new Set((await entriesBelow(engine, asidePrefix)).map(({ key }) => key.slice(asidePrefix.length)))
   await moveAll(runPrefix, 'runs', (rows) => movesOfRuns(engine, rows, setAside))

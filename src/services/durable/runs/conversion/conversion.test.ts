@@ -173,3 +173,20 @@ it('a conversion that fails at any commit is finished by the next', () =>
 
 it('a conversion that is frozen before any commit is taken over, and then changes nothing', () =>
   atEveryCommit(convert))
+
+it('a conversion that is frozen before it pauses a queue leaves the queue alone once it was resumed', () =>
+  converting(async (member) => {
+    const { runs } = member.engine
+    const changeQueue = runs.changeQueue.bind(runs)
+    runs.changeQueue = async (id, change, conditions) => {
+      if (change.kind === 'pause') {
+        runs.changeQueue = changeQueue
+        await convert(member)
+        await changeQueue(id, { kind: 'resume' })
+      }
+      return await changeQueue(id, change, conditions)
+    }
+    await convert(member)
+    assert.equal((await runs.queues(['damaged']))[0]?.pausedUntilMs, undefined)
+    await changeQueue('damaged', { kind: 'pause', untilMs: Infinity })
+  }))

@@ -11,6 +11,7 @@ import { sleep } from '../../../../kernel/sleep.ts'
 import { conversionKey } from '../../../../platform/carried-runs.ts'
 import type { Clock } from '../../../../platform/clock.ts'
 import type { Condition, Engine, Entry, Transaction } from '../../../../platform/engine.ts'
+import type { QueueChange } from '../../../../platform/run-store.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 
 const pollMs = 100
@@ -81,6 +82,12 @@ export class ConversionFence {
     await this.renew()
     const message = `The run store already has one of the runs from ${refused.then[0]?.key} on; restore the state from a backup.`
     throw new CardumenError('state-damaged', message)
+  }
+
+  async changeQueue(id: string, change: QueueChange): Promise<void> {
+    await this.#options.engine.runs.changeQueue(id, change, this.#conditions)
+    // If the change was refused, so is the renewal.
+    await this.renew()
   }
 
   /** Opens the system to all processes. */

@@ -1,0 +1,8 @@
+/** What a write of the engine or of its run store may require of a key. */
+import type { Revision } from '../base/identifiers.ts'
+
+export type Condition =
+  | { readonly kind: 'absent'; readonly key: string }
+  | { readonly kind: 'present'; readonly key: string }
+  | { readonly kind: 'revision'; readonly key: string; readonly equals: Revision }
+  | { readonly kind: 'value'; readonly key: string; readonly equals: Uint8Array }
