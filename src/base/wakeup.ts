@@ -15,5 +15,7 @@ export class Wakeup {
   /** A spurious call is harmless. */
   wake(): void {
     this.#resolve?.()
+    // V8 reports a second call to the host, which takes far longer than the first.
+    this.#resolve = undefined
   }
 }

@@ -17,8 +17,9 @@ export function monotonicMs(): number {
 }
 
 function hrtimeMs(): number {
-  const [seconds, nanoseconds] = process.hrtime()
-  return seconds * 1_000 + nanoseconds / 1_000_000
+  // A pattern would create an iterator.
+  const time = process.hrtime()
+  return time[0] * 1_000 + time[1] / 1_000_000
 }
 
 /** Linux has it to 10 ms, where those runtimes give whole seconds. Unlike `hrtime`, it includes the time of a suspend. */

@@ -87,9 +87,14 @@ export class Ownership {
     return leaseGuard?.isHeld() ?? lease.isLive()
   }
 
+  /** Whether `whenHeld` would resolve at once. */
+  mayAct(): boolean {
+    return this.#endError === undefined && this.isHeld()
+  }
+
   /** Waits for a late renewal of the lease. @throws CardumenError `cancelled`, or the member's `endError`. */
   async whenHeld(signal?: Signal): Promise<void> {
-    for (let attempt = 0; this.#endError !== undefined || !this.isHeld(); attempt++) await this.#pause(attempt, signal)
+    for (let attempt = 0; !this.mayAct(); attempt++) await this.#pause(attempt, signal)
   }
 
   /** Owns a row that this member has written, or that another has handed to it. Costs nothing until it is used. */

@@ -24,20 +24,21 @@ export interface CheckedTransaction {
 
 /** @throws CardumenError `transaction-too-large`, `value-too-large`, `option-invalid`. */
 export function checkTransaction(transaction: Transaction): CheckedTransaction {
-  const { conditions = [], then, otherwise = [], runs } = transaction
-  const keyBytes = checkPart(conditions) + checkPart(then) + checkPart(otherwise)
-  return { transaction, sizeBytes: keyBytes + (runs === undefined ? 0 : checkRuns(runs, then.length)) }
+  const { conditions, then, otherwise, runs } = transaction
+  let sizeBytes = conditions === undefined ? 0 : checkPart(conditions)
+  sizeBytes += checkPart(then)
+  if (otherwise !== undefined) sizeBytes += checkPart(otherwise)
+  if (runs !== undefined) sizeBytes += checkRuns(runs, then.length)
+  return { transaction, sizeBytes }
 }
 
 /** The caller may reuse its bytes while the engine works, so an engine that keeps a transaction must copy it. */
 export function copied({ transaction, sizeBytes }: CheckedTransaction): CheckedTransaction {
-  const { conditions = [], then, otherwise = [], runs = [] } = transaction
-  const copy: Transaction = {
-    ...(conditions.length > 0 && { conditions: conditions.map(copyCondition) }),
-    then: then.map(copyOperation),
-    ...(otherwise.length > 0 && { otherwise: otherwise.map(copyOperation) }),
-    ...(runs.length > 0 && { runs: runs.map(copyRunWrite) }),
-  }
+  const { conditions, then, otherwise, runs } = transaction
+  const copy: { -readonly [Part in keyof Transaction]: Transaction[Part] } = { then: then.map(copyOperation) }
+  if (conditions?.length) copy.conditions = conditions.map(copyCondition)
+  if (otherwise?.length) copy.otherwise = otherwise.map(copyOperation)
+  if (runs?.length) copy.runs = runs.map(copyRunWrite)
   return { transaction: copy, sizeBytes }
 }
 
@@ -82,21 +83,28 @@ function checkCount(operations: number): void {
 /** Returns their size. */
 function checkRuns(writes: readonly RunWrite[], operationsOnKeys: number): number {
   checkCount(writes.length)
-  checkCount(writes.reduce((sum, write) => sum + operationsOf(write), operationsOnKeys))
   if (writes.length > 1 && new Set(writes.map(({ key }) => key)).size < writes.length)
     throw new CardumenError('option-invalid', 'A transaction must have at most one write for each run.')
-  return writes.reduce((sum, write) => sum + checkRunWrite(write), 0)
+  let operations = operationsOnKeys
+  let sizeBytes = 0
+  for (const write of writes) {
+    operations += operationsOf(write)
+    sizeBytes += checkRunWrite(write)
+  }
+  checkCount(operations)
+  return sizeBytes
 }
 
 function checkRunWrite(write: RunWrite): number {
-  const { key, ifParts = [], put, parts = [] } = write
+  const { key, ifParts, put, parts } = write
   checkKey(key)
   const flaw = flawOf(write)
   if (flaw !== undefined) throw new CardumenError('option-invalid', `The write of the run "${key}" ${flaw}.`)
   let sizeBytes = key.length
   if (put !== undefined) sizeBytes += checkFacts(put.facts) + checkValue(put.details)
   if (put?.input !== undefined) sizeBytes += checkValue(put.input)
-  for (const { name } of ifParts) checkKey(name)
+  if (ifParts !== undefined) for (const { name } of ifParts) checkKey(name)
+  if (parts === undefined) return sizeBytes
   for (const { name, value } of parts) {
     checkKey(name)
     sizeBytes += key.length + name.length + (value === undefined ? 0 : checkValue(value))
@@ -115,14 +123,19 @@ function flawOf({ ifVersion, put, parts = [], removes }: RunWrite): string | und
 /** Returns their size. A fact that a database refuses would fail all transactions that share its commit. */
 function checkFacts(facts: RunFacts): number {
   const { priority, order, startedAtMs, atMs, dueMs = 0, deadlineMs = 0, expiresMs = 0 } = facts
-  if (![priority, order].every(Number.isSafeInteger))
+  if (!Number.isSafeInteger(priority) || !Number.isSafeInteger(order))
     throw new CardumenError('option-invalid', 'The priority and the order of a run must be whole numbers.')
   if (![startedAtMs, atMs, dueMs, deadlineMs, expiresMs].every(Number.isFinite))
     throw new CardumenError('option-invalid', 'The times of a run must be finite.')
-  const texts = [facts.module, facts.functionName, facts.route, facts.queue, facts.group, ...(facts.tags ?? [])]
-  if (!texts.every((text) => text.isWellFormed()))
-    throw new CardumenError('option-invalid', 'The names, the group and the tags of a run must be well-formed Unicode.')
-  return texts.reduce((sum, text) => sum + text.length, facts.failure?.length ?? 0)
+  const { module, functionName, route, queue, group, tags, failure = '' } = facts
+  let sizeBytes = checkText(module) + checkText(functionName) + checkText(route) + checkText(queue) + checkText(group)
+  if (tags !== undefined) for (const tag of tags) sizeBytes += checkText(tag)
+  return sizeBytes + failure.length
+}
+
+function checkText(text: string): number {
+  if (text.isWellFormed()) return text.length
+  throw new CardumenError('option-invalid', 'The names, the group and the tags of a run must be well-formed Unicode.')
 }
 
 function checkValue(value: Uint8Array): number {

@@ -344,8 +344,8 @@ export interface ExecutionEvents {
 export interface Execution {
   /** Whether the thread has reported that it has called the function. */
   readonly hasBegun: boolean
-  /** Calls the function now, instead of in a later turn, if it runs on this thread. Events may come before this returns. */
-  begin(): void
+  /** Calls the function, if it runs on this thread. With `now`, events may come before this returns. */
+  begin(when: 'now' | 'soon'): void
   /** Returns true if no thread has taken the execution, and then none will. No event follows. */
   withdraw(): boolean
   /** The last batch is durable. No step's body begins until all entries before it are. */

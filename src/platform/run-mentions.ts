@@ -14,10 +14,8 @@ import type { RunWrite } from './run-store.ts'
 export const runMentionsKey = 'file-upkeep/mentioned'
 
 const letterA = 0x41
-const shapes = [
-  { first: 1, zero: 0, zerosStart: 17, zerosEnd: 26, length: 33 },
-  { first: letterA, zero: letterA, zerosStart: 23, zerosEnd: 34, length: 44 },
-] as const
+const asBytes = { first: 1, zero: 0, zerosStart: 17, zerosEnd: 26, length: 33 }
+const inBase64 = { first: letterA, zero: letterA, zerosStart: 23, zerosEnd: 34, length: 44 }
 /** No random port has more zeros, but an array of small numbers does. */
 const portZerosMax = 11
 
@@ -39,7 +37,9 @@ function findInWrite({ key, put, parts = [] }: RunWrite, mentions: Uint8Array[])
   if (put !== undefined) findInBytes(put.details, mentions)
   if (put?.input !== undefined) {
     findInBytes(put.input, mentions)
-    for (const name of [key, put.facts.group, ...(put.facts.tags ?? [])]) findInName(name, mentions)
+    findInName(key, mentions)
+    findInName(put.facts.group, mentions)
+    put.facts.tags?.forEach((tag) => findInName(tag, mentions))
   }
   for (const { name, value } of parts) {
     if (value === undefined) continue
@@ -53,12 +53,24 @@ function findInName(name: string, mentions: Uint8Array[]): void {
 }
 
 function findInBytes(bytes: Uint8Array, mentions: Uint8Array[]): void {
-  for (const { first, zero, zerosStart, zerosEnd, length } of shapes)
-    for (let at = bytes.indexOf(first); at >= 0 && at + length <= bytes.length; at = bytes.indexOf(first, at + 1)) {
-      const hasObject = countOf(zero, bytes, at + zerosStart, at + zerosEnd) === zerosEnd - zerosStart
-      if (hasObject && countOf(zero, bytes, at + 1, at + zerosStart) <= portZerosMax)
-        mentions.push(bytes.subarray(at, at + length))
-    }
+  findShape(asBytes, bytes, mentions)
+  findShape(inBase64, bytes, mentions)
+}
+
+function findShape(shape: typeof asBytes, bytes: Uint8Array, mentions: Uint8Array[]): void {
+  const { first, zero, zerosStart, zerosEnd, length } = shape
+  const zeroCount = zerosEnd - zerosStart
+  const lastStart = bytes.length - length
+  for (let at = 0; at <= lastStart; at++) {
+    // One byte that is not a zero rules out every start whose zeros would include it.
+    if (bytes[at + zerosEnd - 1] !== zero) at += zeroCount - 1
+    else if (
+      bytes[at] === first &&
+      countOf(zero, bytes, at + zerosStart, at + zerosEnd) === zeroCount &&
+      countOf(zero, bytes, at + 1, at + zerosStart) <= portZerosMax
+    )
+      mentions.push(bytes.subarray(at, at + length))
+  }
 }
 
 function countOf(wanted: number, bytes: Uint8Array, start: number, end: number): number {

@@ -73,13 +73,13 @@ export class SystemTime {
   /** True if the latest sample is old, or the machine may have been suspended since. */
   get isStale(): boolean {
     const atMs = this.#machine.monotonicMs()
-    const stepMs = Math.abs(this.#machine.dateMs() - atMs - this.#read('date'))
-    return stepMs > stepMsMin || atMs - this.#read('measuredAt') > freshMsMax
+    const stepMs = Math.abs(this.#machine.dateMs() - atMs - this.#read(field.date))
+    return stepMs > stepMsMin || atMs - this.#read(field.measuredAt) > freshMsMax
   }
 
   /** A sample narrows the bounds, or replaces them if it contradicts them. */
   add({ sentMs, engineMs, receivedMs }: TimeSample): void {
-    if (receivedMs < this.#read('measuredAt')) return
+    if (receivedMs < this.#read(field.measuredAt)) return
     const known = this.#boundsAt(receivedMs)
     let earliestMs = engineMs - tickMs
     let latestMs = engineMs + (receivedMs - sentMs) * (1 + driftMax) + tickMs
@@ -94,12 +94,15 @@ export class SystemTime {
   }
 
   #boundsAt(atMs: number): { readonly earliestMs: number; readonly latestMs: number } {
-    const driftMs = driftMax * Math.abs(atMs - this.#read('measuredAt'))
-    return { earliestMs: atMs + this.#read('earliest') - driftMs, latestMs: atMs + this.#read('latest') + driftMs }
+    const driftMs = driftMax * Math.abs(atMs - this.#read(field.measuredAt))
+    return {
+      earliestMs: atMs + this.#read(field.earliest) - driftMs,
+      latestMs: atMs + this.#read(field.latest) + driftMs,
+    }
   }
 
-  #read(name: keyof typeof field): number {
-    return this.shared[field[name]] as number
+  #read(index: number): number {
+    return this.shared[index] as number
   }
 }
 

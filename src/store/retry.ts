@@ -50,19 +50,20 @@ export async function retryCall<Answer>(
   let ran: Executed = 'no'
   let lastError: CardumenError | undefined
   for (let failures = 0; ; failures++) {
-    const retryDelayMs = backoffMs(failures, retryDelayMsMin, retryDelayMsMax)
     try {
-      return await ask({ timeoutMs: Math.max(0, deadline - clock.now()), ...(signal !== undefined && { signal }) })
+      const leftMs = Math.max(0, failures === 0 ? timeoutMs : deadline - clock.now())
+      return await ask(signal === undefined ? { timeoutMs: leftMs } : { timeoutMs: leftMs, signal })
     } catch (error) {
       if (!isCardumenError(error)) throw error
+      const retryDelayMs = backoffMs(failures, retryDelayMsMin, retryDelayMsMax)
       const isOver =
         asker.hasLeft() || clock.now() + retryDelayMs >= deadline || !(mayRunTwice || error.executed === 'no')
       if (isOver || !(await (isWorthAnother?.(error) ?? isTemporaryFor('oneServer', error))))
         throw afterEarlierTries(withLastError(error, lastError), ran)
       lastError = error
       ran = eitherExecuted(ran, error.executed)
+      await sleep(clock, retryDelayMs, signal)
     }
-    await sleep(clock, retryDelayMs, signal)
   }
 }
 

@@ -42,7 +42,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-write-unfenced',
     breaks: 'A former owner can still write to a run.',
     file: 'src/services/durable/runs/owner/run-record.ts',
-    find: 'together(whileWorker(member.address), fence, change)',
+    find: '{ conditions, then: fenced.then, runs: fenced.runs }',
     replace:
       '{ ...change, runs: await Promise.all(change.runs.map(async (write) => ({ ...write, ifVersion: (await engine.runs.read([write.key]))[0]?.version ?? 0 }))) }',
   },
@@ -100,7 +100,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-bell-ignored',
     breaks: 'A run is suspended although a message has just come.',
     file: 'src/services/durable/runs/owner/run-record.ts',
-    find: 'needsFreshInbox ? [{ name: bellPart, version: 0 }] : undefined',
+    find: 'needsFreshInbox(row) ? withoutBell : undefined',
     replace: 'undefined',
   },
   {

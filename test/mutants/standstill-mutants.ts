@@ -13,7 +13,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'standstill-damaged-job-stays-first',
     breaks: 'A damaged job stays at the head of its queue.',
     file: 'src/services/durable/runs/owner/run-table.ts',
-    find: 'if (before === undefined) return await this.#giveBack(entry)',
+    find: 'if (before === undefined) return this.#giveBack(entry)',
     replace: 'if (before === undefined) return undefined',
   },
   {

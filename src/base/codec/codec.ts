@@ -57,10 +57,19 @@ function refusalOf(culprit: Culprit | undefined): CardumenError {
  * @throws CardumenError `frame-refused` when the bytes are not what `encode` gives.
  */
 export function decode(bytes: Uint8Array): unknown {
+  return read(bytes, false)
+}
+
+/** Like `decode`, but the result shares no memory with `bytes`, so its owner may change it. */
+export function decodeCopy(bytes: Uint8Array): unknown {
+  return read(bytes, true)
+}
+
+function read(bytes: Uint8Array, copiesBytes: boolean): unknown {
   const source = bytes.constructor === Uint8Array ? bytes : plainView(bytes)
   try {
-    if (source[0] !== taggedForm) return readMessagePack(source, 0, depthMax)
-    const form = readMessagePack(source, 1, taggedDepthMax)
+    if (source[0] !== taggedForm) return readMessagePack(source, 0, depthMax, copiesBytes)
+    const form = readMessagePack(source, 1, taggedDepthMax, copiesBytes)
     return form instanceof Uint8Array ? asBuffer(form) : untagged(form)
   } catch (cause) {
     throw new CardumenError('frame-refused', 'The bytes are not a valid encoded value.', { cause })

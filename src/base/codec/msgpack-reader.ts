@@ -24,6 +24,7 @@ export class MalformedValue extends Error {}
 let source: Uint8Array = new Uint8Array(0)
 let position = 0
 let areLargeBytesBuffers = false
+let areBytesCopied = false
 const numberBytes = new Uint8Array(8)
 const numberView = new DataView(numberBytes.buffer)
 
@@ -34,7 +35,8 @@ interface CachedKey {
 const cachedKeys: (CachedKey | undefined)[] = Array.from({ length: cachedKeysMax })
 
 /** Reads all of `bytes` from `start` on. @throws MalformedValue */
-export function readMessagePack(bytes: Uint8Array, start: number, depthMax: number): unknown {
+export function readMessagePack(bytes: Uint8Array, start: number, depthMax: number, copiesBytes = false): unknown {
+  areBytesCopied = copiesBytes
   source = bytes
   position = start
   areLargeBytesBuffers = false
@@ -270,7 +272,8 @@ function readWideBytes(size: number): Uint8Array {
 
 function readBytes(size: number): Uint8Array {
   const start = position
-  return source.subarray(start, skip(size))
+  const end = skip(size)
+  return areBytesCopied ? source.slice(start, end) : source.subarray(start, end)
 }
 
 /** Skips `size` bytes and returns the position after them. @throws MalformedValue if the input is shorter. */

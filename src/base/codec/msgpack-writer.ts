@@ -12,8 +12,8 @@ declare class TextEncoder {
   encodeInto(text: string, target: Uint8Array): { readonly read: number; readonly written: number }
 }
 
-const valueBytesMax = 1_024
-const slabBytes = 8_192
+const valueBytesMax = 4_096
+const slabBytes = 16_384
 /** From this length on, the encoder is faster than a loop. */
 const encodedCharactersMin = 32
 const shortArrayItemsMax = 15

@@ -3,7 +3,7 @@
  *
  * The hook leaves promises alone, since watching them would slow down every `await` of the process.
  */
-import { createHook } from 'node:async_hooks'
+import { createHook, type HookCallbacks } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
 import process from 'node:process'
 import { QuickStorage } from '../../os/async-scope.ts'
@@ -28,14 +28,13 @@ const isUnobserved = new QuickStorage<boolean>()
 /** The asynchronous ids of the requests whose only callback is still to come. */
 const requests = new Set<number>()
 let isObserving = false
+let isFollowingRequests = false
 
 export const activityHost: ActivityHost = {
   observe() {
     if (isObserving) return
     isObserving = true
-    // Older Nodes ignore `trackPromises`, so `onResource` skips promises too.
-    const options = { init: onResource, after: (id: number) => void requests.delete(id), trackPromises: false }
-    createHook(options).enable()
+    enableHook({ init: onResource })
     subscribe('undici:request:create', onFetch)
   },
   warn: (message) => process.emitWarning(message, 'CardumenWarning'),
@@ -44,6 +43,19 @@ export const activityHost: ActivityHost = {
 /** Runs code in the context of a durable function without reporting its timers and requests to the run. */
 export function unobserved<Result>(work: () => Result): Result {
   return isUnobserved.run(true, work)
+}
+
+/** Older Nodes ignore `trackPromises`, so `onResource` skips promises too. */
+function enableHook(callbacks: HookCallbacks): void {
+  const options = { ...callbacks, trackPromises: false }
+  createHook(options).enable()
+}
+
+/** An `after` hook slows down every callback of the process, so it waits for the first request. */
+function followRequest(id: number): void {
+  requests.add(id)
+  if (!isFollowingRequests) enableHook({ after: (ended) => void requests.delete(ended) })
+  isFollowingRequests = true
 }
 
 function currentListener(): ((activity: Activity) => void) | undefined {
@@ -82,7 +94,7 @@ function activityOf(id: number, type: string, resource: Resource): Activity | un
     case 'FILEHANDLECLOSEREQ':
     case 'GETADDRINFOREQWRAP':
     case 'TCPCONNECTWRAP':
-      requests.add(id)
+      followRequest(id)
       return { label: 'input or output', isLasting: false, isOver: () => !requests.has(id) }
     default:
       return undefined

@@ -194,7 +194,7 @@ export class RunMeter {
 
 /** Names that differ only in numbers, such as those of a `step.map`, are of one kind. */
 function stepKindOf(functionName: string, name: string): string {
-  return `${functionName} ${name.replaceAll(/\d+/g, '')}`
+  return name === '' ? functionName : `${functionName} ${name.replaceAll(/\d+/g, '')}`
 }
 
 function emptyHistogram(): Histogram {

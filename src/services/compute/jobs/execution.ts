@@ -12,6 +12,7 @@ import { overtimeMs } from '../../../platform/running-job.ts'
 import type { JobReply } from '../../../platform/workers.ts'
 import type {
   Arrival,
+  AttemptLimit,
   CancelReason,
   Entry,
   Execution,
@@ -37,7 +38,7 @@ import {
 const cancelledReplayMsMax = 30_000
 
 export interface RunJob {
-  begin?(): void
+  begin?(when: 'now' | 'soon'): void
   tell(message: ToReplayer): void
   abandon(): void
   /** Returns true if no thread had taken the job, and then none will. */
@@ -113,8 +114,8 @@ export class JobExecution implements Execution, PoolRun {
     this.#events.onProblem?.(problem)
   }
 
-  begin(): void {
-    this.#job.begin?.()
+  begin(when: 'now' | 'soon'): void {
+    this.#job.begin?.(when)
   }
 
   withdraw(): boolean {
@@ -181,13 +182,11 @@ export class JobExecution implements Execution, PoolRun {
         return held?.forEach((each) => this.#tell(each))
       }
       case 'bodies':
-        this.#bodies?.resolve(message.bodies)
-        this.#bodies = undefined
-        return
+        return this.#onBodies(message.bodies)
       case 'claim':
         return this.#events.onClaimNeeded?.()
       case 'entries':
-        for (const entry of message.entries) this.#noteOnceStep(entry)
+        message.entries.forEach((entry) => this.#noteOnceStep(entry))
         return this.#events.onEntries(message.entries)
       case 'output':
         return this.#events.onOutput?.(message.item)
@@ -196,20 +195,31 @@ export class JobExecution implements Execution, PoolRun {
       case 'trouble':
         return this.#events.onProblem?.(message.trouble)
       case 'timing':
-        return this.#after(message.id, message.timeoutMs, () =>
-          this.#expect(message.id, overtimeMs, () => this.#timedOut(message)),
-        )
+        return this.#limitStep(message)
       case 'attempting':
-        return this.#after(attemptTimerId, message.limit.timeoutMs, () =>
-          this.#expect(attemptTimerId, overtimeMs, () =>
-            this.#isCancelled ? dueAtOnce([]) : outcomeOfTimeout(this.#key, message.limit, 'It blocked its thread.'),
-          ),
-        )
+        return this.#limitAttempt(message.limit)
       case 'timed':
         return this.#clear(message.id)
       case 'cancelling':
         return this.#clear('cancel')
     }
+  }
+
+  #onBodies(bodies: readonly RunningBody[]): void {
+    this.#bodies?.resolve(bodies)
+    this.#bodies = undefined
+  }
+
+  #limitStep(timing: Timing): void {
+    this.#after(timing.id, timing.timeoutMs, () => this.#expect(timing.id, overtimeMs, () => this.#timedOut(timing)))
+  }
+
+  #limitAttempt(limit: AttemptLimit): void {
+    this.#after(attemptTimerId, limit.timeoutMs, () =>
+      this.#expect(attemptTimerId, overtimeMs, () =>
+        this.#isCancelled ? dueAtOnce([]) : outcomeOfTimeout(this.#key, limit, 'It blocked its thread.'),
+      ),
+    )
   }
 
   #noteOnceStep(entry: Entry): void {

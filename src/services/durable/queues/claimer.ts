@@ -8,9 +8,10 @@
 import { backoffMs } from '../../../base/backoff.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
-import type { Offer } from '../../../platform/run-store.ts'
+import type { Cancel } from '../../../platform/clock.ts'
+import type { Claimed, Offer } from '../../../platform/run-store.ts'
 import { atWallTime } from '../../../store/wall-timer.ts'
-import { type Refusal, type RunContext, type RunTable, without, workerKeyOf, type WorkerScope } from '../runs/client.ts'
+import { type Refusal, type RunContext, type RunTable, without, type WorkerScope } from '../runs/client.ts'
 
 const retryMsMin = 10
 const retryMsMax = 1_000
@@ -26,17 +27,26 @@ interface Terms {
   readonly hasPeers: boolean
 }
 
+/** Both methods have `claimIfDue` called. */
+interface Turns {
+  claimNow(): void
+  claimSoon(): void
+}
+
 export class Claimer {
   readonly #context: RunContext
   readonly #table: RunTable
-  readonly #claimSoon: () => void
+  readonly #turns: Turns
   /** Undefined once the member no longer has this scope. */
   #terms: Terms | undefined
   /** Whether a claim may find a run. */
   #isDue = false
   /** The offer of the latest claim, until that is answered. */
   #unanswered: Offer | undefined
-  #stopWaiting: (() => void) | undefined
+  #cancelTimer: Cancel | undefined
+  /** A signal is costly, so one serves all waits for the store until a wait has to be cut short. */
+  #waits = signalSource()
+  #isWaitingForStore = false
   /** It waits for new runs, and no limit holds any back. */
   #isOutOfWork = false
   #lastQueue = ''
@@ -50,11 +60,10 @@ export class Claimer {
   #failures = 0
   readonly #refusedRoutes = new Set<string>()
 
-  /** @param claimSoon - has `claimIfDue` called. */
-  constructor(context: RunContext, table: RunTable, claimSoon: () => void) {
+  constructor(context: RunContext, table: RunTable, turns: Turns) {
     this.#context = context
     this.#table = table
-    this.#claimSoon = claimSoon
+    this.#turns = turns
   }
 
   setTerms(terms: Terms | undefined): void {
@@ -69,7 +78,7 @@ export class Claimer {
   }
 
   #hasRoomForFullQueue(): boolean {
-    return this.#fullQueues.some((queue) => !this.#table.isFilledBy(queue))
+    return this.#fullQueues.length > 0 && this.#fullQueues.some((queue) => !this.#table.isFilledBy(queue))
   }
 
   /** Returns whether it has sent a claim. */
@@ -93,15 +102,15 @@ export class Claimer {
     { scope: { module, queue, queues, routes }, others, version, hasPeers }: Terms,
     isUnbounded: boolean,
   ): Offer {
-    const { member, memory } = this.#context
+    const { member, workerKey, memory } = this.#context
     const { runsMax, fullQueues } = this.#table.roomFor(module, queue)
     this.#fullQueues = fullQueues
     return {
       module,
       queues: without(queues, fullQueues),
-      routes: without(routes, [...this.#refusedRoutes]),
+      routes: this.#refusedRoutes.size === 0 ? routes : without(routes, [...this.#refusedRoutes]),
       worker: member.address,
-      whilePresent: workerKeyOf(member.address),
+      whilePresent: workerKey,
       nowMs: member.clock.wallMs(),
       runsMax: hasPeers && isUnbounded ? Math.min(runsMax, this.#lastCount + 1) : runsMax,
       afterQueue: this.#lastQueue,
@@ -116,18 +125,7 @@ export class Claimer {
     this.#isDue = false
     this.#unanswered = offer
     try {
-      const {
-        runs,
-        retryInMs = Infinity,
-        isUnlimited = false,
-      } = await this.#table.claim(offer, queue, (refusal) => this.#onRefused(refusal))
-      const last = runs.at(-1)?.facts
-      if (last !== undefined) this.#lastQueue = last.isExempt ? '' : last.queue
-      this.#lastCount = runs.length
-      this.#failures = 0
-      if (this.#unanswered !== offer) return
-      if (this.#isDue || runs.length === offer.runsMax || retryInMs <= 0) this.#wake()
-      else this.#waitForWork(offer, offer.nowMs + retryInMs, isUnlimited)
+      this.#onClaimed(offer, await this.#table.claim(offer, queue, (refusal) => this.#onRefused(refusal)))
     } catch (error) {
       member.background.report('claim runs', error, anyOutage)
       this.#rest(backoffMs(this.#failures++, retryMsMin, retryMsMax))
@@ -136,32 +134,56 @@ export class Claimer {
     }
   }
 
+  #onClaimed(offer: Offer, { runs, retryInMs = Infinity, isUnlimited }: Claimed): void {
+    const last = runs.at(-1)?.facts
+    if (last !== undefined) this.#lastQueue = last.isExempt ? '' : last.queue
+    this.#lastCount = runs.length
+    this.#failures = 0
+    if (this.#unanswered !== offer) return
+    if (this.#isDue || runs.length === offer.runsMax || retryInMs <= 0) this.#wake()
+    else this.#waitForWork(offer, offer.nowMs + retryInMs, isUnlimited === true)
+  }
+
   #waitForWork(offer: Offer, untilMs: number, isUnlimited: boolean): void {
     const { engine, clock } = this.#context.member
-    const wait = signalSource()
-    const cancelTimer = atWallTime(clock, untilMs, () => this.#wake())
+    const waits = this.#waits
+    if (untilMs < Infinity) this.#cancelTimer = atWallTime(clock, untilMs, () => this.#wake())
     this.#isOutOfWork = isUnlimited
-    this.#stopWaiting = () => {
-      this.#isOutOfWork = false
-      cancelTimer()
-      wait.abort()
-    }
-    void engine.runs.until({ kind: 'work', offer }, wait.signal).then(() => {
-      if (!wait.signal.aborted) this.#wake()
+    this.#isWaitingForStore = true
+    void engine.runs.until({ kind: 'work', offer }, waits.signal).then(() => {
+      if (waits === this.#waits) this.#onWork()
     })
+  }
+
+  /** The slots are free already, so the claim has no outcome to wait for. */
+  #onWork(): void {
+    this.#isWaitingForStore = false
+    this.#stopWaiting()
+    this.#isDue = true
+    this.#turns.claimNow()
+  }
+
+  #stopWaiting(): void {
+    this.#isOutOfWork = false
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+    if (!this.#isWaitingForStore) return
+    this.#isWaitingForStore = false
+    // The default reason is an error with a stack trace.
+    this.#waits.abort('woken')
+    this.#waits = signalSource()
   }
 
   #rest(ms: number): void {
     this.#isDue = false
-    this.#stopWaiting?.()
-    this.#stopWaiting = this.#context.member.clock.after(ms, () => this.#wake(), { background: true })
+    this.#stopWaiting()
+    this.#cancelTimer = this.#context.member.clock.after(ms, () => this.#wake(), { background: true })
   }
 
   #wake(): void {
-    this.#stopWaiting?.()
-    this.#stopWaiting = undefined
+    this.#stopWaiting()
     this.#isDue = true
-    if (this.#terms !== undefined) this.#claimSoon()
+    if (this.#terms !== undefined) this.#turns.claimSoon()
   }
 
   #onRefused(refusal: Refusal): void {

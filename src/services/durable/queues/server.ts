@@ -7,6 +7,8 @@ export class QueueServer {
   readonly #table: RunTable
   /** By module and queue. A claimer outlives changes of its scope, so that it keeps its place in the turns of the queues. */
   #claimers = new Map<string, Claimer>()
+  /** The same claimers. When places are scarce they take turns, so the last to have claimed is at the end. */
+  #inTurn: readonly Claimer[] = []
   #isClaimDue = false
   #isClosed = false
 
@@ -14,7 +16,7 @@ export class QueueServer {
     this.#context = context
     this.#table = table
     table.onRoom = (jobModule) => {
-      for (const claimer of this.#claimers.values()) claimer.onRoom(jobModule)
+      for (const claimer of this.#inTurn) claimer.onRoom(jobModule)
     }
     context.workers.changed.add(() => this.#onWorkersChanged())
   }
@@ -40,26 +42,33 @@ export class QueueServer {
         version: own?.code.get(scope.module)?.version ?? '',
         hasPeers: workers.claimersOf(scope.module, scope.queue).length > 1,
       }
-      const claimer = former.get(id) ?? new Claimer(this.#context, this.#table, () => this.#claimSoon())
+      const claimer = former.get(id) ?? new Claimer(this.#context, this.#table, this)
       former.delete(id)
       this.#claimers.set(id, claimer)
       claimer.setTerms(terms)
     }
+    this.#inTurn = [...this.#claimers.values()]
     for (const claimer of former.values()) claimer.setTerms(undefined)
   }
 
   /** Waits for the end of this turn of the event loop, so that one claim follows all outcomes of the turn, in their commit. */
-  #claimSoon(): void {
+  claimSoon(): void {
     if (this.#isClaimDue) return
     this.#isClaimDue = true
     this.#context.member.clock.soon(() => {
       this.#isClaimDue = false
-      for (const [id, claimer] of [...this.#claimers]) {
-        if (!claimer.claimIfDue()) continue
-        // When places are scarce, the claimers take turns.
-        this.#claimers.delete(id)
-        this.#claimers.set(id, claimer)
-      }
+      this.#claimInTurn()
     })
+  }
+
+  /** Claims at once, unless a claim at the end of this turn is due anyway. */
+  claimNow(): void {
+    if (!this.#isClaimDue) this.#claimInTurn()
+  }
+
+  #claimInTurn(): void {
+    for (const claimer of this.#inTurn)
+      if (claimer.claimIfDue() && claimer !== this.#inTurn.at(-1))
+        this.#inTurn = [...this.#inTurn.filter((other) => other !== claimer), claimer]
   }
 }

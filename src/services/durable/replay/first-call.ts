@@ -1,6 +1,6 @@
 /**
  * Calls the function of a run that has no records. Most jobs only return a result, which costs less than a
- * replayer does. So the job gets one only when it uses `step`, prints, throws, times out, or is sent a message.
+ * replayer does. So the job gets one only when it uses `step`, throws, times out, or is sent a message.
  */
 import { encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
@@ -11,9 +11,10 @@ import { Activities, type Activity, type ActivityListener, onActivityKey } from 
 import { AttemptTimer } from './attempt-timer.ts'
 import { callDurableFunction, type DurableFunction, type Returned } from './function-call.ts'
 import { isPinned } from './marks.ts'
+import { OutputWriter } from './output-writer.ts'
 import { wrapRaces } from './races.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
-import { type Step, type StepContext, withStep } from './step.ts'
+import { type Step, type StepContext, stepOutputKey, withStep } from './step.ts'
 
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
@@ -24,9 +25,13 @@ export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayErr
  */
 const returnedCalls = new WeakMap<object, FirstCall[]>()
 
-const lazyStep: ProxyHandler<(() => Replayer) & ActivityListener> = {
-  get: (replayerOf, name) => Reflect.get(name === onActivityKey ? replayerOf : replayerOf().step, name),
-  apply: (replayerOf, _, args: Parameters<Step>) => replayerOf().step(...args),
+const lazyStep: ProxyHandler<() => FirstCall> = {
+  get(callOf, name) {
+    const call = callOf()
+    if (name === onActivityKey) return (activity: Activity) => call.onActivity(activity)
+    return name === stepOutputKey ? call : Reflect.get(call.step, name)
+  },
+  apply: (callOf, _, args: Parameters<Step>) => callOf().step(...args),
 }
 
 export function executionOf(history: RunHistory, thread: ReplayThread): ThreadExecution {
@@ -46,6 +51,7 @@ class FirstCall implements ThreadExecution {
   #returned: Returned | undefined
   /** Activities that began before the replayer was created. */
   #activities: Activities<undefined> | undefined
+  #output: OutputWriter | undefined
   #isEnded = false
 
   constructor(history: RunHistory, thread: ReplayThread) {
@@ -58,7 +64,21 @@ class FirstCall implements ThreadExecution {
   }
 
   get output(): Replayer['output'] {
-    return this.#needReplayer().output
+    if (this.#replayer !== undefined || this.#called === undefined) return this.#needReplayer().output
+    return (this.#output ??= new OutputWriter({
+      clock: this.#thread.clock,
+      generation: this.#history.generation,
+      position: () => 'start',
+      hasRunningSteps: () => false,
+      send: (item, isUrgent) => {
+        if (!this.#isEnded) this.#thread.send({ kind: 'output', item }, isUrgent)
+      },
+    }))
+  }
+
+  /** Without a replayer, no step can have caused the rejection. */
+  claimsRejection(reason: unknown): boolean {
+    return this.#replayer?.claimsRejection(reason) ?? false
   }
 
   start(target: DurableFunction): void {
@@ -82,6 +102,7 @@ class FirstCall implements ThreadExecution {
   }
 
   close(): void {
+    this.#output?.flush()
     this.#isEnded = true
     this.#timer?.close()
     this.#replayer?.close()
@@ -89,9 +110,7 @@ class FirstCall implements ThreadExecution {
 
   async #call(target: DurableFunction): Promise<void> {
     const call = (): unknown => callDurableFunction(target, this.#history.input)
-    const replayerOf = (): Replayer => this.#needReplayer()
-    replayerOf[onActivityKey] = (activity: Activity): void => this.#onActivity(activity)
-    const step = new Proxy(replayerOf, lazyStep) as unknown as Step
+    const step = new Proxy(() => this, lazyStep) as unknown as Step
     try {
       this.#returned = { result: await withStep(step, call) }
     } catch (error) {
@@ -102,24 +121,17 @@ class FirstCall implements ThreadExecution {
     else this.#concludeSoon()
   }
 
-  #onActivity(activity: Activity): void {
+  onActivity(activity: Activity): void {
     if (this.#replayer === undefined) (this.#activities ??= new Activities()).add(activity, undefined)
     else (this.#replayer.step as ActivityListener)[onActivityKey]?.(activity)
   }
 
   #concludeSoon(): void {
     const { clock } = this.#thread
-    const waiting = returnedCalls.get(clock)
-    if (waiting !== undefined) {
-      waiting.push(this)
-      return
-    }
-    const calls = [this]
-    returnedCalls.set(clock, calls)
-    clock.soon(() => {
-      returnedCalls.delete(clock)
-      for (const call of calls) call.#conclude()
-    })
+    const known = returnedCalls.get(clock)
+    const calls = known ?? []
+    if (known === undefined) returnedCalls.set(clock, calls)
+    if (calls.push(this) === 1) clock.soon(() => calls.splice(0).forEach((call) => call.#conclude()))
   }
 
   #conclude(): void {
@@ -139,8 +151,9 @@ class FirstCall implements ThreadExecution {
     const replayer = Replayer.of(this.#history, this.#thread)
     this.#replayer = replayer
     if (this.#isEnded) replayer.close()
-    for (const activity of this.#activities?.open().keys() ?? []) this.#onActivity(activity)
+    for (const activity of this.#activities?.open().keys() ?? []) this.onActivity(activity)
     if (this.#called !== undefined) replayer.onCalled(this.#called, this.#timer)
+    if (this.#output !== undefined) replayer.adoptOutput(this.#output)
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)
     return replayer
   }

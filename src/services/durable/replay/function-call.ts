@@ -1,7 +1,7 @@
 /** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
 import { randomBytes } from '@noble/hashes/utils.js'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
-import { decode } from '../../../base/codec/codec.ts'
+import { decodeCopy } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
@@ -54,7 +54,7 @@ export interface Caller extends LiveContext {
 
 /** `run-ends.ts` cuts stored stack traces at this function's name. */
 export function callDurableFunction(target: DurableFunction, input: Uint8Array): unknown {
-  return target(...(decode(input.slice()) as unknown[]))
+  return target(...(decodeCopy(input) as unknown[]))
 }
 
 /** Where a step is asked for. */
@@ -353,7 +353,7 @@ export class FunctionCall {
     if (isFailure(outcome) || standIns !== undefined) this.#expectRejections()
     if (!isFailure(outcome)) this.#resolve(step, outcome.value, standIns)
     else if (step.cancellation?.isOfRun === true) step.reject(step.cancellation.error)
-    else step.reject(this.#caller.errors.revive(decode((outcome.abort ?? outcome.value).slice()), step.identity))
+    else step.reject(this.#caller.errors.revive(decodeCopy(outcome.abort ?? outcome.value), step.identity))
   }
 
   #resolve(step: PendingStep, value: Uint8Array, standIns: StandIns | undefined): void {
@@ -361,7 +361,7 @@ export class FunctionCall {
       this.remarks.push(`It went on with an incomplete result. ${problem}`)
     let result: unknown
     try {
-      result = step.identity.type === 'call' ? decode(value.slice()) : this.live.values.resultOf(value, onIncomplete)
+      result = step.identity.type === 'call' ? decodeCopy(value) : this.live.values.resultOf(value, onIncomplete)
     } catch (cause) {
       const message = `The result of ${labelOf(step.identity)} cannot be restored: ${messageOf(cause)}`
       this.#expectRejections()

@@ -3,7 +3,7 @@
  * and starts children. It only collects their outcomes; the replayer decides when the function sees each.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { decodeCopy, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
 import { type SignalSource, signalSource, type Signal } from '../../../base/signal.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
@@ -534,7 +534,7 @@ export class LiveSteps {
     const subject = token === undefined ? `send("${name}")` : `The answer to "${step.identity.name}"`
     const refusal = { code: 'input-refused', executed: 'no', subject } as const
     try {
-      await checked(schemas.get(name), decode(value.slice()), refusal, (accepted) => {
+      await checked(schemas.get(name), decodeCopy(value), refusal, (accepted) => {
         if (this.#stop(step, activity))
           this.#succeed(step, isAny ? { name, value: accepted } : accepted, { arrival: id })
       })

@@ -48,13 +48,14 @@ export interface OutputContext {
   readonly generation: number | undefined
   /** Undefined in a replay. */
   position(): Position | undefined
-  originOf(attempt: object): Origin
+  /** Left out while the run has no steps. */
+  originOf?(attempt: object): Origin
   hasRunningSteps(): boolean
   send(item: OutputItem, isUrgent: boolean): void
 }
 
 export class OutputWriter implements RunOutput {
-  readonly #context: OutputContext
+  #context: OutputContext
   #open = new Set<string>()
   #isAllOpen = false
   #urgentAtMs = -Infinity
@@ -64,6 +65,11 @@ export class OutputWriter implements RunOutput {
   readonly #second = { startMs: -Infinity, sizeBytes: 0, linesLeftOut: 0 }
 
   constructor(context: OutputContext) {
+    this.#context = context
+  }
+
+  /** Lets a replayer continue the output of a first call. */
+  moveTo(context: OutputContext): void {
     this.#context = context
   }
 
@@ -83,7 +89,7 @@ export class OutputWriter implements RunOutput {
   }
 
   emit(value: unknown, attempt: object | undefined): void {
-    const origin = attempt && this.#context.originOf(attempt)
+    const origin = attempt && this.#context.originOf?.(attempt)
     const position = origin?.step ?? this.#context.position()
     // A replay must throw where the first execution did.
     const bytes = encodedEvent(value)
@@ -106,7 +112,7 @@ export class OutputWriter implements RunOutput {
       second.linesLeftOut++
       return
     }
-    const origin = attempt && this.#context.originOf(attempt)
+    const origin = attempt && this.#context.originOf?.(attempt)
     const source = origin && { step: this.#tagOf(origin.step), attempt: origin.attempt }
     const item: LineItem = { kind: 'line', atMs: this.#wallMs, level, ...textsOf(whole), ...source }
     second.sizeBytes += outputBytesOf(item)

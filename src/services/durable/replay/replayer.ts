@@ -40,7 +40,7 @@ import { Cleanup, graceMs } from './cleanup.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
 import { dueMsOf, hasUndo, isOnce, type LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
-import { OutputWriter, type Position } from './output-writer.ts'
+import { type OutputContext, OutputWriter, type Position } from './output-writer.ts'
 import { Patches } from './patches.ts'
 import { isCleanup, isShielded, messagesOf, type PendingSteps } from './pending-steps.ts'
 import { classesOf, hasDeclaredCleanups, isPinned } from './marks.ts'
@@ -190,14 +190,24 @@ export class Replayer {
 
   /** Created on first use, since most runs have no output. */
   get output(): OutputWriter {
-    return (this.#output ??= new OutputWriter({
+    return (this.#output ??= new OutputWriter(this.#outputContext()))
+  }
+
+  /** Call this after `onCalled`, if the function has output already. */
+  adoptOutput(output: OutputWriter): void {
+    output.moveTo(this.#outputContext())
+    this.#output = output
+  }
+
+  #outputContext(): OutputContext {
+    return {
       clock: this.#thread.clock,
       generation: this.#history.generation,
       position: () => this.#position,
       originOf: (attempt) => this.#live.originOf(attempt),
       hasRunningSteps: () => this.#live.running.size > 0,
       send: (item, isUrgent) => this.#send({ kind: 'output', item }, isUrgent),
-    }))
+    }
   }
 
   #adopt(history: RunHistory, thread: ReplayThread): void {

@@ -5,7 +5,7 @@
  * result, the function gets an error first. An undo, a later attempt and a retry get the part that was stored.
  */
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { decodeCopy, encode } from '../../../base/codec/codec.ts'
 import { attempt, messageOf } from '../../../base/thrown.ts'
 import { asWrapper, isWrapper, lostPart, type ResultClasses, ResultCopy, revived, type Wrapper } from './result-copy.ts'
 
@@ -49,8 +49,8 @@ export class RunValues {
 
   /** Reverses `ofStep`. Throws what a listed class throws when it is restored. */
   resultOf(bytes: Uint8Array, onIncomplete?: (problem: string) => void): unknown {
-    // Decoded byte arrays are views, through which the function could change a record that has not been sent yet.
-    const decoded = decode(bytes.slice())
+    // Through a view, the function could change a record that has not been sent yet.
+    const decoded = decodeCopy(bytes)
     if (!isWrapper(decoded)) return decoded
     if (decoded.problem !== undefined) onIncomplete?.(decoded.problem)
     return revived(decoded, this.classes ?? {})

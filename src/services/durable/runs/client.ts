@@ -514,7 +514,7 @@ export class DurableClient implements Runs {
     if (outcome === undefined || !(await settlesWithin(member.clock, ownOutcomeMsMax, outcome))) return undefined
     const told = await outcome
     // The member may be executing a later run with this key.
-    return told?.startId === undefined || told.startId === runId ? told : undefined
+    return told?.startId === undefined || told.startId === runId ? told?.end : undefined
   }
 
   async #send(key: string, name: string, value: unknown, options: SendOptions): Promise<void> {

@@ -37,13 +37,15 @@ export function startableOf(runs: Starter, target: RemoteTarget): unknown {
   }
   const withMore = (more: RemoteTarget['options']): unknown =>
     startableOf(runs, { url, functionName, options: { ...options, ...more } })
+  const many = (items: Iterable<unknown>, optionsOf?: () => object): unknown =>
+    startMany(runs, target, items, optionsOf)
+  const targetOf = (): RemoteTarget => target
   // V8 builds a literal with computed keys slowly, and `with` comes here for every start.
-  const own: Record<symbol, unknown> = Object.assign(unlessPrinted(functionName, call), {
-    start,
-    startMany: (items: Iterable<unknown>, optionsOf?: () => object) => startMany(runs, target, items, optionsOf),
-    with: withMore,
-  }) as never
-  own[targetKey] = (): RemoteTarget => target
+  const own: Record<string | symbol, unknown> = unlessPrinted(functionName, call) as never
+  own['start'] = start
+  own['startMany'] = many
+  own['with'] = withMore
+  own[targetKey] = targetOf
   own[workTargetKey] = { module: url, functionName, hasOptions: Object.keys(options).length > 0 }
   return own
 }

@@ -2,7 +2,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex } from '@noble/hashes/utils.js'
 import { type CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
-import { decode } from '../../../base/codec/codec.ts'
+import { decodeCopy } from '../../../base/codec/codec.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { checkCount, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
@@ -169,16 +169,19 @@ export class WorkExecutor {
 
   #submit(job: Job): RunJob {
     job.leave = this.#jobs.add(job)
-    this.#submitted.push(job)
-    if (this.#submitted.length === 1) this.#parts.member.clock.soon(() => this.#beginAll())
     return {
-      begin: () => this.#begin(job),
+      begin: (when) => (when === 'now' ? this.#begin(job) : this.#beginSoon(job)),
       tell: (message) => (job.wrapped ?? job.replayer)?.onMessage(message),
       abandon: () => this.#abandon(job),
       withdraw: () => job.isWaiting && this.#remove(job),
       // This thread is not stuck if it runs timers.
       onStuck: () => undefined,
     }
+  }
+
+  #beginSoon(job: Job): void {
+    this.#submitted.push(job)
+    if (this.#submitted.length === 1) this.#parts.member.clock.soon(() => this.#beginAll())
   }
 
   #beginAll(): void {
@@ -241,7 +244,7 @@ export class WorkExecutor {
     }
     const onEnd = (end?: ReplayEnd): void => {
       if (end?.kind !== 'failed') return resolve()
-      failure = decode(end.value.slice())
+      failure = decodeCopy(end.value)
       reject(failure)
     }
     const onMessage = (message: ToReplayer): void => {
@@ -251,7 +254,7 @@ export class WorkExecutor {
       if (message.kind === 'cancel') this.#parts.runAsJob(job.running, () => void execute())
     }
     job.wrapped = { onMessage, onEnd }
-    const args = (attempt(() => decode(input.slice())) ?? []) as unknown[]
+    const args = (attempt(() => decodeCopy(input)) ?? []) as unknown[]
     try {
       await withSystem(this.#parts.system, () =>
         this.#around?.({ ...currentRunOf(job.run), functionName, args }, execute),

@@ -313,13 +313,15 @@ export class CodeOffer {
 
   /** Undefined if this member does not have the module, or is leaving. */
   codeOf(module: string, queue?: string): Promise<OfferedCode | undefined> {
-    const own = this.#currentCodeOf(this.#ownCode.currentOf(module), queue)
+    const current = this.#ownCode.currentOf(module)
+    const own = this.#chosen.has(current)
+      ? this.#chosenCodeOf(current)
+      : Promise.resolve(this.#isLeaving ? undefined : this.workOf(current, queue))
     if (!this.#bundled.has(module) || this.#isLeaving) return own
     return own.then((code) => code ?? { kind: 'absent', version: '' })
   }
 
-  async #currentCodeOf(module: string, queue: string | undefined): Promise<Code | undefined> {
-    if (!this.#chosen.has(module)) return this.#isLeaving ? undefined : this.workOf(module, queue)
+  async #chosenCodeOf(module: string): Promise<Code | undefined> {
     const { versions } = this.#options
     let owned = this.#chosen.get(module)
     // Read the latest start directly. If the watch lags, a run could begin on files that its own start has replaced.

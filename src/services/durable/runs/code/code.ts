@@ -47,11 +47,11 @@ export function compareCode(
   return { code: !needsServing(code) || row.recordedBy === markOf(row, code) ? 'same' : 'unknown', wasCutOff }
 }
 
-/** The row after `code` has added records, with a mark if it has written all of them. */
-export function withRecorder(before: RunRow, after: RunRow, code: Code): RunRow {
-  if (!needsServing(code)) return after
+/** The field `recordedBy` after `code` has added records: a mark, if it has written all of them. */
+export function recorderOf(before: RunRow, after: RunRow, code: Code): RunRow['recordedBy'] {
+  if (!needsServing(code)) return before.recordedBy
   const hasWrittenAll = !hasRecords(before) || before.recordedBy === markOf(before, code)
-  return { ...after, recordedBy: hasWrittenAll ? markOf(after, code) : undefined }
+  return hasWrittenAll ? markOf(after, code) : undefined
 }
 
 /** A work's digest omits its helpers. They are known to be the same only within one release or one serving. */

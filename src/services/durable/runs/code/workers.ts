@@ -27,7 +27,9 @@ import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeA
 
 const workerPrefix = 'durable/runner/'
 
-export type ToldOutcome = EndedState & Pick<RunSpec, 'startId'>
+export interface ToldOutcome extends Pick<RunSpec, 'startId'> {
+  readonly end: EndedState
+}
 
 /** The answer to a transaction that may have claimed runs. */
 export type Written = TransactionResult & { readonly wasInDoubt?: boolean }
@@ -142,7 +144,7 @@ export class KnownWorkers {
   readonly #following = new Lazy(() => this.#follow())
   readonly #order: ReleaseOrder
   /** Caches the results of `of` until the workers change, by module and queue. */
-  readonly #eligible = new Map<string, readonly KnownWorker[]>()
+  readonly #eligible = new Map<string, Map<string | undefined, readonly KnownWorker[]>>()
 
   constructor(member: Member | Participant, order: ReleaseOrder) {
     this.#member = member
@@ -253,11 +255,11 @@ export class KnownWorkers {
 
   /** The members that claim runs of the module. Members that only stand by are left out. */
   of(module: string, queue?: string): readonly KnownWorker[] {
-    const id = queue === undefined ? module : `${queue} ${module}`
-    let eligible = this.#eligible.get(id)
+    const byQueue = this.#eligible.get(module) ?? new Map<string | undefined, readonly KnownWorker[]>()
+    let eligible = byQueue.get(queue)
     if (eligible === undefined) {
       eligible = this.#firstOf(module, queue).flatMap((each) => (each.isStandby ? [] : each.worker))
-      this.#eligible.set(id, eligible)
+      this.#eligible.set(module, byQueue.set(queue, eligible))
     }
     return eligible
   }

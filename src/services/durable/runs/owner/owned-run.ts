@@ -36,6 +36,12 @@ export interface ClaimedRun {
   readonly parts: readonly RunPart[] | undefined
 }
 
+/** What earlier executions have left for the next. */
+interface Past extends Pick<ExecutionRequest, 'input' | 'journal' | 'resumes' | 'earlierEvents'> {
+  /** The code comes before the run's latest version in the order of releases. */
+  readonly isOlder: boolean
+}
+
 export class OwnedRun {
   readonly #record: RunRecord
   #execution: Execution | undefined
@@ -69,18 +75,22 @@ export class OwnedRun {
     const record = this.#record
     try {
       if (this.#trial !== undefined) await record.annotate({ isOnTrial: true })
-      await record.openInbox()
+      if (record.mayHaveInbox) await record.openInbox()
       await this.#advance(first)
       while (record.row.state.kind === 'running') await this.#advance(await this.#nextCode())
     } catch (error) {
-      if (!isCardumenError(error) || error.code === 'lease-lost' || record.context.closed.aborted) throw error
-      if (error.code === 'content-missing') await postpone(record, error.message)
-      else await stop(record, error.message)
+      await this.#onError(error)
     } finally {
       record.owned.forget()
       record.output?.close()
     }
     return hasEnded(record.row.state) ? record.row.state : undefined
+  }
+
+  #onError(error: unknown): Promise<void> {
+    const record = this.#record
+    if (!isCardumenError(error) || error.code === 'lease-lost' || record.context.closed.aborted) throw error
+    return error.code === 'content-missing' ? postpone(record, error.message) : stop(record, error.message)
   }
 
   /** Call this when the inbox may have changed. A spurious call costs one write, which also checks the fence. */
@@ -113,40 +123,39 @@ export class OwnedRun {
   }
 
   /** Executes the run once. If it is still running afterwards, it needs another execution. */
-  async #advance(own: OfferedCode | undefined): Promise<void> {
+  #advance(own: OfferedCode | undefined): Promise<unknown> {
     const record = this.#record
-    if (own === undefined) return await record.release()
-    const { row, cancelReason, context } = record
+    if (own === undefined) return record.release()
+    const { row, cancelReason } = record
     this.#isUntouched ||= isUntouched(row)
-    if (cancelReason !== undefined && this.#isUntouched) {
-      await record.settle(outcomeOfCancellation(record.key, cancelReason))
-      return
-    }
+    if (cancelReason !== undefined && this.#isUntouched)
+      return record.settle(outcomeOfCancellation(record.key, cancelReason))
     if (cancelReason !== undefined && hasLostTooOften(row))
-      return await stop(record, `It lost its thread or member ${row.losses} times in a row.`)
-    if (this.#freeSlot === undefined) return await record.release()
-    const isRight = own.kind !== 'absent' && (row.pin ?? own).version === own.version
-    const code = isRight ? own : await bundleOrSetAside(record, own)
-    if (code === undefined) return
+      return stop(record, `It lost its thread or member ${row.losses} times in a row.`)
+    if (this.#freeSlot === undefined) return record.release()
+    if (own.kind !== 'absent' && (row.pin ?? own).version === own.version) return this.#executeWith(own)
+    return bundleOrSetAside(record, own).then((bundle) => bundle && this.#executeWith(bundle))
+  }
 
-    const executionId = ++context.memory.executionCount
-    const request = await this.#requestFor(code, executionId)
-    await context.member.ownership.whenHeld(context.closed)
-    const beganAtMs = context.member.clock.now()
+  async #executeWith(code: Code): Promise<void> {
+    const record = this.#record
+    const { member, memory, closed } = record.context
+    const executionId = ++memory.executionCount
+    const input = record.takeBareInput()
+    const past = input === undefined ? await this.#readPast(code) : { input, journal: [], isOlder: false }
+    const request = this.#requestFor(code, executionId, past)
+    while (!member.ownership.mayAct()) await member.ownership.whenHeld(closed)
+    const beganAtMs = member.clock.now()
     const mayBeStopped = beganAtMs > this.#freshUntilMs || (record.isInboxStale && this.#looks === 0)
     if (this.#execution === undefined && mayBeStopped) return await this.#lookAgain()
     const relay = new Relay(record)
-    this.#execution = record.owned.isOurs() && !this.#isDraining ? code.execute(request, relay) : undefined
+    this.#execution = record.owned.isOver || this.#isDraining ? undefined : code.execute(request, relay)
     if (this.#execution === undefined) return await record.release()
-    // Begin at once: no other job may block the event loop between the freshness check and the job's first line.
-    if (row.job !== undefined) this.#execution.begin()
+    // No other job may block the event loop between the freshness check and a job's first line.
+    this.#execution.begin(record.row.job === undefined ? 'soon' : 'now')
     const end = await relay.run(this.#execution, code, this.#trial)
     if (end?.kind === 'done' || end?.kind === 'failed') this.#onReturned(end, beganAtMs)
-    if (end?.kind === 'again' && end.needsPin === true) return await this.#pin(code)
-    this.#isUntouched = false
-    // The ownership is lost, and this write fails with the reason.
-    if (end === undefined) await record.refreshInbox()
-    else await this.#onEnd(end, code, executionId)
+    await this.#onEnd(end, code, executionId)
   }
 
   /** The slot is free from here on, so that the claim of the next run shares a commit with this outcome. */
@@ -168,10 +177,10 @@ export class OwnedRun {
     if ((await record.isQueuePaused()) && record.cancelReason === undefined) await record.release()
   }
 
-  async #requestFor(code: Code, executionId: number): Promise<ExecutionRequest> {
+  async #readPast(code: Code): Promise<Past> {
     const record = this.#record
     const { row, key, context } = record
-    const { module, deadlineAtMs, versions, traceContext, continuation } = row
+    const { module, versions } = row
     let warm = context.memory.takePosition(key, row, code)
     let history = await record.history(warm)
     // A retry changes what the earlier entries mean.
@@ -182,7 +191,16 @@ export class OwnedRun {
     const seen = versions.at(-1) ?? code.version
     const isOlder =
       seen !== code.version && (await context.retry(() => context.order.isOlder(module, code.version, seen)))
-    const relation = compareCode(row, code, { isUntouched: this.#isUntouched, isOlder })
+    const earlierEvents = record.output && (await record.output.earlierEvents())
+    return { input: history.input, journal: history.journal, isOlder, resumes: warm?.executionId, earlierEvents }
+  }
+
+  #requestFor(code: Code, executionId: number, past: Past): ExecutionRequest {
+    const record = this.#record
+    const { row, key, inbox } = record
+    const { deadlineAtMs, traceContext, continuation } = row
+    const isUnclaimed = isUntouched(row)
+    const relation = compareCode(row, code, { isUntouched: this.#isUntouched, isOlder: past.isOlder })
     // Record the cut-off now: it may be known only from the count of losses, which a wait resets.
     if (relation.wasCutOff === true) record.onCutOff()
     record.code = code
@@ -194,9 +212,9 @@ export class OwnedRun {
       terms: code.kind === 'work' ? undefined : code.terms,
       traceContext,
       deadlineAtMs,
-      input: history.input,
-      journal: history.journal,
-      inbox: [...record.inbox.values()],
+      input: past.input,
+      journal: past.journal,
+      inbox: inbox.size === 0 ? [] : [...inbox.values()],
       code: relation.code,
       wasCutOff: relation.wasCutOff,
       attempt: row.failures && row.failures.count + 1,
@@ -205,15 +223,15 @@ export class OwnedRun {
       attemptLimit: attemptLimitOf(row),
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
-      untouched: isUntouched(row) ? 'unclaimed' : this.#isUntouched ? 'claimed' : undefined,
-      origin: isUntouched(row) ? undefined : record.origin,
+      untouched: isUnclaimed ? 'unclaimed' : this.#isUntouched ? 'claimed' : undefined,
+      origin: isUnclaimed ? undefined : record.origin,
       mayPin: row.pin === undefined && row.unpinnedFrom !== code.version,
       isAwaited: row.parent?.awaits,
       generation: generationOf(row) || undefined,
       threadLosses: memberLossesOf(row) > 0 ? 0 : row.losses,
       executionId,
-      resumes: warm?.executionId,
-      earlierEvents: record.output && (await record.output.earlierEvents()),
+      resumes: past.resumes,
+      earlierEvents: past.earlierEvents,
     }
   }
 
@@ -227,59 +245,87 @@ export class OwnedRun {
     else await record.update({ pin: { version: code.version, release: code.release } }, kept)
   }
 
-  async #onEnd(end: ExecutionEnd, code: Code, executionId: number): Promise<void> {
+  #onEnd(end: ExecutionEnd | undefined, code: Code, executionId: number): Promise<unknown> {
     const record = this.#record
-    if (end.kind === 'lost') return await onLost(record, end.failure, code)
-    if ((record.row.loadFailures ?? record.row.obstructedAtMs) !== undefined)
-      await record.update({ loadFailures: undefined, obstructedAtMs: undefined })
+    if (end?.kind === 'again' && end.needsPin === true) return this.#pin(code)
+    this.#isUntouched = false
+    // The ownership is lost, and this write fails with the reason.
+    if (end === undefined) return record.refreshInbox()
+    if (end.kind === 'lost') return onLost(record, end.failure, code)
+    if ((record.row.loadFailures ?? record.row.obstructedAtMs) === undefined)
+      return this.#onReport(end, code, executionId)
+    return record
+      .update({ loadFailures: undefined, obstructedAtMs: undefined })
+      .then(() => this.#onReport(end, code, executionId))
+  }
+
+  #onReport(end: Exclude<ExecutionEnd, { kind: 'lost' }>, code: Code, executionId: number): Promise<unknown> {
     switch (end.kind) {
       case 'done':
-        return await this.#onDone(end, code)
+        return this.#onDone(end, code)
       case 'failed':
       case 'cancelled':
-        if (end.isCutOff !== true) return await this.#onFailed(end)
-        await record.write(end.entries)
-        record.onCutOff()
-        // A cancellation that raced with the timeout still gets its cleanup.
-        if (!record.isCancelAsked) await this.#onFailed({ ...end, entries: [] })
-        return
+        return end.isCutOff === true ? this.#onCutOff(end) : this.#onFailed(end)
       case 'suspended':
-        await this.#suspend(end)
-        if (end.isWarm === true) record.context.memory.onWarm(record.key, record.row, code, executionId)
-        return
+        return this.#onSuspended(end, code, executionId)
       case 'continued':
-        await record.continueAs(end, code)
-        this.#isUntouched = true
-        // Without this read, a function that always continues at once would never see its inbox change.
-        if (record.isInboxStale) await record.refreshInbox()
-        return this.#warnOfLeftovers(end.unfinished, undefined)
+        return this.#onContinued(end, code)
       case 'again':
+        return this.#record.write(end.entries)
       case 'stopped':
-        await record.write(end.entries)
-        if (end.kind === 'stopped') await onIncompatible(record, end.message, code)
-        return
-      case 'differs': {
-        const file = code.kind === 'module' ? code.expected.compare(end.found, 'no')?.file : undefined
-        if (++this.#differences >= differencesMax) await postpone(record, `${file ?? code.url} keeps changing.`)
-      }
+        return this.#record.write(end.entries).then(() => onIncompatible(this.#record, end.message, code))
+      case 'differs':
+        return this.#onDiffers(end, code)
     }
+  }
+
+  async #onCutOff(end: Outcome): Promise<void> {
+    const record = this.#record
+    await record.write(end.entries)
+    record.onCutOff()
+    // A cancellation that raced with the timeout still gets its cleanup.
+    if (!record.isCancelAsked) await this.#onFailed({ ...end, entries: [] })
+  }
+
+  async #onSuspended(end: Suspension, code: Code, executionId: number): Promise<void> {
+    const record = this.#record
+    await this.#suspend(end)
+    if (end.isWarm === true) record.context.memory.onWarm(record.key, record.row, code, executionId)
+  }
+
+  async #onContinued(end: Extract<ExecutionEnd, { kind: 'continued' }>, code: Code): Promise<void> {
+    const record = this.#record
+    await record.continueAs(end, code)
+    this.#isUntouched = true
+    // Without this read, a function that always continues at once would never see its inbox change.
+    if (record.isInboxStale) await record.refreshInbox()
+    this.#warnOfLeftovers(end.unfinished, undefined)
+  }
+
+  async #onDiffers({ found }: Extract<ExecutionEnd, { kind: 'differs' }>, code: Code): Promise<void> {
+    const file = code.kind === 'module' ? code.expected.compare(found, 'no')?.file : undefined
+    if (++this.#differences >= differencesMax) await postpone(this.#record, `${file ?? code.url} keeps changing.`)
   }
 
   /** Ends the run, or restarts it for an unread message that would have started a new run had it come a moment later. */
   async #onDone(end: Outcome, code: Code): Promise<void> {
     const record = this.#record
     const unreadStarts = record.isCancelAsked ? undefined : unreadStartsOf(record.inbox, end.entries)
-    if (unreadStarts !== undefined && unreadStarts !== record.row.unreadStarts) {
-      const { functionName, input } = record.row
-      const value = await record.context.retry(() => record.context.contents.load(input))
-      await record.continueAs({ ...end, kind: 'continued', functionName, value }, code, { unreadStarts })
-      this.#isUntouched = true
-    } else if (await record.settle(end))
-      this.#warnOfLeftovers(end.unfinished, record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined)
-    else {
+    if (unreadStarts !== undefined && unreadStarts !== record.row.unreadStarts)
+      await this.#beginAgain(end, code, unreadStarts)
+    else if (!(await record.settle(end))) {
       await record.refreshInbox()
       await this.#onDone({ ...end, entries: [] }, code)
-    }
+    } else if (end.unfinished !== undefined || record.inbox.size > 0)
+      this.#warnOfLeftovers(end.unfinished, record.inbox.size > 0 ? unreadOf(record.inbox.values()) : undefined)
+  }
+
+  async #beginAgain(end: Outcome, code: Code, unreadStarts: string): Promise<void> {
+    const record = this.#record
+    const { functionName, input } = record.row
+    const value = await record.context.retry(() => record.context.contents.load(input))
+    await record.continueAs({ ...end, kind: 'continued', functionName, value }, code, { unreadStarts })
+    this.#isUntouched = true
   }
 
   /**
@@ -305,7 +351,6 @@ export class OwnedRun {
   }
 
   #warnOfLeftovers(unfinished: string | undefined, unread: string | undefined): void {
-    if (unfinished === undefined && unread === undefined) return
     const { key, row, context } = this.#record
     const advice = unread && `${unread} To pass messages on, end with step.continueAs.`
     for (const [kind, text] of Object.entries({ unfinished, unread: advice }))

@@ -10,12 +10,16 @@ import type { RunRecord } from './run-record.ts'
 import type { Trial } from './trial.ts'
 import { type JobFailure } from '../../../../platform/workers.ts'
 
+interface Annotation {
+  readonly trouble: string | undefined
+}
+
 export class Relay implements ExecutionEvents {
   readonly #record: RunRecord
   #entries: readonly Entry[] | undefined
   #end: ExecutionEnd | undefined
   #needsClaim = false
-  #annotation: { readonly trouble: string | undefined } | undefined
+  #annotation: Annotation | undefined
 
   constructor(record: RunRecord) {
     this.#record = record
@@ -45,6 +49,35 @@ export class Relay implements ExecutionEvents {
     this.#record.wakeup.wake()
   }
 
+  async #endTrial(trial: Trial): Promise<void> {
+    await this.#record.annotate({ isOnTrial: undefined })
+    trial.end()
+  }
+
+  async #claimSteps(execution: Execution, code: Code): Promise<void> {
+    const record = this.#record
+    const { member, closed, memory } = record.context
+    this.#needsClaim = false
+    memory.onStepReached(record.row, code)
+    if (isUntouched(record.row)) await record.update({ hasSteps: true })
+    await member.ownership.whenHeld(closed)
+    execution.claimed(record.origin)
+  }
+
+  #annotate(annotation: Annotation): Promise<void> {
+    this.#annotation = undefined
+    return this.#record.annotate(annotation)
+  }
+
+  /**
+   * Reads the inbox before it deletes the notification: a caller that cancels or pauses takes the deletion as a promise
+   * that the function will not begin.
+   */
+  async #refreshInbox(execution: Execution): Promise<void> {
+    if (!execution.hasBegun) await this.#checkBeforeBeginning(execution)
+    this.#passOn(await this.#record.refreshInbox(), execution)
+  }
+
   async #checkBeforeBeginning(execution: Execution): Promise<void> {
     const [arrivals, isPaused] = await Promise.all([this.#record.readInbox(), this.#record.isQueuePaused()])
     this.#passOn(arrivals, execution)
@@ -63,7 +96,7 @@ export class Relay implements ExecutionEvents {
    */
   async run(execution: Execution, code: Code, trial: Trial | undefined): Promise<ExecutionEnd | undefined> {
     const record = this.#record
-    const { member, closed, memory, meter } = record.context
+    const { member, closed, meter } = record.context
     let isLost = false
     const stopListening = record.owned.whenLost(() => {
       isLost = true
@@ -74,32 +107,18 @@ export class Relay implements ExecutionEvents {
     try {
       for (;;) {
         const entries = this.#entries
-        const annotation = this.#annotation
         if (entries !== undefined) {
           this.#entries = undefined
           await record.write(entries)
           // The process may have been paused since the commit, and a former owner must not begin the next step.
-          await member.ownership.whenHeld(closed)
+          if (!member.ownership.mayAct()) await member.ownership.whenHeld(closed)
           execution.recorded()
         } else if (this.#end !== undefined || isLost) return this.#end
-        else if (record.isInboxStale) {
-          // Read the inbox before deleting the notification: a caller that cancels or pauses takes the deletion as a
-          // promise that the function will not begin.
-          if (!execution.hasBegun) await this.#checkBeforeBeginning(execution)
-          this.#passOn(await record.refreshInbox(), execution)
-        } else if (trial?.isOver === true) {
-          await record.annotate({ isOnTrial: undefined })
-          trial.end()
-        } else if (this.#needsClaim) {
-          this.#needsClaim = false
-          memory.onStepReached(record.row, code)
-          if (isUntouched(record.row)) await record.update({ hasSteps: true })
-          await member.ownership.whenHeld(closed)
-          execution.claimed(record.origin)
-        } else if (annotation !== undefined) {
-          this.#annotation = undefined
-          await record.annotate(annotation)
-        } else if (record.output?.isDue === true) await record.output.flush()
+        else if (record.isInboxStale) await this.#refreshInbox(execution)
+        else if (trial?.isOver === true) await this.#endTrial(trial)
+        else if (this.#needsClaim) await this.#claimSteps(execution, code)
+        else if (this.#annotation !== undefined) await this.#annotate(this.#annotation)
+        else if (record.output?.isDue === true) await record.output.flush()
         else await record.wakeup.next()
       }
     } finally {

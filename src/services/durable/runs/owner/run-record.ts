@@ -12,6 +12,7 @@ import type { Signal } from '../../../../base/signal.ts'
 import { Wakeup } from '../../../../base/wakeup.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Owned, Settled } from '../../../../kernel/ownership.ts'
+import type { Condition } from '../../../../platform/engine.ts'
 import type {
   Arrival,
   CancelReason,
@@ -23,16 +24,16 @@ import type {
   Suspension,
 } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
-import type { PartWrite, RunPart, RunWrite } from '../../../../platform/run-store.ts'
+import type { PartWrite, RunPart, RunPut, RunWrite } from '../../../../platform/run-store.ts'
 import type { Retry } from '../../../../store/retry.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
 import type { CodeOffer } from '../code/code-offer.ts'
-import { type Code, withRecorder } from '../code/code.ts'
+import { type Code, recorderOf } from '../code/code.ts'
 import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
 import type { ReleaseOrder } from '../code/release-order.ts'
-import { type KnownWorkers, whileWorker, workerKeyOf } from '../code/workers.ts'
+import type { KnownWorkers } from '../code/workers.ts'
 import type { Starts } from '../start/starts.ts'
 import {
   asCutOff,
@@ -68,6 +69,7 @@ import {
   readJournal,
 } from '../state/parts.ts'
 import {
+  type DraftRow,
   generationOf,
   hasEnded,
   type InboxItem,
@@ -90,10 +92,13 @@ const deletionsAtOnce = 100
 const entriesWithChildMax = 32
 /** However short a run's retention, a message that is sent again within this time counts once. */
 const receiptsKeptMsMin = 3_600_000
+const withoutBell: RunWrite['ifParts'] = [{ name: bellPart, version: 0 }]
 
 /** What all runs of this member share. */
 export interface RunContext extends RunStores {
   readonly member: Member
+  /** The key of this member's row as a worker. Every claim and every write of an owner needs that row. */
+  readonly workerKey: string
   readonly starts: Starts
   readonly meter: RunMeter
   readonly reports: FailureReports
@@ -148,12 +153,22 @@ export class RunRecord {
 
   get cancelReason(): CancelReason | undefined {
     if (this.isCancelAsked) return 'cancelled'
-    return (this.#row.deadlineAtMs ?? Infinity) <= this.nowMs ? 'timed-out' : undefined
+    const { deadlineAtMs } = this.#row
+    return deadlineAtMs !== undefined && deadlineAtMs <= this.nowMs ? 'timed-out' : undefined
   }
 
   get origin(): RunOrigin {
     const { startedAtMs, startId } = this.#row
     return { systemId: this.context.engine.systemId, startedAtMs, startId, fence: this.#version }
+  }
+
+  /** The run's input, if that is all of its history and needs no read. It takes the place of `history`. */
+  takeBareInput(): Uint8Array | undefined {
+    const { pages, tail, continuation } = this.#row
+    const { input } = continuation ?? this.#row
+    if (pages + tail.length > 0 || this.output !== undefined || !(input instanceof Uint8Array)) return undefined
+    this.#knownParts = undefined
+    return input
   }
 
   /**
@@ -193,7 +208,12 @@ export class RunRecord {
     return queue !== undefined && (await retry(() => engine.runs.queues([queue])))[0]?.pausedUntilMs !== undefined
   }
 
-  /** Call this first. */
+  /** False if the claim has shown that the run has no parts. */
+  get mayHaveInbox(): boolean {
+    return this.#knownParts?.length !== 0
+  }
+
+  /** Call this first, if the run may have an inbox. */
   async openInbox(): Promise<void> {
     await this.readInbox(this.#knownParts && inboxAmong(this.key, this.#knownParts))
   }
@@ -235,10 +255,14 @@ export class RunRecord {
    * Appends entries, and with `release` gives the run up. Returns false if the run cannot become waiting, stopped or
    * done because its inbox has changed. The entries are appended even then.
    */
-  async write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
-    if (release === undefined && entries.length === 0) return true
+  write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
+    if (entries.length > 0) return this.#writeInParts(entries, release)
+    return release === undefined ? Promise.resolve(true) : this.#writePart(entries, release)
+  }
+
+  async #writeInParts(entries: readonly Entry[], release: ReleaseFields | undefined): Promise<boolean> {
     const parts = commitsOf(entries)
-    const children = childrenOf(parts.at(-1) ?? []).length
+    const children = parts.at(-1)?.filter(isChild).length ?? 0
     const isOneCall = children === 1 && entries.length <= entriesWithChildMax && release?.state.kind === 'waiting'
     const last = release === undefined || (children > 0 && !isOneCall) ? [] : (parts.pop() ?? [])
     for (const part of parts) await this.#writePart(part)
@@ -250,18 +274,23 @@ export class RunRecord {
   }
 
   /** Commits the result of an execution. Returns false in the same cases as `write`. */
-  async settle(end: Outcome | Suspension): Promise<boolean> {
+  settle(end: Outcome | Suspension): Promise<boolean> {
     const { entries, fields } = afterExecution(this.key, this.#row, end, this.isCancelAsked, this.nowMs)
     const { state } = fields
-    if (state.kind === 'ready') return await this.write(entries, { ...fields, state: interruptedState(this.#row) })
-    if (end.kind === 'suspended' || !hasEnded(state)) return await this.write(entries, fields)
+    if (state.kind === 'ready') return this.write(entries, { ...fields, state: interruptedState(this.#row) })
+    if (end.kind === 'suspended' || !hasEnded(state)) return this.write(entries, fields)
     // A function that is gone, or no longer fits its journal, has not cancelled its children.
     const isAborted = end.kind === 'cancelled' || (end.kind === 'failed' && this.cancelReason !== undefined)
     if (isAborted && !entries.some(({ kind }) => kind === 'cancelled'))
-      await this.context.retry(() => this.#cancelAwaited())
-    if (end.value.length <= inlineBytesMax) return await this.write(entries, fields)
-    const value = await this.#store(end.value)
-    return await this.write(entries, { ...fields, state: enter.ended('end', this.nowMs, { ...state, value }) })
+      return this.context.retry(() => this.#cancelAwaited()).then(() => this.#writeEnd(end, fields))
+    return this.#writeEnd(end, fields)
+  }
+
+  #writeEnd(end: Outcome, fields: ReleaseFields): Promise<boolean> {
+    if (end.value.length <= inlineBytesMax) return this.write(end.entries, fields)
+    return this.#store(end.value).then((value) =>
+      this.write(end.entries, { ...fields, state: enter.ended('end', this.nowMs, { ...end, value }) }),
+    )
   }
 
   /** Gives the run up, so that any member can take it. */
@@ -329,49 +358,70 @@ export class RunRecord {
   }
 
   async #writePart(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
-    const stored: StoredEntry[] = []
-    const member = this.context.member.id
-    for (const entry of entries)
-      stored.push(Object.assign({ member }, isStoredAsItIs(entry) ? entry : await this.#prepare(entry)))
+    const prepared = entries.every(isStoredAsItIs) ? entries : await this.#prepareAll(entries)
     const output = this.output && (await this.output.shareOf(entries))
-    const isProgress = entries.length > 0 || release?.state.kind === 'done'
-    // The claim may not have recorded a version, so a run that fails without any entry records it here.
-    const failsAtOnce = release?.state.kind === 'failed' && this.#row.versions.length === 0
-    const code = isProgress || failsAtOnce ? this.code : undefined
-    const grown = code ? appended(this.#row, stored, code.version) : { row: this.#row, parts: [] }
-    let row = code !== undefined && entries.length > 0 ? withRecorder(this.#row, grown.row, code) : grown.row
-    if (release !== undefined) row = { ...row, ...release }
-    // A job that is given up in the middle of its cleanup does not wait in its queue again.
-    if (release !== undefined && this.isCancelAsked && !hasEnded(row.state)) row = { ...row, ...outOfQueue(row) }
-    if (output !== undefined && output.writes.length > 0) row = { ...row, hasOutput: true }
-    // Only a run whose key was chosen can get the message of a start.
-    const mayBeginAgain = row.state.kind === 'done' && row.startId !== undefined
-    const needsFreshInbox = row.state.kind === 'waiting' || row.state.kind === 'stopped' || mayBeginAgain
-    const ownWrite: RunWrite = {
-      ...this.#writeOf(row),
-      ifParts: needsFreshInbox ? [{ name: bellPart, version: 0 }] : undefined,
-      parts: [...grown.parts, ...(output?.writes ?? [])],
+    const { row, parts } = this.#rowAfter(prepared, release)
+    if (output !== undefined && output.writes.length > 0) {
+      row.hasOutput = true
+      parts.push(...output.writes)
     }
-    const then = 'isMisfit' in row.state ? [noticeOfIncompatible(this.key, this.context.member.ownership.leaseId)] : []
-    const own: RunChange = { conditions: [], then, runs: [ownWrite] }
-    const hasFamily = (row.parent !== undefined && hasEnded(row.state)) || entries.some(({ kind }) => kind === 'child')
-    let isFirst = true
-    const attempt = async (): Promise<boolean> => {
-      if (!hasFamily) return await this.#tryCommit(own)
-      const write = async (claim?: ClaimRun): Promise<Settled> =>
-        await this.#transact(await this.#withFamily(own, entries, row, claim))
-      const { succeeded } = await (isFirst ? this.context.workers.withClaims(write) : write())
-      isFirst = false
-      return succeeded
-    }
+    const commit = this.#commitOf(this.#changeTo(row, parts), entries, row)
     // A condition fails if the inbox has changed, or if a parent or child has changed since it was read.
-    while (!(await this.context.retry(attempt)))
-      if (needsFreshInbox) {
+    while (!(await this.context.retry(commit)).succeeded)
+      if (needsFreshInbox(row)) {
         await output?.storeAlone()
         return false
       }
     this.#row = row
     output?.onCommitted()
+    this.#onWritten(entries, release)
+    return true
+  }
+
+  #rowAfter(
+    entries: readonly StoredEntry[],
+    release: ReleaseFields | undefined,
+  ): { readonly row: DraftRow; readonly parts: PartWrite[] } {
+    const before = this.#row
+    const member = this.context.member.id
+    const stored = entries.map((entry) => Object.assign({ member }, entry))
+    const isProgress = entries.length > 0 || release?.state.kind === 'done'
+    // The claim may not have recorded a version, so a run that fails without any entry records it here.
+    const failsAtOnce = release?.state.kind === 'failed' && before.versions.length === 0
+    const code = isProgress || failsAtOnce ? this.code : undefined
+    const grown = code ? appended(before, stored, code.version) : { row: { ...before }, parts: [] }
+    const { row } = grown
+    if (code !== undefined && entries.length > 0) row.recordedBy = recorderOf(before, row, code)
+    if (release === undefined) return grown
+    Object.assign(row, release)
+    // A job that is given up in the middle of its cleanup does not wait in its queue again.
+    if (this.isCancelAsked && !hasEnded(row.state)) Object.assign(row, outOfQueue(row))
+    return grown
+  }
+
+  #changeTo(row: RunRow, parts: readonly PartWrite[]): RunChange {
+    const { key, ifVersion, put } = this.#writeOf(row)
+    const ifParts = needsFreshInbox(row) ? withoutBell : undefined
+    const then = 'isMisfit' in row.state ? [noticeOfIncompatible(key, this.context.member.ownership.leaseId)] : []
+    return { conditions: [], then, runs: [{ key, ifVersion, put, ifParts, parts }] }
+  }
+
+  /** Each call of the result tries once to commit the change, with what follows from it for the parent and children. */
+  #commitOf(own: RunChange, entries: readonly Entry[], row: RunRow): () => Promise<Settled> {
+    const hasFamily = (row.parent !== undefined && hasEnded(row.state)) || entries.some(isChild)
+    if (!hasFamily) return () => this.#transact(own)
+    const write = async (claim?: ClaimRun): Promise<Settled> =>
+      await this.#transact(await this.#withFamily(own, entries, row, claim))
+    let isFirst = true
+    return async () => {
+      const result = await (isFirst ? this.context.workers.withClaims(write) : write())
+      isFirst = false
+      return result
+    }
+  }
+
+  #onWritten(entries: readonly Entry[], release: ReleaseFields | undefined): void {
+    const row = this.#row
     const { meter } = this.context
     for (const entry of entries) {
       this.inbox.delete(arrivalOf(entry) ?? '')
@@ -382,7 +432,12 @@ export class RunRecord {
     if (hasEnded(row.state)) meter.onEnded(row, row.state)
     else meter.onAttemptFailed(this.key, release?.failures?.count)
     this.context.reports.onStored(this.key, row, this.code)
-    return true
+  }
+
+  async #prepareAll(entries: readonly Entry[]): Promise<StoredEntry[]> {
+    const prepared: StoredEntry[] = []
+    for (const entry of entries) prepared.push(isStoredAsItIs(entry) ? entry : await this.#prepare(entry))
+    return prepared
   }
 
   /** Stores the entry's large value or cancels its children, which must be durable first. Returns the stored form. */
@@ -411,7 +466,7 @@ export class RunRecord {
   /** @param claim - set for the first attempt, which also expects the children to be new. */
   async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow, claim?: ClaimRun): Promise<RunChange> {
     const run = { key: this.key, row, version: this.#version }
-    const children = childrenOf(entries)
+    const children = entries.filter(isChild)
     // Children that start together are left for all workers to claim.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
     const changes = children.map((entry) => startOfChild(this.context, run, entry, asNew))
@@ -433,18 +488,22 @@ export class RunRecord {
    * that does not put the run must be safe to repeat.
    */
   async #transact(change: RunChange): Promise<Settled> {
-    const { member, engine, closed, retry } = this.context
+    const { member, workerKey, closed } = this.context
     if (this.owned.isOver) throw this.#lost('no')
     const put = change.runs?.find(({ key }) => key === this.key)?.put
-    const fence = put === undefined ? unchanged({ key: this.key, version: this.#version }) : noChange
-    const result = await member.ownership.transact(together(whileWorker(member.address), fence, change), closed)
-    if (result.succeeded) {
-      if (put !== undefined) this.#version = result.version as number
-      return result
-    }
-    const [[entry], worker] = await retry(() =>
-      Promise.all([engine.runs.read([this.key]), engine.get(workerKeyOf(member.address))]),
-    )
+    const fenced = put === undefined ? together(unchanged({ key: this.key, version: this.#version }), change) : change
+    const conditions: Condition[] = [{ kind: 'present', key: workerKey }]
+    if (fenced.conditions.length > 0) conditions.push(...fenced.conditions)
+    const result = await member.ownership.transact({ conditions, then: fenced.then, runs: fenced.runs }, closed)
+    if (!result.succeeded) return await this.#onRefused(result, put)
+    if (put !== undefined) this.#version = result.version as number
+    return result
+  }
+
+  /** Finds out whether it was the fence that has failed. */
+  async #onRefused(result: Settled, put: RunPut | undefined): Promise<Settled> {
+    const { member, workerKey, engine, retry } = this.context
+    const [[entry], worker] = await retry(() => Promise.all([engine.runs.read([this.key]), engine.get(workerKey)]))
     if (entry?.version === this.#version) {
       if (worker !== undefined) return result
     } else if (
@@ -482,8 +541,15 @@ export class RunRecord {
   }
 }
 
-function childrenOf(entries: readonly Entry[]): Extract<Entry, { kind: 'child' }>[] {
-  return entries.filter((entry) => entry.kind === 'child')
+/** Whether the row may be written only if the owner has read the whole inbox. */
+function needsFreshInbox({ state, startId }: RunRow): boolean {
+  // Only a run whose key was chosen can get the message of a start.
+  const mayBeginAgain = state.kind === 'done' && startId !== undefined
+  return state.kind === 'waiting' || state.kind === 'stopped' || mayBeginAgain
+}
+
+function isChild(entry: Entry): entry is Extract<Entry, { kind: 'child' }> {
+  return entry.kind === 'child'
 }
 
 function isStoredAsItIs(entry: Entry): boolean {

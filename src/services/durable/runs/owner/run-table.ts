@@ -9,6 +9,7 @@ import { reportAs } from '../../../../base/background-errors.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { Counters } from '../../../../base/counters.ts'
 import { crc32 } from '../../../../base/crc32.ts'
+import { Roster } from '../../../../base/roster.ts'
 import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
@@ -51,6 +52,8 @@ const placesPerFreePlace = 7
 /** A longer journal is usually still in a thread's memory. */
 const pagesReadEarlyMax = 16
 
+type ClaimedEntry = Claimed['runs'][number]
+
 interface Executable extends ClaimedRun {
   readonly code: OfferedCode
 }
@@ -59,9 +62,8 @@ interface Executable extends ClaimedRun {
 interface Reservation {
   readonly module: string
   readonly queue: string | undefined
-  /** Executes the claimed run, or frees the place if given undefined. Only the first call counts. */
-  fill(this: void, claimed: Executable | undefined): void
   readonly slots: Slots | undefined
+  hasSlot: boolean
   /** The version that the store's claim has given the run. */
   claimedAs: number | undefined
   trial: Trial | undefined
@@ -77,6 +79,20 @@ export interface Refusal {
   isOver(): boolean
 }
 
+interface Room {
+  readonly runsMax: number
+  readonly fullQueues: readonly string[]
+}
+
+/** What the runs of one claim have in common. */
+interface Batch {
+  readonly module: string
+  readonly slots: Slots | undefined
+  readonly sentAtMs: number
+  readonly code: Promise<OfferedCode | undefined>
+  readonly onRefused: (refusal: Refusal) => void
+}
+
 export class RunTable implements OwnRuns {
   /** Called when a slot or a place has become free, with the module if it was that of a queue's job. */
   onRoom: ((jobModule?: string) => void) | undefined
@@ -87,12 +103,14 @@ export class RunTable implements OwnRuns {
   readonly #trials: Trials
   readonly #peerLoads: PeerLoads
   /** The claims that the store has not answered, and the places that they may fill. */
-  readonly #openClaims = new Set<Promise<unknown>>()
+  readonly #openClaims = new Roster<Promise<unknown>>()
   #promisedPlaces = 0
+  readonly #onCodeFailed: (error: unknown) => undefined
   #isDraining = false
 
   constructor(context: RunContext) {
     this.#context = context
+    this.#onCodeFailed = reportAs(context.member, 'find the code of a run', anyOutage)
     this.#trials = new Trials(context.member.clock)
     this.#peerLoads = new PeerLoads(context.member)
   }
@@ -112,32 +130,29 @@ export class RunTable implements OwnRuns {
   }
 
   /** How many runs a claim may take now. @param queue - one of the queues that it takes them from. */
-  roomFor(
-    module: string,
-    queue: string | undefined,
-  ): { readonly runsMax: number; readonly fullQueues: readonly string[] } {
+  roomFor(module: string, queue: string | undefined): Room {
     const free = this.#freePlaces
-    // Each job fills a place of its queue, and takes away a free place.
-    const roomBeside = (filled: number): number =>
-      Math.ceil((placesPerFreePlace * free - filled) / (placesPerFreePlace + 1))
-    let runsMax = Math.min(roomBeside(0), runsPerClaimMax, this.#slotsOf(module, queue)?.free ?? Infinity)
+    const runsMax = Math.min(roomBeside(0, free), runsPerClaimMax, this.#slotsOf(module, queue)?.free ?? Infinity)
+    return roomBeside(this.#places.size, free) < runsMax ? this.#roomAmongQueues(runsMax) : { runsMax, fullQueues: [] }
+  }
+
+  #roomAmongQueues(wanted: number): Room {
+    let runsMax = wanted
     const fullQueues: string[] = []
-    if (roomBeside(this.#places.size) < runsMax)
-      for (const id of this.#filled.keys()) {
-        if (this.isFilledBy(id)) fullQueues.push(id)
-        else runsMax = Math.min(runsMax, roomBeside(this.#filled.of(id)))
-      }
+    for (const id of this.#filled.keys()) {
+      if (this.isFilledBy(id)) fullQueues.push(id)
+      else runsMax = Math.min(runsMax, roomBeside(this.#filled.of(id), this.#freePlaces))
+    }
     return { runsMax, fullQueues }
   }
 
-  /** The caller must have checked that there is room, and must fill the place. */
+  /** The caller must have checked that there is room, and must set `outcome` with `#execute`. */
   #reserve(key: string, module: string, queue: string | undefined, slots: Slots | undefined): Reservation {
-    const { promise, resolve: fill } = Promise.withResolvers<Executable | undefined>()
     const place: Reservation = {
       module,
       queue,
-      fill,
       slots,
+      hasSlot: true,
       claimedAs: undefined,
       trial: undefined,
       run: undefined,
@@ -147,7 +162,6 @@ export class RunTable implements OwnRuns {
     slots?.take()
     if (queue !== undefined) this.#filled.add(queue, 1)
     this.#places.set(key, place)
-    place.outcome = this.#execute(key, place, promise)
     return place
   }
 
@@ -156,69 +170,85 @@ export class RunTable implements OwnRuns {
    * @throws CardumenError what the engine throws. This member then owns no run that it does not execute.
    */
   async claim(offer: Offer, queue: string | undefined, onRefused: (refusal: Refusal) => void): Promise<Claimed> {
-    const claiming = this.#claim(offer, queue, onRefused)
-    this.#openClaims.add(claiming)
-    try {
-      return await claiming
-    } catch (error) {
-      if (!isCardumenError(error) || error.executed !== 'no')
-        await this.#context.retry(() => this.#returnUnknownRuns(offer))
-      throw error
-    } finally {
-      this.#openClaims.delete(claiming)
-    }
-  }
-
-  async #claim(offer: Offer, queue: string | undefined, onRefused: (refusal: Refusal) => void): Promise<Claimed> {
     const { member, engine } = this.#context
     const { module, runsMax } = offer
     const slots = this.#slotsOf(module, queue)
     const sentAtMs = member.clock.now()
+    const claiming = engine.runs.claim(offer)
+    const onAnswered = this.#openClaims.add(claiming)
     slots?.take(runsMax)
     this.#promisedPlaces += runsMax
+    let failure: unknown
     try {
-      const claimed = await engine.runs.claim(offer)
+      // This is the first reaction to the answer, so all others find the runs in their places.
+      const claimed = await claiming
       if (claimed.runs.length === 0) return claimed
       // The code is chosen after the claim, so that it is no older than the files from which these runs were started.
-      const code = this.#context.offer
-        .codeOf(module, queue)
-        .catch(reportAs(member, 'find the code of a run', anyOutage))
-      for (const entry of claimed.runs) {
-        const { key, facts } = entry
-        const earlier = this.#places.get(key)
-        const place = this.#reserve(key, module, facts.isExempt ? undefined : facts.queue || undefined, slots)
-        place.claimedAs = entry.version
-        // This member has just given the run up, or has lost it without noticing.
-        earlier?.run?.abandon()
-        void Promise.all([code, earlier?.outcome])
-          .then(([found]) => this.#admit(entry, place, found, onRefused))
-          .catch(reportAs(member, 'begin a claimed run'))
-          .then((admitted) => place.fill(admitted && { ...admitted, parts: entry.parts, sentAtMs }))
-      }
+      const code = this.#context.offer.codeOf(module, queue).catch(this.#onCodeFailed)
+      const batch = { module, slots, sentAtMs, code, onRefused }
+      claimed.runs.forEach((entry) => this.#take(entry, batch))
       return claimed
+    } catch (error) {
+      failure = error
     } finally {
+      onAnswered()
       slots?.release(runsMax)
       this.#promisedPlaces -= runsMax
       this.onRoom?.()
     }
+    return await this.#onClaimFailed(offer, failure)
   }
 
-  /** Gives a claimed run back if this member cannot execute it now. A run that needs other code is referred to that. */
-  async #admit(
-    entry: RunEntry,
+  async #onClaimFailed(offer: Offer, error: unknown): Promise<never> {
+    if (!isCardumenError(error) || error.executed !== 'no')
+      await this.#context.retry(() => this.#returnUnknownRuns(offer))
+    throw error
+  }
+
+  #take(entry: ClaimedEntry, batch: Batch): void {
+    const { key, facts } = entry
+    const earlier = this.#places.get(key)
+    const place = this.#reserve(key, batch.module, facts.isExempt ? undefined : facts.queue || undefined, batch.slots)
+    place.claimedAs = entry.version
+    // This member has just given the run up, or has lost it without noticing.
+    earlier?.run?.abandon()
+    const code = earlier?.outcome?.then(() => batch.code) ?? batch.code
+    const admitted = code.then((found) => this.#admit(entry, place, found, batch))
+    place.outcome = this.#execute(key, place, admitted)
+  }
+
+  /** Gives a claimed run back if this member cannot execute it now. */
+  #admit(
+    entry: ClaimedEntry,
     place: Reservation,
     code: OfferedCode | undefined,
-    onRefused: (refusal: Refusal) => void,
-  ): Promise<Pick<Executable, 'run' | 'code' | 'wasUntouched'> | undefined> {
-    const { workers, retry } = this.#context
-    const { key, version, facts, claim } = entry
+    batch: Batch,
+  ): Executable | Promise<Executable | undefined> {
     const before = attempt(() => writtenRowOf(entry))
-    if (before === undefined) return await this.#giveBack(entry)
+    if (before === undefined) return this.#giveBack(entry)
     if (code === undefined) {
-      onRefused({ route: facts.route, isOver: () => true })
-      return await this.#giveBack(entry)
+      batch.onRefused({ route: entry.facts.route, isOver: () => true })
+      return this.#giveBack(entry)
     }
-    const isUsual = workers.isUsual(before, code.version)
+    const { key, version, facts, claim, parts } = entry
+    let row = asClaimed(before, facts, { label: code.version, isMarked: claim?.isMarked === true })
+    if (row.referredTo !== undefined && row.misfits === undefined) row = { ...row, referredTo: undefined }
+    const run = { run: { key, row, version }, parts, code, wasUntouched: isUntouched(before), sentAtMs: batch.sentAtMs }
+    if (this.#context.workers.isUsual(before, code.version) && !isSuspect(before)) return run
+    return this.#examine(entry, before, place, run, batch)
+  }
+
+  /** Refers a run that needs other code to that code, and puts a suspect on trial. */
+  async #examine(
+    entry: RunEntry,
+    before: RunRow,
+    place: Reservation,
+    run: Executable,
+    { onRefused }: Batch,
+  ): Promise<Executable | undefined> {
+    const { workers, retry } = this.#context
+    const { facts } = entry
+    const isUsual = workers.isUsual(before, run.code.version)
     const referredTo = isUsual ? undefined : await retry(() => workers.referralOf(before))
     if (referredTo !== undefined) {
       // The others may know of a worker that this member has yet to hear of, and it would claim the run again at once.
@@ -233,9 +263,7 @@ export class RunTable implements OwnRuns {
         return await this.#giveBack(entry)
       }
     }
-    let row = asClaimed(before, facts, { label: code.version, isMarked: claim?.isMarked === true })
-    if (row.referredTo !== undefined && row.misfits === undefined) row = { ...row, referredTo: undefined }
-    return { run: { key, row, version }, code, wasUntouched: isUntouched(before) }
+    return run
   }
 
   /** Undoes a claim. The run keeps its place and its slot in its queue. */
@@ -290,9 +318,10 @@ export class RunTable implements OwnRuns {
     const row = memory.withStepsFlag({ ...before, state }, code)
     const wasUntouched = isUntouched(before)
     const sentAtMs = member.clock.now()
-    void this.#outcomeOfClaim(key, row, item, written)
-      .catch(reportAs(member, 'settle a claim'))
-      .then((found) => place.fill(found && { ...found, code, wasUntouched, sentAtMs }))
+    const claiming = this.#outcomeOfClaim(key, row, item, written).then(
+      (found) => found && { run: found.run, parts: found.parts, code, wasUntouched, sentAtMs },
+    )
+    place.outcome = this.#execute(key, place, claiming)
     return row
   }
 
@@ -317,7 +346,8 @@ export class RunTable implements OwnRuns {
   ): Promise<Pick<Executable, 'run' | 'parts'> | undefined> {
     const { member, engine, retry } = this.#context
     // The inbox can be read during the commit: an earlier item fails the commit, and a later item sends a notification.
-    const [result, parts] = await Promise.all([written, item ? partsWith(engine, key, row, item) : []])
+    const parts = item ? await partsWith(engine, key, row, item) : []
+    const result = await written
     if (result !== undefined && result.wasInDoubt !== true)
       return result.succeeded ? { run: { key, row, version: result.version as number }, parts } : undefined
     // Only another write keeps the write in doubt from committing later. No run has the part that this one deletes.
@@ -332,39 +362,42 @@ export class RunTable implements OwnRuns {
     place: Reservation,
     claiming: Promise<Executable | undefined>,
   ): Promise<ToldOutcome | undefined> {
-    const { member, meter } = this.#context
-    const claimed = await claiming
-    let hasSlot = true
-    const freeSlot = (): void => {
-      if (hasSlot) place.slots?.release()
-      this.onRoom?.(hasSlot && place.queue !== undefined ? place.module : undefined)
-      hasSlot = false
-    }
+    let claimed: Executable | undefined
     try {
+      claimed = await claiming
       if (claimed === undefined) return undefined
-      place.run = new OwnedRun(this.#context, claimed, place.trial, freeSlot)
+      place.run = new OwnedRun(this.#context, claimed, place.trial, () => this.#freeSlot(place))
       if (place.isInboxStale) place.run.notifyInboxChanged()
       if (this.#isDraining) place.run.drain()
-      const { startId } = claimed.run.row
       const end = await place.run.execute(claimed.code)
-      return startId === undefined ? end : end && { ...end, startId }
+      return end && { end, startId: claimed.run.row.startId }
     } catch (error) {
-      return member.background.report('execute a run', error)
+      return this.#context.member.background.report('execute a run', error)
     } finally {
-      if (this.#places.get(key) === place) this.#places.delete(key)
-      if (place.run?.hasUnreadNotification ?? place.isInboxStale) this.onNotified(key)
-      if (place.queue !== undefined) {
-        this.#filled.add(place.queue, -1)
-        if (claimed !== undefined) meter.onBusy(place.queue, member.clock.now() - claimed.sentAtMs)
-      }
-      place.trial?.end()
-      freeSlot()
-      // V8's discarded hash tables of the map still refer to the place, and would retain the run until a full
-      // collection.
-      place.run = undefined
-      place.outcome = undefined
-      place.fill = fillAgain
+      this.#vacate(key, place, claimed)
     }
+  }
+
+  #freeSlot(place: Reservation): void {
+    const { hasSlot } = place
+    place.hasSlot = false
+    if (hasSlot) place.slots?.release()
+    this.onRoom?.(hasSlot && place.queue !== undefined ? place.module : undefined)
+  }
+
+  #vacate(key: string, place: Reservation, claimed: ClaimedRun | undefined): void {
+    const { member, meter } = this.#context
+    if (this.#places.get(key) === place) this.#places.delete(key)
+    if (place.run?.hasUnreadNotification ?? place.isInboxStale) this.onNotified(key)
+    if (place.queue !== undefined) {
+      this.#filled.add(place.queue, -1)
+      if (claimed !== undefined) meter.onBusy(place.queue, member.clock.now() - claimed.sentAtMs)
+    }
+    place.trial?.end()
+    this.#freeSlot(place)
+    // V8's discarded hash tables of the map still refer to the place, and would retain the run until a full collection.
+    place.run = undefined
+    place.outcome = undefined
   }
 
   outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
@@ -437,4 +470,7 @@ function notify(place: Reservation): void {
   else place.run.notifyInboxChanged()
 }
 
-function fillAgain(): void {}
+/** How many more jobs a queue may get. Each fills a place of its queue, and takes away a free place. */
+function roomBeside(filled: number, free: number): number {
+  return Math.ceil((placesPerFreePlace * free - filled) / (placesPerFreePlace + 1))
+}

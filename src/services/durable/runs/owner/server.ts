@@ -11,6 +11,7 @@ import { decodeRow } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
+import { workerKeyOf } from '../code/workers.ts'
 import type { Starts } from '../start/starts.ts'
 import { WorkerService } from '../state/interface.ts'
 import { notificationPrefixOf, type RunRow } from '../state/rows.ts'
@@ -51,7 +52,8 @@ export class DurableServer {
     })
     this.offer = offer
     const { order } = options.versions
-    this.context = { ...parts, member, engine: member.engine, order, offer, memory: new WorkerMemory() }
+    const workerKey = workerKeyOf(member.address)
+    this.context = { ...parts, member, workerKey, engine: member.engine, order, offer, memory: new WorkerMemory() }
     this.table = new RunTable(this.context)
     this.#upkeep = new RunUpkeep(this.context)
     options.workers.own = this.table

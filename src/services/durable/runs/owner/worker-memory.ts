@@ -4,6 +4,8 @@ import type { OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'
 
 const modulesMax = 1_024
+const versionsMax = 16
+const none: readonly string[] = []
 const warmRunsMax = 4_096
 
 /** The end of a run's journal when its function was suspended and kept in a thread's memory. */
@@ -18,18 +20,21 @@ export class WorkerMemory {
   executionCount = 0
   /** The searches of `stranded-jobs.ts` that are under way. */
   readonly strandedSearches = new Set<string>()
-  /** By version and module, the functions that have reached a step. */
-  readonly #withSteps = new BoundedMap<string, readonly string[]>(modulesMax)
+  /** By module and version, the functions that have reached a step. */
+  readonly #withSteps = new BoundedMap<string, BoundedMap<string, readonly string[]>>(modulesMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
 
   onStepReached(row: RunRow, code: OfferedCode): void {
     const known = this.functionsWithSteps(row.module, code.version)
     const { functionName } = row.continuation ?? row
-    if (!known.includes(functionName)) this.#withSteps.set(`${code.version} ${row.module}`, [...known, functionName])
+    if (known.includes(functionName)) return
+    const byVersion = this.#withSteps.get(row.module) ?? new BoundedMap<string, readonly string[]>(versionsMax)
+    byVersion.set(code.version, [...known, functionName])
+    this.#withSteps.set(row.module, byVersion)
   }
 
   functionsWithSteps(module: string, version: string): readonly string[] {
-    return this.#withSteps.get(`${version} ${module}`) ?? []
+    return this.#withSteps.get(module)?.get(version) ?? none
   }
 
   /** Sets `hasSteps` in a row that is written anyway, if the function is known to have steps. That saves a commit. */

@@ -14,6 +14,7 @@ import { heldConditions, isSameValue, type StoredValue } from '../../../contents
 import { putOf } from './facts.ts'
 import { bellPart, cancelPart, inboxPrefix } from './parts.ts'
 import {
+  emptyRow,
   hasEnded,
   type InboxItem,
   isUntouched,
@@ -97,7 +98,7 @@ export function firstRow(spec: RunSpec): RunRow {
   const { startedAtMs, delayMs } = spec
   const state =
     delayMs === undefined ? enter.ready('start', startedAtMs) : delayedState(spec, startedAtMs + delayMs, 'start')
-  return { state, versions: [], pages: 0, tail: [], received: 0, losses: 0, ...spec }
+  return Object.assign(emptyRow(spec, spec.input, spec.retentionMs, state), spec)
 }
 
 /** The state of a run that its owner could not finish. */

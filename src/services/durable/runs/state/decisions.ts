@@ -14,8 +14,10 @@ import { failureTextOf } from './failure-text.ts'
 import { encodePage } from './journal-page.ts'
 import { inboxPrefix, pagePartOf } from './parts.ts'
 import {
+  type DraftRow,
   hasRecords,
   type InboxItem,
+  isRecord,
   outcomeIdOf,
   runIdOf,
   type RunRow,
@@ -94,34 +96,38 @@ export function appended(
   before: RunRow,
   entries: readonly StoredEntry[],
   version: string,
-): { readonly row: RunRow; readonly parts: readonly PartWrite[] } {
-  const parts: PartWrite[] = []
-  let { pages, received, versions, recorded } = before
-  let hasTokens = false
-  let tail = [...before.tail, ...entries]
+): { readonly row: DraftRow; readonly parts: PartWrite[] } {
+  const row: DraftRow = { ...before, losses: 0 }
+  const { versions } = before
   if (versions.at(-1) !== version)
-    versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
-  const arrivals = new Set<string>()
+    row.versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
+  return { row, parts: entries.length === 0 ? [] : addEntries(row, entries) }
+}
+
+function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[] {
+  const parts: PartWrite[] = []
+  let arrivals: Set<string> | undefined
   for (const entry of entries) {
-    recorded = { atMs: entry.atMs, members: withLatest(recorded?.members ?? [], entry.member) }
+    row.recorded = { atMs: entry.atMs, members: withLatest(row.recorded?.members ?? [], entry.member) }
     if (entry.kind === 'done' && entry.token !== undefined) {
-      parts.push(tokenWriteOf(entry.token, { kind: 'open', runId: runIdOf(before) }))
-      hasTokens = true
+      parts.push(tokenWriteOf(entry.token, { kind: 'open', runId: runIdOf(row) }))
+      row.hasTokens = true
     }
     const arrival = arrivalOf(entry)
     if (arrival === undefined) continue
+    arrivals ??= new Set()
     arrivals.add(arrival)
-    if ('type' in entry && entry.type === 'receive') received++
+    if ('type' in entry && entry.type === 'receive') row.received++
   }
-  for (const arrival of arrivals) parts.push({ name: inboxPrefix + arrival })
+  arrivals?.forEach((arrival) => parts.push({ name: inboxPrefix + arrival }))
+  row.tail = row.tail.length === 0 ? entries : [...row.tail, ...entries]
   // A page counts as a record, so the mark of a retry alone stays in the tail.
-  if (entries.some(({ kind }) => kind !== 'retried')) {
-    for (const page of chunksBySize(tail, bytesOf, pageBytesMax))
-      parts.push({ name: pagePartOf(pages++), value: encodePage(page) })
-    tail = []
+  if (entries.some(isRecord)) {
+    for (const page of chunksBySize(row.tail, bytesOf, pageBytesMax))
+      parts.push({ name: pagePartOf(row.pages++), value: encodePage(page) })
+    row.tail = []
   }
-  const row = { ...before, versions, pages, tail, received, recorded, losses: 0 }
-  return { row: hasTokens ? { ...row, hasTokens } : row, parts }
+  return parts
 }
 
 function withLatest(members: readonly string[], latest: string | undefined): readonly string[] {
@@ -161,28 +167,35 @@ export function afterExecution(
 ): { readonly entries: readonly Entry[]; readonly fields: ReleaseFields } {
   const { entries } = end
   if (end.kind === 'suspended') return { entries, fields: { state: suspendedState(end, nowMs), losses: 0 } }
-  const { value, unfinished } = end
-  const count = (run.failures?.count ?? 0) + 1
   if (isCancelAsked && end.owesUndos === true)
     return { entries: entries.filter(({ kind }) => kind !== 'threw'), fields: { state: enter.ready('release', nowMs) } }
-  const mayRepeat = end.mayRepeat === true && !isCancelAsked
-  if (mayRepeat && end.isPostponed === true) {
+  const repetition = end.mayRepeat === true && !isCancelAsked ? repetitionOf(key, run, end, nowMs) : undefined
+  if (repetition !== undefined) return { entries: withRetry(entries, nowMs), fields: repetition }
+  const { unfinished } = end
+  const state = enter.ended('end', nowMs, end)
+  return { entries, fields: unfinished === undefined ? { state } : { state, unfinished } }
+}
+
+/** The fields of a run that waits for its next attempt. Undefined if it has none left. */
+function repetitionOf(
+  key: string,
+  run: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
+  end: Outcome,
+  nowMs: number,
+): ReleaseFields | undefined {
+  if (end.isPostponed === true) {
     const postponedUntilMs = nowMs + (end.pauseMs ?? 0)
     const failures = { count: 0, error: undefined, ...run.failures, postponedUntilMs }
-    return {
-      entries: withRetry(entries, nowMs),
-      fields: { state: delayedState(run, postponedUntilMs), failures, losses: 0 },
-    }
+    return { state: delayedState(run, postponedUntilMs), failures, losses: 0 }
   }
-  if (!mayRepeat || run.retries === undefined || count >= run.retries.attempts) {
-    const state = enter.ended('end', nowMs, end)
-    return { entries, fields: unfinished === undefined ? { state } : { state, unfinished } }
-  }
+  const count = (run.failures?.count ?? 0) + 1
+  if (run.retries === undefined || count >= run.retries.attempts) return undefined
+  const { value } = end
   const untilMs = nowMs + (end.pauseMs ?? pauseMsAfter(run.retries, count, key))
   const attempt = { attempt: count, atMs: nowMs, untilMs, failure: failureTextOf(value) }
   const latest = [...(run.failures?.latest ?? []), attempt].slice(-failedAttemptsMax)
   const failures = { count, error: value.length > inlineBytesMax ? undefined : value, latest }
-  return { entries: withRetry(entries, nowMs), fields: { state: delayedState(run, untilMs), failures, losses: 0 } }
+  return { state: delayedState(run, untilMs), failures, losses: 0 }
 }
 
 /** The next attempt repeats the steps that have failed the run. */

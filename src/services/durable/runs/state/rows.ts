@@ -31,6 +31,8 @@ export const replacedPrefix = 'durable/ended/~replaced.'
 /** Keys of the engine, by owner and run: the inbox of a running run has changed. */
 export const notificationPrefix = 'durable/bell/'
 
+const none: readonly never[] = []
+
 /** The same shape, with a large `value` replaced by a reference. */
 export type Stored<Of> = Of extends { readonly value: Uint8Array }
   ? Omit<Of, 'value'> & { readonly value: StoredValue }
@@ -116,11 +118,11 @@ export interface RunSpec extends Retention {
   readonly instance?: number | undefined
   readonly job?: JobPlacement | undefined
   /** The delay is Infinity while the run is in the backlog of a schedule. */
-  readonly delayMs?: number
-  readonly retries?: Retries
+  readonly delayMs?: number | undefined
+  readonly retries?: Retries | undefined
   readonly attemptTimeoutMs?: number | undefined
   readonly crashes?: number | undefined
-  readonly tags?: readonly string[]
+  readonly tags?: readonly string[] | undefined
   /** The key of the row that leads later triggers to this run (`triggers.ts`). */
   readonly trigger?: string
   /** For a fork: the source run, and the step before which the copied records end. */
@@ -178,7 +180,7 @@ export interface RunRow extends RunSpec {
   /** The owner sets this before the first step begins, because a step has no record until it ends. */
   readonly hasSteps?: true | undefined
   /** The run has events, a log or progress (`output-rows.ts`). */
-  readonly hasOutput?: true
+  readonly hasOutput?: true | undefined
   /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
   readonly continuation?: Continuation | undefined
   /** A member of an earlier release began the run, so its step keys lack the `instance`. */
@@ -195,6 +197,43 @@ export interface RunRow extends RunSpec {
   readonly unreadStarts?: string
   /** The run's journal is incomplete, as while a fork is copied. It can only be removed. */
   readonly isBeingRemoved?: true
+}
+
+/** A row that is being built, and that no other code has seen yet. */
+export type DraftRow = { -readonly [Field in keyof RunRow]: RunRow[Field] }
+
+/**
+ * Every row begins here, with the fields that most runs get in the course of their lives. So rows have one shape in V8,
+ * which makes them cheap to read and to copy.
+ */
+export function emptyRow(
+  { module, functionName, startedAtMs }: Pick<RunSpec, 'module' | 'functionName' | 'startedAtMs'>,
+  input: StoredValue,
+  retentionMs: number,
+  state: StoredState,
+): DraftRow {
+  return {
+    module,
+    functionName,
+    input,
+    startedAtMs,
+    retentionMs,
+    state,
+    versions: none,
+    pages: 0,
+    tail: none,
+    received: 0,
+    losses: 0,
+    startId: undefined,
+    job: undefined,
+    delayMs: undefined,
+    retries: undefined,
+    tags: undefined,
+    hasSteps: undefined,
+    hasOutput: undefined,
+    recorded: undefined,
+    recordedBy: undefined,
+  }
 }
 
 /** An attempt of a whole run. The journal has nothing about it unless a step failed. */
@@ -250,12 +289,16 @@ export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): b
 }
 
 export function hasRecords({ pages, tail }: Pick<RunRow, 'pages' | 'tail'>): boolean {
-  return pages > 0 || tail.some(({ kind }) => kind !== 'retried')
+  return pages > 0 || (tail.length > 0 && tail.some(isRecord))
+}
+
+export function isRecord({ kind }: StoredEntry): boolean {
+  return kind !== 'retried'
 }
 
 /** Changes with every record, so a field that stores it goes stale by itself. */
 export function journalEndOf({ continuation, pages, tail }: RunRow): string {
-  return `${continuation?.generation ?? 0}.${pages}.${tail.filter(({ kind }) => kind !== 'retried').length}`
+  return `${continuation?.generation ?? 0}.${pages}.${tail.filter(isRecord).length}`
 }
 
 /** Tells a run from earlier and later ones with its key. */
@@ -338,26 +381,20 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   const packed = decodeRow({ key: name, value: details })
   const inputs = decodeRow({ key: name, value: input })
   if (!isPackedDetails(packed) || !Array.isArray(inputs)) throw malformed(name)
-  const [first, continued = first] = inputs as unknown as PackedInput
-  const [retentionMs, state, versions, pages, tail, received, losses, others] = packed
-  const { module, functionName, startedAtMs, queue, group, priority, order, tags } = facts
+  // Patterns for arrays would create iterators.
+  const { 0: first, 1: continued = first } = inputs as unknown as PackedInput
+  const { 0: retentionMs, 1: state, 2: versions, 3: pages, 4: tail, 5: received, 6: losses, 7: others } = packed
+  const { queue, group, priority, order, tags } = facts
+  const row = emptyRow(facts, first, retentionMs, state)
+  row.versions = versions
+  row.pages = pages
+  row.tail = tail
+  row.received = received
+  row.losses = losses
+  Object.assign(row, others)
   const job = queue === '' ? undefined : { queue, group, priority, order }
-  const row: { -readonly [Field in keyof RunRow]: RunRow[Field] } = {
-    module,
-    functionName,
-    input: first,
-    startedAtMs,
-    retentionMs,
-    state,
-    versions,
-    pages,
-    tail,
-    received,
-    losses,
-    job: facts.isExempt ? undefined : job,
-    ...others,
-  }
   if (facts.isExempt) row.formerJob = job
+  else row.job = job
   if (facts.keepsSlot) row.keepsSlot = true
   if (tags !== undefined && tags.length > 0) row.tags = tags
   if (row.continuation !== undefined) row.continuation = { ...row.continuation, input: continued }
@@ -370,8 +407,8 @@ export function asClaimed(row: RunRow, facts: RunFacts, { label, isMarked }: Non
   // A job may work outside of steps and leave no record, so the claim records the version that begins it.
   const isFirst = row.job !== undefined && label !== '' && row.pin === undefined
   const versions = isFirst && (row.versions.length === 0 || isUntouched(row)) ? [label] : row.versions
-  if (isMarked && row.continuation === undefined) return { ...row, state, versions, hasSteps: true }
-  return { ...row, state, versions }
+  const hasSteps = isMarked && row.continuation === undefined ? true : row.hasSteps
+  return { ...row, state, versions, hasSteps }
 }
 
 /** Checks the fields that readers use without checking them again. */
