@@ -10,19 +10,19 @@ const seeds = 30
 const steps = 150
 
 const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, replace: string])[] = [
-  ['a stale version is accepted', 'write_runs', /write.if_version <> /, 'write.if_version > '],
-  ['an end frees no place', 'write_runs', /then -1 else/g, 'then 0 else'],
-  ['a limit admits one run too many', 'choose_runs', /whole.concurrency < 1/, 'whole.concurrency < 0'],
-  ['a delayed run begins early', 'choose_runs', /first.age_ms > offer.now_ms/, 'false'],
+  ['a stale version is accepted', 'change_runs', /write.if_version <> /, 'write.if_version > '],
+  ['an end frees no place', 'change_runs', /then -1 else/g, 'then 0 else'],
+  ['a limit admits one run too many', 'claim_from', /whole.concurrency < 1/, 'whole.concurrency < 0'],
+  ['a delayed run begins early', 'claim_from', /first.due_ms > offer.now_ms/, 'false'],
   ['a rate forgets its starts', 'budget_of', /sum\(count\)/, 'sum(0)'],
-  ['a group keeps no turn', 'settle_heads', /due.turn_ms >= first.age_ms/g, 'false'],
+  ['a group keeps no turn', 'settle_heads', /due.turn \|\| first.age/, 'null'],
   ['a run stays below the floor', 'enter_lane', /not entered.is_grouped/, 'false'],
   ['a head stays below the floor', 'lower_floor', /where/, 'where false and'],
   ['a new run leaves its lane parked', 'enter_lane', /entered.wake_ms is not null/, 'false'],
   ['new limits leave heads parked', 'change_queue', /and is_grouped/, 'and false'],
   ['new limits count no earlier run', 'recount', /begin/, 'begin return;'],
   ['a child gets no slot from its parent', 'review_descendants', /begin/, 'begin return null;'],
-  ['the runs of other workers take no place', 'choose_runs', /whole.reserved \+ 1/, '0'],
+  ['the runs of other workers take no place', 'claim_from', /whole.reserved \+ 1/, '0'],
 ]
 
 describe('the model notices', needsPostgres, () => {

@@ -7,7 +7,7 @@ import pg from 'pg'
 import { runsLock } from '../../src/engines/postgres/commit-order-sql.ts'
 import { Database, expanded, type Values } from '../../src/engines/postgres/database.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
-import { writeSql } from '../../src/engines/postgres/write-request.ts'
+import { writeRunsSql } from '../../src/engines/postgres/write-queue.ts'
 import { CardumenError } from '../../src/base/cardumen-error.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { bytes, failsWith, within } from '../conformance/engine-assertions.ts'
@@ -113,7 +113,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     t.mock.method(Database.prototype, 'query', abandon, { times: 1 })
     await failsWith(bed.store.claim(bed.offer()), 'engine-failed', 'unknown')
     await bed.store.claim(bed.offer({ runsMax: 0 }))
-    await assert.rejects(bed.other.database.query(writeSql, delayed), /overtaken/)
+    await assert.rejects(bed.other.database.query(writeRunsSql, delayed), /overtaken/)
     assert.deepEqual(await bed.claim(), ['a'])
   })
 

@@ -8,8 +8,11 @@ import { EventEmitter } from 'node:events'
 import type pg from 'pg'
 
 /** A message begins with its kind and its length. The length counts itself, but not the kind. */
-const headBytes = 5
-const dataRowKind = 0x44
+export const messageHeadBytes = 5
+export const messageKinds = { parseComplete: 0x31, bindComplete: 0x32, commandComplete: 0x43, dataRow: 0x44 } as const
+
+/** Gets a message between these positions, and returns whether it has dealt with it. */
+type OnMessage = (bytes: Buffer, start: number, end: number) => boolean
 
 /** By type: bool, bytea, int8, int4, text, float8 and void. Each returns what the parser of its text returns. */
 const parsers: Readonly<Record<number, (field: Buffer) => unknown>> = {
@@ -33,7 +36,7 @@ export function binaryParserOf(oid: number): (field: Buffer) => unknown {
  * Call this before the client connects.
  * @param onReady - is not called by a version of `pg` that reads its stream in another way. Ask that for text.
  */
-export function acceptBinaryRows(client: pg.Client, onReady: () => void): void {
+export function acceptBinaryRows(client: pg.Client, onMessage: OnMessage, onReady: () => void): void {
   const connection = client.connection as pg.Connection & { attachListeners?(stream: EventEmitter): void }
   const attach = connection.attachListeners?.bind(connection)
   let isBinary = false
@@ -41,35 +44,45 @@ export function acceptBinaryRows(client: pg.Client, onReady: () => void): void {
   connection.attachListeners = (stream) => {
     const others = new EventEmitter()
     attach?.(others)
-    splitMessages(stream, (message) => {
-      if (isBinary && message[0] === dataRowKind) connection.emit('dataRow', { fields: fieldsOf(message) })
+    splitMessages(stream, (bytes, start, end) => {
+      if (onMessage(bytes, start, end)) return
+      const message = bytes.subarray(start, end)
+      if (isBinary && message[0] === messageKinds.dataRow) connection.emit('dataRow', { fields: fieldsOf(message) })
       else others.emit('data', message)
     })
     onReady()
   }
 }
 
-function splitMessages(stream: EventEmitter, onMessage: (message: Buffer) => void): void {
+function splitMessages(stream: EventEmitter, onMessage: (...message: Parameters<OnMessage>) => void): void {
   let chunks: Buffer[] = []
-  let missingBytes = headBytes
+  let missingBytes = messageHeadBytes
   stream.on('data', (chunk: Buffer) => {
     chunks.push(chunk)
     missingBytes -= chunk.length
     if (missingBytes > 0) return
     const bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks)
-    const endOf = (start: number): number =>
-      start + (start + headBytes > bytes.length ? headBytes : 1 + bytes.readUInt32BE(start + 1))
-    let at = 0
-    for (; endOf(at) <= bytes.length; at = endOf(at)) onMessage(bytes.subarray(at, endOf(at)))
-    chunks = at === bytes.length ? [] : [bytes.subarray(at)]
-    missingBytes = endOf(at) - bytes.length
+    let start = 0
+    let end = endOf(bytes, start)
+    while (end <= bytes.length) {
+      onMessage(bytes, start, end)
+      start = end
+      end = endOf(bytes, start)
+    }
+    chunks = start === bytes.length ? [] : [bytes.subarray(start)]
+    missingBytes = end - bytes.length
   })
+}
+
+/** The end of the message at `start`, or of its head if that is incomplete. */
+function endOf(bytes: Buffer, start: number): number {
+  return start + (start + messageHeadBytes > bytes.length ? messageHeadBytes : 1 + bytes.readUInt32BE(start + 1))
 }
 
 /** After their number, each field has its length, or -1 for null. */
 function fieldsOf(row: Buffer): (Buffer | null)[] {
   const fields: (Buffer | null)[] = []
-  for (let at = headBytes + 2; at < row.length; ) {
+  for (let at = messageHeadBytes + 2; at < row.length; ) {
     const length = row.readInt32BE(at)
     fields.push(length < 0 ? null : row.subarray(at + 4, at + 4 + length))
     at += 4 + Math.max(0, length)

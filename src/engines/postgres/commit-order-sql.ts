@@ -24,6 +24,7 @@ export const trimLock: string = `1128354373, ${space}`
 const flushedLock = `1128354374, ${space}`
 export const runsLock: string = `1128354375, ${space}`
 export const tidyLock: string = `1128354376, ${space}`
+export const waitsLock: string = `1128354377, ${space}`
 export function keyLock(key: string): string {
   return `(hashtextextended(encode(${key}, 'hex'), ${space}) & -2)`
 }
@@ -39,6 +40,14 @@ const valueOf = (sequence: string): string => `coalesce(pg_sequence_last_value('
 
 /** Whether the latest commit, or a request that has failed after it, was asynchronous and is not marked as flushed. */
 export const isFlushOpenSql: string = `${valueOf('pending')} > greatest(head - 1, ${valueOf('flushed')})`
+
+export const headVariables = 'head bigint; done bigint; known text; found_id text; reason text; is_lost bool;'
+/** Sets `head`, `done` to the last revision that was trimmed, and `known` to the recorded incarnation. */
+export const findHead: string = `select id, closed, incarnation, compacted, (${latestSql}), exists (select from @.gaps where before > seen and after < seen)
+    into found_id, reason, known, done, head, is_lost from @.system;
+  if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
+    perform @.refuse(reason, found_id is distinct from system_id, seen);
+  end if;`
 
 /** `admit` and `take_place` are planned with the settings of their caller, `apply`. */
 export const commitOrderRoutines: string = `
@@ -63,7 +72,6 @@ end $$;
 
 -- Lets a request begin that has met another. It may use one revision for each round after "base". If that is null, it has the turn.
 -- A request that may meet an earlier one of its writer needs the turn, and so does the first after a restart.
--- With 0 rounds, it only takes the locks.
 create function @.admit(rounds int, needs_turn bool, read_keys bytea[], written_keys bytea[], out base bigint) language plpgsql as $$
 declare known text; head bigint; locks bigint[]; lock bigint; ignored text;
 begin
@@ -81,7 +89,6 @@ begin
   foreach lock in array locks loop
     ignored := case lock & 1 when 1 then pg_advisory_xact_lock(lock - 1) else pg_advisory_xact_lock_shared(lock) end;
   end loop;
-  if rounds = 0 then return; end if;
   ${latestSql} into base;
   loop
     begin

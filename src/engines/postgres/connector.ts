@@ -79,14 +79,14 @@ export class Connector {
 
   /** Takes a connection from the pool. If it needs a new one, each server is tried once, as far as the time allows. */
   async connect(pool: pg.Pool, limitMs: number): Promise<pg.PoolClient> {
-    const { servers, found } = this.#address
+    const { servers } = this.#address
     const endMs = monotonicMs() + limitMs
     const failures = new Map<Server, unknown>()
     for (;;) {
       try {
         pool.options.connectionTimeoutMillis = limitMs
         const client = await pool.connect()
-        if (this.#logins.get(client)?.index === Atomics.load(found, 0)) return client
+        if (this.isCurrent(client)) return client
         client.release(true)
       } catch (error) {
         // The pool wraps the error of a login that it has ended for lack of time.
@@ -98,6 +98,12 @@ export class Connector {
         if (failures.size === servers.length || monotonicMs() >= endMs) throw this.#summaryOf(failures)
       }
     }
+  }
+
+  /** Whether the connection is to the server that was last found to accept writes. */
+  isCurrent(client: pg.ClientBase): boolean {
+    const { servers, found } = this.#address
+    return servers.length === 1 || this.#logins.get(client)?.index === Atomics.load(found, 0)
   }
 
   #begin(): [Login, pg.ClientConfig] {

@@ -5,7 +5,6 @@
  * direct connection prepares its calls of routines. An idle connection keeps no process alive. The server has at most
  * one process more than `connectionsMax` (`abandoned.ts`).
  */
-import { randomBytes } from 'node:crypto'
 import { Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import pg from 'pg'
@@ -14,25 +13,20 @@ import type { Signal } from '../../base/signal.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { Abandoned } from './abandoned.ts'
 import type { PostgresAddress } from './address.ts'
-import { acceptBinaryRows, binaryParserOf } from './binary-rows.ts'
+import { binaryParserOf } from './binary-rows.ts'
 import { Connector } from './connector.ts'
+import { NamedClient, type Statement } from './named-client.ts'
 import { isPassing, Obstacle, postgresFailure, stillWaiting } from './postgres-failure.ts'
+import type { Result } from './routine-call.ts'
 import { parseBytea } from './wire.ts'
 
 /** Raise it with any change of a function or procedure. `schema.ts` installs each version beside the earlier ones. */
 export const routinesVersion = 5
-/** A placeholder among a statement's values, for the process id that the connection received at its login. */
-export const ownPid: unique symbol = Symbol('own pid')
 export const requestTimeoutMs = 15_000
 /** Connections beyond the first are closed after this time without a statement. */
 const idleMs = 10_000
-/** The network may have forgotten a connection that was unused for this long. It then has `probeMsMax` to show that it works. */
-const staleMs = 15_000
-const probeMsMax = 750
 const pauseMsMax = 500
 const cleanUpMsMax = 1_000
-/** A connection finds out whether it may prepare statements after this many calls, so a short command spends no round trip on that. */
-const unpreparedCalls = 16
 /** A statement that only calls a routine with its parameters. One plan serves all their values. */
 const plainCall = /^((?:call|select) @\.\w+)\([$\d,]+(?:null)?\)(?: \w+)?$/
 
@@ -86,64 +80,7 @@ export function expanded(sql: string, schema: string, version: number = routines
   return versioned.replace(/(?<![<@])@(?![>@])/g, `"${schema}"`)
 }
 
-interface Statement {
-  readonly text: string
-  /** Set if it is worth preparing. */
-  readonly name?: string
-}
-
-/** A client with a unique `application_name`, which identifies its server process even behind a pooler. */
-class NamedClient extends pg.Client {
-  readonly name: string
-  declare readonly processID: number
-  /** Set when the server warns that a commit has stopped waiting for the standby, which may never get that commit. */
-  isUnreplicated = false
-  readsBinary = false
-  #callCount = 0
-  #used = { monotonicMs: monotonicMs(), wallMs: Date.now() }
-  #isDirect = false
-
-  constructor(config: pg.ClientConfig = {}) {
-    const name = `${config.application_name} ${randomBytes(6).toString('hex')}`
-    super({ ...config, application_name: name })
-    this.name = name
-    this.once('connect', () => this.onUsed())
-    acceptBinaryRows(this, () => {
-      this.readsBinary = true
-    })
-    this.on('notice', ({ routine }) => {
-      if (routine === 'SyncRepWaitForLSN') this.isUnreplicated = true
-    })
-  }
-
-  /** The wall clock shows a suspension of the machine. */
-  get isStale(): boolean {
-    return Math.max(monotonicMs() - this.#used.monotonicMs, Date.now() - this.#used.wallMs) > staleMs
-  }
-
-  onUsed(): void {
-    this.#used = { monotonicMs: monotonicMs(), wallMs: Date.now() }
-  }
-
-  async answersSoon(): Promise<boolean> {
-    const timer = setTimeout(() => this.connection.stream.destroy(), probeMsMax)
-    const [{ status }] = await Promise.allSettled([this.query('')])
-    clearTimeout(timer)
-    return status === 'fulfilled'
-  }
-
-  /**
-   * Counts a call, and returns whether the connection is known to be direct. A pooler reports a made-up process id at
-   * the login.
-   */
-  async mayPrepare(): Promise<boolean> {
-    if (this.#callCount++ === unpreparedCalls) {
-      const { rows } = await this.query<{ pid: number }>('select pg_backend_pid() pid')
-      this.#isDirect = rows[0]?.pid === this.processID
-    }
-    return this.#isDirect
-  }
-}
+type PooledClient = pg.PoolClient & NamedClient
 
 export class Database {
   readonly address: PostgresAddress
@@ -154,6 +91,8 @@ export class Database {
   readonly #abandoned = new Abandoned()
   readonly #connectionsMax: number
   readonly #onOutcome: DatabaseOptions['onOutcome']
+  /** An idle connection that is kept out of the pool, since taking one from there costs a timer and a tick. */
+  #kept: PooledClient | undefined
   #endError: CardumenError | undefined
   #closing: Promise<void> | undefined
   #failed: { readonly error: unknown; readonly atMs: number } | undefined
@@ -179,6 +118,10 @@ export class Database {
     this.#pool.on('connect', (client) => {
       // The program may have set `pg.defaults.binary`, which no option overrides.
       Object.assign(client, { binary: false })
+      const onLost = (): void => {
+        if (this.#kept === client) this.#returnKept(true)
+      }
+      client.on('error', onLost).on('end', onLost)
       onConnect?.(client)
     })
   }
@@ -198,9 +141,10 @@ export class Database {
     sql: string,
     values: Values = [],
     { timeoutMs = requestTimeoutMs, isRepeatable = true, isRead = false, isBinary = false, signal }: QueryOptions = {},
-  ): Promise<pg.QueryResult<Row>> {
+  ): Promise<Result<Row>> {
     const statement = this.#calls.get(sql) ?? this.#newStatement(sql)
-    const endMs = monotonicMs() + timeoutMs
+    let nowMs = monotonicMs()
+    const endMs = nowMs + timeoutMs
     let mayHaveRun = false
     for (let attempt = 0; ; attempt++) {
       const executed = mayHaveRun && !isRead ? 'unknown' : 'no'
@@ -208,17 +152,37 @@ export class Database {
         throw new CardumenError(this.#endError.code, this.#endError.message, { executed, hint: this.#endError.hint })
       if (signal?.aborted === true)
         throw new CardumenError('cancelled', `A request to ${this.address.label} was cancelled.`, { executed })
-      const limitMs = attempt === 0 && isRepeatable ? timeoutMs / 3 : Math.max(timeoutMs / 3, endMs - monotonicMs())
-      const sending = { isSent: false }
+      const limitMs = attempt === 0 && isRepeatable ? timeoutMs / 3 : Math.max(timeoutMs / 3, endMs - nowMs)
+      let client: PooledClient | undefined
+      let isSent = false
       try {
         const given = typeof values === 'function' ? values(mayHaveRun) : values
-        const result = await this.#attempt<Row>(statement, given, isBinary, limitMs, sending)
+        client = this.#takeKept(nowMs)
+        if (client === undefined) {
+          client = await this.#connect(limitMs)
+          nowMs = monotonicMs()
+        }
+        client.begin(nowMs, limitMs)
+        if (this.#abandoned.count > 0)
+          await this.#abandoned.check(client, client.processID, statement.text, this.#connectionsMax)
+        if (statement.name !== undefined && client.countCall()) await client.findWhetherDirect()
+        isSent = true
+        const result = await client.send<Row>(statement, given, isBinary)
+        if (client.isUnreplicated) throw stillWaiting('standby')
+        this.#failed = undefined
+        this.#release(client, false)
+        client = undefined
         this.#onOutcome?.(isRead)
         return result
       } catch (error) {
         const mayPass = isPassing(error)
+        if (client !== undefined) {
+          const isBroken = mayPass && !(error instanceof Obstacle)
+          if (isBroken) this.#abandoned.add(client.name, statement.text)
+          this.#release(client, isBroken)
+        }
         this.#failed = mayPass ? { error, atMs: monotonicMs() } : undefined
-        mayHaveRun ||= sending.isSent && mayPass
+        mayHaveRun ||= isSent && mayPass
         if (this.#endError !== undefined) continue
         // A process that was stopped gets a second attempt, however late.
         if (!mayPass || (mayHaveRun && !isRepeatable) || (attempt > 0 && monotonicMs() >= endMs)) {
@@ -228,6 +192,7 @@ export class Database {
         }
       }
       await delay(Math.min(pauseMsMax, 5 * 2 ** attempt))
+      nowMs = monotonicMs()
     }
   }
 
@@ -257,6 +222,7 @@ export class Database {
   }
 
   async #close(): Promise<void> {
+    this.#returnKept(false)
     if (this.#abandoned.count > 0)
       await Promise.race([this.#endAbandoned().catch(() => undefined), delay(cleanUpMsMax, undefined, { ref: false })])
     // Idle connections close gracefully, so that the server logs no error. None waits for an answer.
@@ -275,7 +241,7 @@ export class Database {
     const text = expanded(sql, this.address.schema)
     const call = plainCall.exec(sql)?.[1]
     if (call === undefined) return { text }
-    const statement = { text, name: `${call}_${this.#calls.size}` }
+    const statement = { text, name: `${call}_${this.#calls.size}`, hasOnlyAnswer: /^call | answer$/.test(sql) }
     this.#calls.set(sql, statement)
     return statement
   }
@@ -284,57 +250,38 @@ export class Database {
    * Probes a stale connection before it is used. If that one is dead, other stale connections are dropped without a
    * probe.
    */
-  async #connect(limitMs: number): Promise<pg.PoolClient & NamedClient> {
+  async #connect(limitMs: number): Promise<PooledClient> {
     for (let mayBeAlive = true; ; mayBeAlive = false) {
-      const client = (await this.#connector.connect(this.#pool, limitMs)) as pg.PoolClient & NamedClient
-      if (!client.isStale || (mayBeAlive && (await client.answersSoon()))) return client
+      const client = (await this.#connector.connect(this.#pool, limitMs)) as PooledClient
+      if (!client.isStaleAt(monotonicMs()) || (mayBeAlive && (await client.answersSoon()))) return client
       client.release(true)
       client.connection.stream.destroy()
     }
   }
 
-  async #attempt<Row extends pg.QueryResultRow>(
-    { text, name }: Statement,
-    values: readonly unknown[],
-    isBinary: boolean,
-    limitMs: number,
-    sending: { isSent: boolean },
-  ): Promise<pg.QueryResult<Row>> {
-    const client = await this.#connect(limitMs)
-    // If the event loop was blocked, the answer may be waiting in the socket.
-    let check: NodeJS.Immediate | undefined
-    const giveUp = (): void => {
-      client.connection.stream.destroy(new Error(`no answer for ${Math.round(limitMs)} ms`))
+  #takeKept(nowMs: number): PooledClient | undefined {
+    const client = this.#kept
+    if (client === undefined) return undefined
+    if (client.isStaleAt(nowMs) || !this.#connector.isCurrent(client)) {
+      this.#returnKept(false)
+      return undefined
     }
-    const timer = setTimeout(() => {
-      check = setImmediate(giveUp)
-    }, limitMs)
-    let isBroken = false
-    try {
-      if (this.#abandoned.count > 0) await this.#abandoned.check(client, client.processID, text, this.#connectionsMax)
-      const isPrepared = name !== undefined && (await client.mayPrepare())
-      sending.isSent = true
-      client.isUnreplicated = false
-      const statement = { text, name: isPrepared ? name : undefined, binary: isBinary && client.readsBinary }
-      const result = await resultOf<Row>(
-        client,
-        statement,
-        values.map((value) => (value === ownPid ? client.processID : value)),
-      )
-      if (client.isUnreplicated) throw stillWaiting('standby')
-      this.#failed = undefined
-      return result
-    } catch (error) {
-      isBroken = isPassing(error) && !(error instanceof Obstacle)
-      if (isBroken) this.#abandoned.add(client.name, text)
-      throw error
-    } finally {
-      this.#pool.options.max = Math.max(1, this.#connectionsMax - this.#abandoned.count)
-      clearTimeout(timer)
-      clearImmediate(check)
-      client.onUsed()
-      client.release(isBroken)
-    }
+    this.#kept = undefined
+    return client
+  }
+
+  #returnKept(isBroken: boolean): void {
+    const client = this.#kept
+    this.#kept = undefined
+    client?.release(isBroken)
+  }
+
+  #release(client: PooledClient, isBroken: boolean): void {
+    this.#pool.options.max = Math.max(1, this.#connectionsMax - this.#abandoned.count)
+    client.finish()
+    const isNeeded = this.#kept === undefined && this.#endError === undefined && this.#pool.waitingCount === 0
+    if (isNeeded && !isBroken && !client.hasFailed) this.#kept = client
+    else client.release(isBroken)
   }
 
   #newSocket(): Socket {
@@ -342,21 +289,4 @@ export class Database {
     this.#sockets.add(socket)
     return socket.once('close', () => this.#sockets.delete(socket))
   }
-}
-
-/**
- * Uses the callback form of `query`. In the promise form, `pg` assigns a function literal to a property, and V8
- * allocates such functions in the old generation. That would keep the values and rows of every statement alive until
- * the next full collection.
- */
-function resultOf<Row extends pg.QueryResultRow>(
-  client: pg.ClientBase,
-  statement: pg.QueryConfig,
-  values: unknown[],
-): Promise<pg.QueryResult<Row>> {
-  return new Promise((resolve, reject) => {
-    client.query<Row>({ ...statement, values }, (error: Error | null, result) =>
-      error ? reject(error) : resolve(result),
-    )
-  })
 }

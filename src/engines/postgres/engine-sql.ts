@@ -21,15 +21,25 @@ import {
   asOwner,
   callerSql,
   commitOrderRoutines,
+  findHead,
+  headVariables,
   isFlushOpenSql,
-  keyLock,
   latestSql,
-  runsLock,
   trimLock,
   turnLock,
 } from './commit-order-sql.ts'
-import { findVersion, versionVariables } from './runs/versions-sql.ts'
-import { byIndex, hasStandbySql, skippedSql, vacuumed } from './settings-sql.ts'
+import {
+  effectsSql,
+  endCalm,
+  executeRound,
+  findAnswer,
+  lockRuns,
+  recordRuns,
+  roundAnswerSql,
+  runVariables,
+} from './runs/request-sql.ts'
+import { findVersion } from './runs/versions-sql.ts'
+import { byIndex, hasDefaultsSql, hasStandbySql, skippedSql, vacuumed } from './settings-sql.ts'
 
 /** A B-tree entry holds at most 2,704 bytes, so a longer key is indexed by this many bytes and its SHA-256. */
 export const indexedBytesMax = 2_048
@@ -43,14 +53,11 @@ export const logRowsPerRead = 500
 /** A read of fewer revisions than this does not measure their size first. */
 const measuredRevisionsMin = 4
 
-/** A request with more marks has written several runs. */
-const batchMarks = 5
-
 /** After a failed login at the server, PgBouncer refuses its clients for this long (`server_login_retry`). */
 const poolerRetryMs = 15_000
 
 /** The kinds of parts in a request's answer. Each round ends with its `revision` part; the other parts are optional. */
-export const partKinds = { revision: 0, failed: 1, entries: 2, lost: 3, absent: 4, version: 5, command: 6 } as const
+export const partKinds = { revision: 0, failed: 1, entries: 2, lost: 3, absent: 4, runs: 5 } as const
 
 export const engineTables: string = `
 -- "closed" says why the system may not be used, as after a migration, whose stage is in "transfer". The log no longer has "compacted".
@@ -78,14 +85,6 @@ do $$ begin
 exception when feature_not_supported then null;
 end $$;
 `
-
-const headVariables = 'head bigint; done bigint; known text; found_id text; reason text; is_lost bool;'
-/** Sets `head`, `done` to the last revision that was trimmed, and `known` to the recorded incarnation. */
-const findHead = `select id, closed, incarnation, compacted, (${latestSql}), exists (select from @.gaps where before > seen and after < seen)
-    into found_id, reason, known, done, head, is_lost from @.system;
-  if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
-    perform @.refuse(reason, found_id is distinct from system_id, seen);
-  end if;`
 
 /** The notification that `topics`, in hexadecimal, have changed after the revision `first` and up to `head`. */
 const news = (writer: string, marks: string): string => `concat_ws(':', ${writer},
@@ -118,6 +117,9 @@ create function @.incarnation() returns text language sql stable
 const basics = `
 create sequence if not exists @.settled minvalue 0;
 grant select on @.settled to public;
+-- Its value has no meaning. Setting it is the cheapest write.
+create sequence if not exists @.scratch;
+grant select, update on @.scratch to public;
 
 create function @.topic(k bytea) returns bytea language sql immutable
   return substring(k, 1, least(${topicBytesMax}, position('/' in k) + position('/' in substring(k, position('/' in k) + 1))));
@@ -160,7 +162,8 @@ end $$;
 -- Makes this transaction write, so that its commit proves all earlier ones also without a standby.
 create function @.flush() returns bool language plpgsql as $$
 begin
-  return @.durably() or @.confirm(0) >= 0;
+  if ${hasStandbySql} or current_setting('synchronous_commit') <> 'on' then perform @.durably(); end if;
+  return setval('@.scratch', 1) > 0;
 end $$;
 
 -- The answer of each read begins with this: the revision that it shows if the standby may lack that, and otherwise 0.
@@ -204,96 +207,45 @@ const isExecuted = (t: string): string => `${isChosen(t)} and abs(${t}) = any(lo
 const roundSteps = 'steps[ends[round + 2] + 1 : ends[round + 5]]'
 const part = (kind: keyof typeof partKinds): string => `answer || int4send(${partKinds[kind]})`
 
-const requestParameters = `system_id text, seen bigint, me bigint, number bigint, attempt int, expects_others bool, marks text,
+const requestParameters = `system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
+  run_rounds @.run_round[], expects_others bool, marks text,
   ends int[], steps int[], all_topics bytea[], ct int[], ck bytea[], crev bigint[], cval bytea[], gt int[], gk bytea[],
-  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], recreated int[],
-  seen_version bigint, wake_turn bigint, run_rounds jsonb, blobs bytea[]`
-const requestArguments = requestParameters.replaceAll(/(\w+) [\w[\]]+/g, '$1')
+  wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], recreated int[]`
+const requestArguments = requestParameters.replaceAll(/(\w+) [@.\w[\]]+/g, '$1')
 
 const lostSql = `array(select abs(wt[n]) from (select unnest(${roundSteps}) n) s
           where wlease[n] <> 0 and ${isChosen('wt[n]')} and not exists (select from @.leases where id = wlease[n]))`
 
 /** Takes the locks, and sets `is_met` if another request had one of them. */
 const takeLocks = `
-  is_met := case when run_rounds is null then false else not pg_try_advisory_xact_lock(${runsLock}) end;
-  if is_met then ignored := pg_advisory_xact_lock(${runsLock}); end if;
-  if is_only_runs and gk is null and attempt = 0 and (ck is null or ck[1] = all(ck)) then
-    ignored := pg_advisory_xact_lock_shared(${turnLock})::text || pg_advisory_xact_lock_shared(${keyLock('ck[1]')})::text;
-    -- The writes of a worker all require its key. If that is present, no condition is left to check.
-    if -1 = all(crev) then
-      perform from @.kv where k = ck[1];
-      if found then ck := null; end if;
-    end if;
-  elsif not is_only_runs then
-    if not pg_try_advisory_xact_lock(${turnLock}) then
-      is_met := true;
-      base := @.admit(cardinality(ends) / 3 - 1, attempt > 0, ck || gk, wk);
-    end if;
-  else
-    base := @.admit(0, attempt > 0, ck || gk, wk);
+  if run_rounds is not null then
+    ${lockRuns}
+  end if;
+  if not pg_try_advisory_xact_lock(${turnLock}) then
+    is_met := true;
+    base := @.admit(cardinality(ends) / 3 - 1, attempt > 0, ck || gk, wk);
   end if;`
 
 /** One statement for all that a request needs to know, if `is_plain` says that nothing is amiss and that it is no repetition. */
-const findStanding = `select incarnation, (${latestSql}), latest.version,
-      run_rounds is not null and latest.is_async and latest.version > seen_version,
-      id = system_id and closed is null and attempt < 2 and latest.version >= seen_version
-        and not exists (select from @.version_gaps where before > seen_version and after < seen_version)
-        and not exists (select from @.commits where writer = me and seq >= number)
-    into known, head, last_version, is_unflushed, is_plain
-    from @.system, (select c.version, c.is_async from @.run_commits c order by c.version desc limit 1) latest;`
+const findStanding = `select incarnation, (${latestSql}),
+      id = system_id and closed is null and attempt < 2 and not exists (select from @.commits where writer = me and seq >= number)
+    into known, head, is_plain from @.system;`
 
-/**
- * Ends a request that has run before with its stored answer. Every repetition is recorded in `commits`, so a first attempt
- * that arrives late need not search `run_commits`.
- */
-const answerRepetition = `
-  select seq, c.answer into latest_number, answer from @.commits c where writer = me and seq >= number order by seq;
-  if found or attempt >= 2 then
-    if not found and run_rounds is not null then
-      select seq, c.answer into latest_number, answer from @.run_commits c
-        where c.version > seen_version and writer = me and seq >= number order by c.version;
-    end if;
-    if latest_number > number then raise 'a later request has overtaken it' using errcode = 'CD003'; end if;
+/** Ends a request that has run before with its stored answer. */
+const answerRepetition = `${findAnswer('(wt is not null or run_rounds is null)')}
     if answer is not null then
-      if not is_only_runs then topics := ''; said := ${news('me', 'marks')}; end if;
+      topics := '';
+      said := ${news('me', 'marks')};
       if is_async or is_unflushed then unflushed := head; end if;
       effects.claimed := null;
+      of_runs := record_send(row(${effectsSql}));
       return;
-    end if;
-    if found or not is_only_runs and seen < done
-      or run_rounds is not null and attempt = 3 and greatest(seen_version, 1) < (select min(version) from @.run_commits)
-    then
-      raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
-    end if;
-  end if;`
-
-/** Executes the runs and the command of a round, and adds to `failed`. */
-const runRound = `
-        run_round := jsonb_populate_record(null::@.run_round, run_rounds -> (round / 3));
-        if run_round.writes is not null then
-          if wlease is not null then lost := ${lostSql}; end if;
-          effects := @.write_runs(effects, run_round.writes, blobs, failed, lost);
-          failed := effects.failed;
-          answer := ${part('version')} || @.num(effects.version);
-        end if;
-        if run_round.commander is not null and run_round.commander = any(failed) is not true then
-          effects := case when run_round.command is null then @.claim(effects, run_round.offer) else @.run_command(effects, run_round.command) end;
-          answer := ${part('command')} || @.sized(effects.answer);
-        end if;
-        if is_only_runs and gk is null and failed is null then
-          answer := ${part('revision')} || @.num(head);
-          continue;
-        end if;`
-
-/** A request that has changed no run waits for the disk only if it has read a commit that may not be there. */
-const recordRuns = `
-    if effects.version > last_version then
-      -- A worker is woken while this commit is on its way to the disk. After a batch, other requests are likely to come meanwhile.
-      is_async := is_async or is_only_runs and (effects.woken is not null or cardinality(effects.marks) > ${batchMarks}) is true;
-      insert into @.run_commits (version, writer, seq, is_async, marks, answer) values (effects.version, me, number, is_async, effects.marks, answer);
-    else
-      is_async := is_unflushed or is_async and (not is_only_runs or ${hasStandbySql} or ${isFlushOpenSql});
     end if;`
+
+const runRound = `
+        run_round := run_rounds[round / 3 + 1];
+        if wlease is not null then lost := ${lostSql}; end if; ${executeRound}
+        answer := ${part('runs')} || @.sized(${roundAnswerSql});`
 
 const writing = `
 -- A request has rounds, each with one revision; no transaction of a round touches what an earlier one of it writes.
@@ -302,38 +254,37 @@ const writing = `
 -- "steps" has the indexes of the writes (w), topic by topic. Those of a topic are followed by its negated index in "all_topics".
 -- A write without a value is a deletion. "recreated" has the writes whose transaction has deleted their key before.
 -- "attempt" is 2 if this request may have run before, 3 if that was long ago, 1 if an earlier one may still run, and otherwise 0.
--- "run_rounds" has what each round does to runs. "runs/versions-sql.ts" explains its locks.
+-- "run_rounds" has what each round does to runs. "runs/request-sql.ts" executes that.
 -- The request's revisions follow "first". "unflushed" is set if it must commit asynchronously.
 create function @.apply(${requestParameters},
-  out answer bytea, out said text, out first bigint, out unflushed bigint, out effects @.run_effects)
+  out answer bytea, out said text, out first bigint, out unflushed bigint, out of_runs bytea)
 language plpgsql ${byIndex} as $$
 declare
-  ${headVariables} is_plain bool; is_met bool; is_async bool; base bigint; fresh bigint; latest_number bigint; w int; d int;
+  ${headVariables} is_plain bool; is_met bool := false; is_async bool; base bigint; fresh bigint; latest_number bigint; w int; d int;
   is_removed bool[]; reads bytea; keys bytea[]; rests bytea[]; touched text[]; topics text;
-  ${versionVariables} run_round @.run_round; ignored text;
-  is_only_runs bool := run_rounds is not null and wt is null;
+  ${runVariables} has_restarted bool; ignored text;
 begin
   ${takeLocks}
   ${findStanding}
   if pg_is_in_recovery() or (is_plain and seen <= head and known = @.incarnation()) is not true then
     ${findHead}
     if known <> @.incarnation() then
-      head := @.turn(system_id, seen); is_met := false; expects_others := false; is_plain := false;
+      head := @.turn(system_id, seen); has_restarted := true; is_plain := false;
     end if;
-    if run_rounds is not null then
-      ${findVersion}
-    end if;
+  end if;
+  if run_rounds is not null then
+    ${findVersion}
+    effects := (last_version, null, null, null, null, '{}')::@.run_effects;
   end if;
   if seen < head then
     perform from @.gaps where before > seen and after < seen;
     if found then perform @.refuse(null, false, seen); end if;
   end if;
-  is_async := is_met or expects_others or ${isFlushOpenSql};
+  is_async := has_restarted is not true and (is_met or expects_others or ${isFlushOpenSql});
   first := head;
-  effects := (last_version, null, null, null, null, '')::@.run_effects;
   if is_plain is not true then ${answerRepetition}
   end if;
-  if not is_only_runs then fresh := coalesce(base, head) + 1; end if;
+  fresh := coalesce(base, head) + 1;
   answer := '';
   for round in 1 .. cardinality(ends) - 3 by 3 loop
     declare failed int[]; lost int[]; puts int[]; removed int[]; missed int[];
@@ -391,10 +342,16 @@ begin
     end;
   end loop;
   if head > first or attempt > 0 then insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer); end if;
-  if run_rounds is not null then ${recordRuns}
+  if run_rounds is not null then
+    if effects.version > last_version then ${recordRuns}
+    else
+      is_async := is_async or is_unflushed;
+    end if;
+    of_runs := record_send(row(${effectsSql}));
   end if;
-  if is_async then
-    unflushed := case when is_only_runs and not ${isFlushOpenSql} then 0 else head end;
+  if attempt > 0 then ${endCalm} end if;
+  if is_async and has_restarted is not true then
+    unflushed := head;
     if head > first then first := @.take_place(first, coalesce(base, first), head); end if;
   end if;
   if touched is not null then topics := array_to_string(touched, ','); said := ${news('me', 'marks')}; end if;
@@ -404,31 +361,20 @@ end $$;
 -- its effects on runs.
 create procedure @.write(${requestParameters}, inout answer bytea)
 language plpgsql as $$
-declare
-  applied record; effects @.run_effects; own_offers bigint[]; ignored text;
-  has_defaults bool := not ${hasStandbySql} and current_setting('synchronous_commit') = 'on'
-    and current_setting('transaction_isolation') = 'read committed';
+declare applied record; ignored text;
 begin
   -- The standby has the revision that the client has seen.
-  if not has_defaults then call @.begin_write(seen); end if;
+  if not (${hasDefaultsSql}) then call @.begin_write(seen); end if;
   applied := @.apply(${requestArguments});
-  effects := applied.effects;
   if applied.unflushed is not null then ignored := set_config('synchronous_commit', 'off', true); end if;
   commit;
-  if effects.marks is not null then
-    own_offers := @.ring_runs(effects, me, wake_turn);
-    commit;
-  end if;
-  answer := @.num(applied.first) || int4send((${hasStandbySql})::int) || applied.answer || case when run_rounds is null then '' else
-    record_send(row(effects.version, effects.marks, own_offers, cardinality(effects.woken), effects.claimed)) end;
+  answer := @.num(applied.first) || int4send((${hasStandbySql})::int) || applied.answer || coalesce(applied.of_runs, '');
   if applied.unflushed is not null then
-    if not (case when has_defaults and effects.marks is not null then @.flush_version(effects.version) else false end) then
-      ignored := @.flush();
-    end if;
+    ignored := @.flush();
     commit;
-    if applied.unflushed > 0 then ignored := set_config('synchronous_commit', 'off', true) || @.mark(applied.unflushed, null); end if;
+    ignored := set_config('synchronous_commit', 'off', true) || @.mark(applied.unflushed, null);
   end if;
-  if applied.said is not null or applied.unflushed > 0 then ${ring('applied.said')}
+  if applied.said is not null or applied.unflushed is not null then ${ring('applied.said')}
   end if;
 end $$;
 

@@ -1,6 +1,9 @@
 /** The settings and expressions that the SQL of the keys and of the runs share. */
 
 export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
+/** Whether a transaction needs no `begin_write`. */
+export const hasDefaultsSql: string = `not ${hasStandbySql} and current_setting('synchronous_commit') = 'on'
+    and current_setting('transaction_isolation') = 'read committed'`
 export const clockMsSql = `floor(date_part('epoch', clock_timestamp()) * 1000)`
 
 /** Tables are tiny when their plans are made, and must be read by index when they are large. */

@@ -8,8 +8,7 @@ import { createHash } from 'node:crypto'
 import { revision } from '../../base/identifiers.ts'
 import type { Entry, LeaseId } from '../../platform/engine.ts'
 import { indexedBytesMax, topicBytesMax } from './engine-sql.ts'
-
-export type Bytes = string | Uint8Array | null
+import type { Bytes } from './packer.ts'
 
 const arrayHeadBytes = 20
 const typeIds = { bytea: 17, int8: 20, int4: 23 }

@@ -7,7 +7,7 @@
  */
 import { randomInt } from 'node:crypto'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import type { Revision } from '../../base/identifiers.ts'
+import { type Revision, revision } from '../../base/identifiers.ts'
 import { SharedRevision } from '../../platform/apply-transaction.ts'
 import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
 import type { Transaction } from '../../platform/engine.ts'
@@ -17,13 +17,18 @@ import { type Waiting, WaitingWrites } from '../waiting-writes.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
-import { recordsOf } from './runs/records.ts'
+import { recordOf, recordsOf } from './runs/records.ts'
 import type { PackedRun } from './runs/rows.ts'
-import { type Commanding, runParametersOf, SharedVersion } from './runs/run-rounds.ts'
+import { type Commanding, concernsRuns, packRounds, type Round, SharedVersion } from './runs/run-rounds.ts'
 import { answersKeptMs } from './runs/versions-sql.ts'
-import type { StoredSystem } from './stored-system.ts'
-import { Answer } from './wire.ts'
-import { type Answered, type RoundResult, WriteRequest, writeSql } from './write-request.ts'
+import type { Row, StoredSystem } from './stored-system.ts'
+import { Answer, indexed } from './wire.ts'
+import { type Answered, type RoundAnswer, type RoundResult, WriteRequest, writeSql } from './write-request.ts'
+
+export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,null)'
+
+/** In the result of a transaction of runs alone, the revision has no meaning. */
+const noRevision = revision(1)
 
 /** These bound how long a request keeps its locks. */
 const roundsMax = 64
@@ -45,7 +50,7 @@ type OnWritten = (news: News, isUnconfirmed: boolean, rounds: readonly RoundResu
 /** @param offers - those of this engine object that the commit wakes. */
 type OnRunsWritten = (version: number, marks: readonly number[], offers: readonly number[], hasStandby: boolean) => void
 
-type RunEffects = [version: number, marks?: number[], offers?: number[], wokenCount?: number, claimed?: Buffer]
+type RunEffects = [version?: number, marks?: number[], offers?: number[], wakeTurn?: number, claimed?: Buffer[]]
 
 /** @returns a positive number that a float8 holds exactly. */
 export function drawId(): number {
@@ -111,7 +116,16 @@ export class WriteQueue {
     await new Promise((resolve) => setImmediate(resolve))
     const rounds = this.#nextRounds()
     const taken = this.#waiting.take(rounds.reduce((count, round) => count + round.length, 0))
-    await this.#write(rounds, taken).catch((error: unknown) => this.#onFailed(taken, error))
+    const requiredKey = requiredKeyOf(taken)
+    try {
+      if (requiredKey === undefined) await this.#write(rounds, taken)
+      else {
+        const row = await this.#call(writeRunsSql, [packRounds(rounds), requiredKey])
+        this.#onRunsAnswer(row, rounds, taken)
+      }
+    } catch (error) {
+      this.#onFailed(taken, error)
+    }
   }
 
   #nextRounds(): Transaction[][] {
@@ -143,36 +157,72 @@ export class WriteQueue {
     return rounds
   }
 
-  async #write(rounds: readonly Transaction[][], taken: readonly Waiting<Write>[]): Promise<void> {
+  /** @param parameters - from `run_rounds` on. */
+  #call(sql: string, parameters: readonly unknown[]): Promise<Row> {
     const number = ++this.#requestCount
-    const marks = packMarks(taken.map(({ write }) => write))
-    const request = new WriteRequest(rounds)
-    const parameters = [...request.parameters(), this.#system.seenVersion, this.#wakeTurn, ...runParametersOf(rounds)]
+    const { seenVersion } = this.#system
     const sentWallMs = Date.now()
     const sentMs = monotonicMs()
-    // See "attempt" in `engine-sql.ts`.
-    const attemptOf = (isRepeat: boolean): number => {
-      if (isRepeat) return Math.max(monotonicMs() - sentMs, Date.now() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
-      return this.#isEarlierOpen ? 1 : 0
+    return this.#system.call(this.#database, sql, (isRepeat) => {
+      // See "attempt" in `engine-sql.ts`.
+      let attempt = this.#isEarlierOpen ? 1 : 0
+      if (isRepeat) attempt = Math.max(monotonicMs() - sentMs, Date.now() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
+      return [this.writer, number, attempt, seenVersion, this.#wakeTurn, ...parameters]
+    })
+  }
+
+  #onRunsAnswer(row: Row, rounds: readonly Round[], taken: readonly Waiting<Write>[]): void {
+    const [packed, hasStandby, ...effects] = recordOf<[Buffer, boolean, ...RunEffects]>(row.answer)
+    const claimed = this.#onEffects(effects, hasStandby)
+    const answers = recordsOf<RoundAnswer>(packed)
+    let index = 0
+    for (const round of rounds) {
+      const [version, failed, answer] = answers.shift() as RoundAnswer
+      for (let number = 1; number <= round.length; number++) {
+        const succeeded = failed?.includes(number) !== true
+        const { write, onDone } = taken[index++] as Waiting<Write>
+        const done: Answered = {
+          kind: 'done',
+          succeeded,
+          wrote: false,
+          revision: noRevision,
+          version: succeeded ? version : undefined,
+        }
+        onDone(write.endsRound && succeeded ? Object.assign(done, { answer, claimed }) : done)
+      }
     }
-    const row = await this.#system.call(this.#database, writeSql, (isRepeat) => [
-      this.writer,
-      number,
-      attemptOf(isRepeat),
+  }
+
+  /** Returns the runs that the request has claimed, unless it was repeated. */
+  #onEffects(
+    [version, marks = [], offers = [], wakeTurn = 0, claimed]: RunEffects,
+    hasStandby: boolean,
+  ): PackedRun[] | undefined {
+    this.#isEarlierOpen = false
+    if (version === undefined) return undefined
+    this.#system.seeVersion(version)
+    this.#wakeTurn = wakeTurn
+    this.#onRunsWritten?.(version, marks, offers, hasStandby)
+    return claimed?.map((run) => recordOf<PackedRun>(run))
+  }
+
+  async #write(rounds: readonly Round[], taken: readonly Waiting<Write>[]): Promise<void> {
+    const marks = packMarks(taken.map(({ write }) => write))
+    const request = new WriteRequest(rounds)
+    const runRounds = taken.some(({ write }) => concernsRuns(write.transaction)) ? packRounds(rounds) : null
+    const sentMs = monotonicMs()
+    const row = await this.#call(writeSql, [
+      runRounds,
       sentMs < this.#expectsOthersUntilMs,
       marks,
-      ...parameters,
+      ...request.parameters(),
     ])
     const answer = new Answer(row.answer)
     const first = answer.number()
     const hasStandby = answer.int() === 1
     const written = request.resultsOf(answer)
-    const [version, runMarks = [], offers = [], wokenCount = 0, packed] = recordsOf<RunEffects>(answer.rest())[0] ?? []
-    const claimed = packed && recordsOf<PackedRun>(packed)
-    this.#system.seeVersion(version ?? 0)
-    this.#wakeTurn += wokenCount
+    const claimed = this.#onEffects(recordsOf<RunEffects>(answer.rest())[0] ?? [], hasStandby)
     const topics = new Set(written.flatMap((round) => [...round.topics]))
-    this.#isEarlierOpen = false
     let index = 0
     let span: Span | undefined
     for (const { revision, results, command } of written) {
@@ -181,8 +231,8 @@ export class WriteQueue {
         const { write, onDone, reject } = taken[index++] as Waiting<Write>
         if (done?.wrote === true) span = { after: span?.after ?? Math.min(first, revision - 1), upTo: revision }
         if (done === undefined) reject(new CardumenError('lease-lost', 'the lease of a key has ended'))
-        else if (write.transaction.command === undefined) onDone(done)
-        else onDone({ ...done, answer: command, claimed } as Answered)
+        else if (write.endsRound && done.succeeded) onDone({ ...done, answer: command, claimed } as Answered)
+        else onDone(done)
       }
     }
     if (span !== undefined) {
@@ -190,8 +240,6 @@ export class WriteQueue {
       this.#expectsOthersUntilMs = span.after > this.#lastWritten ? nowMs + (nowMs - sentMs) / 2 : 0
       this.#lastWritten = span.upTo
     }
-    if (version !== undefined) this.#onRunsWritten?.(version, runMarks, offers, hasStandby)
-    if (version !== undefined && span === undefined) return
     // The next request would confirm this one.
     const isUnconfirmed = hasStandby && topics.size > 0 && this.#waiting.all.length === 0
     this.#onWritten({ topics: [...topics], marks, span }, isUnconfirmed, written)
@@ -204,4 +252,21 @@ export class WriteQueue {
     if (!isPassing(error)) return
     this.#waiting.failUnsent(error)
   }
+}
+
+/**
+ * The parameter `required_key`, which is null if there are no conditions. Undefined unless these are transactions of runs
+ * alone, which need nothing of the keys but that this one is present.
+ */
+function requiredKeyOf(taken: readonly Waiting<Write>[]): Buffer | null | undefined {
+  let required: string | undefined
+  for (const { write } of taken) {
+    const { conditions = [], then, otherwise } = write.transaction
+    if (then.length > 0 || otherwise !== undefined || !concernsRuns(write.transaction)) return undefined
+    for (const { kind, key } of conditions) {
+      required ??= key
+      if (kind !== 'present' || key !== required) return undefined
+    }
+  }
+  return required === undefined ? null : Buffer.from(indexed(required))
 }

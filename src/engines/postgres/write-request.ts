@@ -4,10 +4,12 @@ import { applyTransaction, type Done, type TransactionTable } from '../../platfo
 import type { Condition, Entry, LeaseId, Operation, Transaction } from '../../platform/engine.ts'
 import { topicOf } from '../key-hash.ts'
 import { partKinds } from './engine-sql.ts'
+import type { Bytes } from './packer.ts'
+import { recordOf } from './runs/records.ts'
 import type { PackedRun } from './runs/rows.ts'
-import { type Answer, type Bytes, byteas, byteasOrNull, cut, indexed, ints, intsOrNull } from './wire.ts'
+import { type Answer, byteas, byteasOrNull, cut, indexed, ints, intsOrNull } from './wire.ts'
 
-export const writeSql = `call @.write(${Array.from({ length: 26 }, (_, index) => `$${index + 1}`).join()},null)`
+export const writeSql = `call @.write(${Array.from({ length: 25 }, (_, index) => `$${index + 1}`).join()},null)`
 
 const conditionCodes = { absent: 0, present: -1, value: -2, impossible: -3 }
 
@@ -19,6 +21,9 @@ export interface Answered extends Done {
   /** The runs that all claims of the request have taken. Unset if the request was repeated. */
   readonly claimed?: readonly PackedRun[] | undefined
 }
+
+/** What a round has done to runs. */
+export type RoundAnswer = [version?: number, failed?: number[], command?: Buffer]
 
 export interface RoundResult {
   readonly revision: Revision
@@ -224,8 +229,7 @@ function partsOf(answer: Answer): Parts {
     if (kind === partKinds.failed) failed = answer.intSet()
     else if (kind === partKinds.lost) lost = answer.intSet()
     else if (kind === partKinds.absent) absent = answer.intSet()
-    else if (kind === partKinds.version) version = answer.number()
-    else if (kind === partKinds.command) command = answer.bytes()
+    else if (kind === partKinds.runs) [version, , command] = recordOf<RoundAnswer>(answer.bytes())
     else for (const entry of answer.entries()) before.set(entry.key, entry)
   }
 }

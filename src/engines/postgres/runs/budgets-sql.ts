@@ -36,11 +36,11 @@ export const budgetRoutines: string = `
 create function @.budget_of(settings @.queues, of_group bytea, clock_ms float8) returns @.budget language plpgsql as $$
 declare budget @.budget; own @.group_limits; expired int;
 begin
-  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns_ms, turn_orders,
+  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns,
       null::float8, null::float8, null::float8, 0, 0, false
     into budget from @.tallies where queue = settings.id and group_id = of_group order by version desc limit 1;
   if not found then
-    budget := row(null, null, 0, 0, 0, of_group, null, null, null, null, null, null, null, 0, 0, false)::@.budget;
+    budget := row(null, null, 0, 0, 0, of_group, null, null, null, null, null, null, 0, 0, false)::@.budget;
   end if;
   if of_group = '' then
     budget.concurrency := settings.concurrency;
@@ -67,11 +67,11 @@ create function @.save_tally(of_queue bytea, budget @.budget, new_version bigint
 begin
   if budget.version is null then
     insert into @.tallies values (new_version, budget.forget_ms, budget.running, budget.interrupted, budget.kept, of_queue,
-      budget.group_id, budget.starts_ms, budget.start_counts, budget.turns_ms, budget.turn_orders);
+      budget.group_id, budget.starts_ms, budget.start_counts, budget.turns);
   else
     update @.tallies set version = new_version, forget_ms = budget.forget_ms, running = budget.running,
         interrupted = budget.interrupted, kept = budget.kept, starts_ms = budget.starts_ms, start_counts = budget.start_counts,
-        turns_ms = budget.turns_ms, turn_orders = budget.turn_orders
+        turns = budget.turns
       where queue = of_queue and group_id = budget.group_id and version = budget.version;
   end if;
 end $$;

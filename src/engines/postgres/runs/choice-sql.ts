@@ -6,52 +6,80 @@
  * if it is in the offer's scope. The lanes of other workers matter only in a queue with limits.
  */
 import { isFullSql, isSpentSql } from './budgets-sql.ts'
-import { behindOthersMs, descendantsSql, isInScopeSql, slotRanks, turnNameSql } from './lanes-sql.ts'
+import {
+  ageHeadBytes,
+  behindOthersMs,
+  descendantsSql,
+  headSql,
+  isInScopeSql,
+  newTurnSql,
+  placeSql,
+  slotRanks,
+  turnNameSql,
+} from './lanes-sql.ts'
 
 /** A choice that meets more blocked groups is cut short, so that it does not keep the runs' lock. They are parked then. */
 const groupsMax = 512
-/** The order of a turn is above every `order` of a run, and grows with the version and within a claim. */
-const firstTurnSql = `${2 ** 53} + new_version * 4096`
 /** A turn is this far ahead of the clocks at most. A waiting head with a later place is not due. */
 const clockSkewMsMax = 1_000
 
-const firstTurnName = turnNameSql('first.rank', 'first.line')
-const addToPool = (candidate: string): string => `spot := width_bucket(${candidate}, pool);
-        pool := pool[: spot] || ${candidate} || pool[spot + 1 :];`
+const firstKeySql = `substring(first.age, ${ageHeadBytes + 1})`
+const dueMsSql = 'case when first.due_ms is not null then due_ms end'
+const addBehindToPool = `spot := width_bucket(behind, pool);
+          pool := pool[: spot] || behind || pool[spot + 1 :];`
+
+/** The first candidate of each lane. */
+const firstsSql = `array(
+    select (l.rank, place, age, group_id, l.id, case when l.is_waiting then due_ms end, ${isInScopeSql('scope', 'l')}, l.is_grouped, true)::@.candidate
+      from @.lanes l, lateral (
+        (select place, age, group_id, due_ms from @.heads h
+          where l.is_grouped and lane = l.id and h.wake_ms is null and place >= l.floor order by place limit 1)
+        union all
+        (select age, age, line, due_ms from @.live_runs
+          where not l.is_grouped and lane = l.id and line = '' and age >= l.floor order by age limit 1)) firsts
+      where l.queue = of_queue order by l.rank, place)`
 
 /** Frees the heads whose rates admit a run again. */
 const freeHeads = `
-    for nth in 1 .. cardinality(lanes) loop
-      continue when not lanes[nth].is_grouped;
-      this := @.free_heads(lanes[nth], '-Infinity', clock_ms);
-      lanes[nth] := this;
-      continue when nth > own_count;
-      wake_ms := least(wake_ms, (select h.wake_ms from @.heads h where lane = this.id and h.wake_ms > clock_ms
-        and h.wake_ms < ${behindOthersMs} order by h.wake_ms limit 1));
-    end loop;`
+      foreach this in array array(select l from @.lanes l where queue = of_queue and is_grouped) loop
+        perform @.free_heads(this, '-Infinity', clock_ms);
+        continue when not ${isInScopeSql('scope', 'this')};
+        retry_ms := least(retry_ms, (select wake_ms from @.heads where lane = this.id and wake_ms > clock_ms
+          and wake_ms < ${behindOthersMs} order by wake_ms limit 1));
+      end loop;`
 
-/** The first candidates of all lanes. Where runs take no turns, all that may be needed of a lane are read at once. */
-const firstsSql = `array(
-    select (l.rank, place_ms, place_order, age_ms, ordinal, key, group_id, l.ordinality, l.is_grouped)::@.candidate
-      from unnest(lanes) with ordinality l, lateral (
-        (select place_ms, place_order, age_ms, ordinal, key, group_id from @.heads h
-          where l.is_grouped and lane = l.id and h.wake_ms is null and key is not null
-            and (place_ms, place_order) >= (l.floor_ms, l.floor_order)
-          order by place_ms, place_order, age_ms, ordinal, key limit 1)
-        union all
-        (select age_ms, ordinal, age_ms, ordinal, key, line from @.live_runs
-          where not l.is_grouped and lane = l.id and line = '' and (age_ms, ordinal) >= (l.floor_ms, l.floor_order)
-          order by age_ms, ordinal, key limit case when has_turns or l.is_waiting then 1 else wanted end)) firsts
-      order by 1)`
+/** `rest` has the queue's lanes that are not own, and `served` those of them that other workers take. */
+const prepareLimits = `
+    perform from @.lanes l where queue = of_queue and (blockers is not null or not ${isInScopeSql('scope', 'l')}) limit 1;
+    if found then
+      rest := (select array_agg(l) from @.lanes l where queue = of_queue and not ${isInScopeSql('scope', 'l')});
+      served := @.served_lanes(offer, of_queue, rest);
+    end if;
+    if settings.has_group_limits or settings.group_rate_ms is not null then ${freeHeads}
+    end if;
+    whole := @.budget_of(settings, '', clock_ms);
+    ignored_count := case when whole.interrupted > 0 then @.stranded_of(rest, served) else 0 end;
+    behind_count := 0;`
+
+/** Passes over the lane unless one of the other workers has a place for its run. */
+const findTaker = `
+      is_left := true;
+      continue when served is null;
+      exit when not exists (select from unnest(pool) where is_own);
+      if others is null then
+        others := @.others_of(offer);
+        places := @.places_of(others, served);
+      end if;
+      taker := (select min(ordinality) from unnest(served) l, unnest(others) with ordinality other
+        where l.id = first.lane and places[ordinality] >= 1 and ${isInScopeSql('other', 'l')});
+      continue when taker is null;`
 
 const addNextHead = `
-      select this.rank, place_ms, place_order, age_ms, ordinal, key, group_id, first.lane, true into behind from @.heads h
-        where lane = this.id and h.wake_ms is null and key is not null
-          and (place_ms, place_order, age_ms, ordinal, key) > (first.place_ms, first.place_order, first.age_ms, first.ordinal, first.key)
-        order by place_ms, place_order, age_ms, ordinal, key limit 1;
-      if found then
-        ${addToPool('behind')}
-      end if;`
+        select first.rank, place, age, group_id, lane, ${dueMsSql}, first.is_own, true, true into behind from @.heads
+          where lane = first.lane and wake_ms is null and place > first.place order by place limit 1;
+        if found then
+          ${addBehindToPool}
+        end if;`
 
 /** Sets `budget` and `nth_group`. The runs without a group have no limits, and their turns are in the queue's budget. */
 const findBudget = `
@@ -71,34 +99,34 @@ const findBudget = `
 
 /** A candidate that has come up before its group's turn goes back into the pool. */
 const awaitTurn = `
-      turn_order := turn_orders[array_position(turn_names, ${firstTurnName})];
-      if turn_order is not null or first.line = '' then
-        if turn_order is null and whole.group_id is null then whole := @.budget_of(settings, '', clock_ms); end if;
-        behind := (first.rank, case when turn_order is null then whole.turns_ms[first.rank] else offer.now_ms end,
-          coalesce(turn_order, whole.turn_orders[first.rank]), first.age_ms, first.ordinal, first.key, first.line, first.lane, false)::@.candidate;
-        if (behind.place_ms, behind.place_order) > (first.place_ms, first.place_order) then
-          ${addToPool('behind')}
+      its_turn := ${newTurnSql('first.rank', 'first.line')};
+      if its_turn is null and first.line = '' then
+        if whole.group_id is null then whole := @.budget_of(settings, '', clock_ms); end if;
+        its_turn := whole.turns[first.rank];
+      end if;
+      if its_turn || first.age > first.place then
+          behind := (first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true)::@.candidate;
+          ${addBehindToPool}
           continue;
-        end if;
       end if;`
 
 /** Passes over the line unless its group admits a run. The first run of other workers takes a place in its group. */
 const checkGroup = `
-        if is_own and own_count < cardinality(lanes) then
-          if budget.reserved = 0 and @.is_behind(first, lanes[own_count + 1 :], offer.now_ms) then
+        if first.is_own and served is not null then
+          if budget.reserved = 0 and @.is_behind(first, served, offer.now_ms) then
             budget.reserved := 1;
             budgets[nth_group] := budget;
           end if;
         end if;
-        if ${isFullSql('budget', 'level < 0')} then
-          if is_own and budget.reserved > 0 then overtakers := overtakers || first; end if;
+        if ${isFullSql('budget', 'has_slot')} then
+          if first.is_own and budget.reserved > 0 then overtakers := overtakers || first; end if;
           continue;
         elsif ${isSpentSql('budget')} then
-          if is_own then wake_ms := least(wake_ms, @.rate_end(budget)); end if;
+          if first.is_own then retry_ms := least(retry_ms, @.rate_end(budget)); end if;
           -- This head cannot be parked, so a claim that is cut short would meet it again.
           behind_count := behind_count + budget.reserved;
           continue;
-        elsif not is_own then
+        elsif not first.is_own then
           budgets[nth_group].reserved := 1;
         end if;`
 
@@ -106,8 +134,8 @@ const checkGroup = `
 const countRun = `
         interrupted := 0;
         kept := 0;
-        if level < 0 or settings.keep_slot then
-          select * into run from @.live_runs where key = first.key;
+        if has_slot or settings.keep_slot then
+          select * into run from @.live_runs where key = ${firstKeySql};
           interrupted := -(run.is_interrupted is true)::int;
           if settings.keep_slot then
             if not @.inherits_slot(run) then keepers := keepers || run.key; end if;
@@ -121,39 +149,132 @@ const countRun = `
           budgets[nth_group] := budget;
         end if;`
 
-/** Sends the group to the back. Only the turn of an own run is stored. */
-const takeTurn = `
-      turn_orders := coalesce(turn_orders[1], ${firstTurnSql}) + 1 || turn_orders;
-      turn_names := ${firstTurnName} || turn_names;
-      own_turn_names := case when first.lane <= own_count then turn_names[1] end || own_turn_names;`
+/** Leaves the loop, or passes over the line, unless the limits admit the candidate. */
+const checkLimits = `
+      has_slot := first.rank < ${slotRanks};
+      exit when ${isFullSql('whole', 'has_slot', 'ignored_count')};
+      if ${isSpentSql('whole')} then
+        retry_ms := least(retry_ms, @.rate_end(whole));
+        exit;
+      end if;
+      ${findBudget}
+      if budget.concurrency is not null or budget.rate_ms is not null then ${checkGroup}
+      end if;
+      if first.is_own then ${countRun}
+      else
+        places[taker] := places[taker] - 1;
+        whole.reserved := whole.reserved + 1;
+        -- An interrupted run must not count twice.
+        if has_slot then ignored_count := ignored_count + 1; end if;
+      end if;
+      -- Only the turn of an own run is stored.
+      if not has_slot then own_turn_names := case when first.is_own then ${turnNameSql('first.rank', 'first.line')} end || own_turn_names; end if;`
 
-/** The turns of the runs without a group are in the queue's tally. */
+/**
+ * The next run gets the turn that its group has just taken, which saves it one pass through the pool. Where no other group
+ * competes, all that may be needed of the line is read at once.
+ */
+const addNextOfLine = `
+      if is_contested or not first.is_own then
+        select age, due_ms into next_age, next_due_ms from @.live_runs
+          where lane = first.lane and line = first.line and age > first.age order by age limit 1;
+        if found then
+          behind := (first.rank, ${placeSql(`case when is_contested then ${newTurnSql('first.rank', 'first.line')} end`, 'next_age')}, next_age,
+            first.line, first.lane, case when first.due_ms is not null then next_due_ms end, first.is_own, false, true)::@.candidate;
+          ${addBehindToPool}
+        end if;
+      else
+        page := array(select (first.rank, age, age, line, lane, ${dueMsSql}, true, false, false)::@.candidate from @.live_runs
+          where lane = first.lane and line = first.line and age > first.age order by age limit wanted - cardinality(keys));
+        if pool[1] < page[cardinality(page)] then
+          pool := array(select unnest(pool || page) order by 1);
+        else
+          pool := page || pool;
+        end if;
+      end if;`
+
+/** The turns of the runs without a group are in the queue's tally. They matter only beside groups. */
 const keepTurnsOfUngrouped = `
     foreach level in array ranks loop
-      turn_order := turn_orders[array_position(own_turn_names, ${turnNameSql('level', "''::bytea")})];
-      continue when turn_order is null;
+      its_turn := ${newTurnSql('level', "''::bytea")};
+      continue when its_turn is null;
+      perform from @.lanes where queue = of_queue and is_grouped limit 1;
+      exit when not found;
       if whole.group_id is null then whole := @.budget_of(settings, '', clock_ms); end if;
-      whole.turns_ms[level] := offer.now_ms;
-      whole.turn_orders[level] := turn_order;
+      whole.turns[level] := its_turn;
       whole.is_changed := true;
     end loop;`
 
-/** The next run gets the turn that its group has just taken, which saves it one pass through the pool. */
-const addNextOfLine = `
-      select this.rank, age_ms, ordinal, age_ms, ordinal, key, line, first.lane, false into behind from @.live_runs
-        where lane = this.id and line = first.line and (age_ms, ordinal, key) > (first.age_ms, first.ordinal, first.key)
-        order by age_ms, ordinal, key limit 1;
-      if found then
-        if has_turns and first.rank >= ${slotRanks} and behind.age_ms <= offer.now_ms then
-          behind.place_ms := offer.now_ms;
-          behind.place_order := turn_orders[1];
-        end if;
-        ${addToPool('behind')}
-      end if;`
+/**
+ * What `chooseRuns` finds:
+ * - `keys`, of which the `keepers` keep a slot, and the `ancestor` whose descendants must be reviewed;
+ * - the `budgets` of the groups that it has met, and that of the `whole` queue;
+ * - the named `groups` and the `ranks` of the chosen runs, and their new turns (`newTurnSql`);
+ * - `floors`, the first candidates of the lanes;
+ * - `overtakers`, the candidates that only an earlier run of other workers blocks;
+ * - `retry_ms`, when time alone may allow another run.
+ */
+export const choiceVariables = `keys bytea[]; keepers bytea[]; ancestor @.live_runs; whole @.budget; budgets @.budget[];
+  groups bytea[]; ranks int[]; turn_head bytea := offer.now || int8send(new_version); turn_names bytea[];
+  floors @.candidate[]; overtakers @.candidate[]; retry_ms float8; is_cut_short bool; rest @.lanes[]; served @.lanes[];`
+
+/** A block that chooses up to `wanted` runs of `of_queue`. A rank is *contested* if a named group has a candidate in it. */
+export const chooseRuns: string = `
+declare
+  pool @.candidate[]; page @.candidate[]; behind @.candidate; spot int; next_age bytea; next_due_ms float8;
+  level int; is_contested bool; its_turn bytea; own_turn_names bytea[]; is_left bool;
+  this @.lanes; has_slot bool; run @.live_runs; interrupted int; kept int;
+  nth_group int; budget @.budget; behind_count int; ignored_count int; others @.scope[]; places float8[]; taker int;
+begin
+  if settings.is_limited then ${prepareLimits}
+  end if;
+  floors := ${firstsSql};
+  pool := floors;
+  while cardinality(pool) > 0 loop
+    first := pool[1];
+    pool := pool[2 :];
+    if not first.is_own then ${findTaker}
+    end if;
+    if first.is_head then
+      if (first.due_ms > greatest(offer.now_ms, clock_ms) + ${clockSkewMsMax}) is not true then ${addNextHead}
+      end if;
+    end if;
+    if first.due_ms > offer.now_ms then
+      if first.is_own then retry_ms := least(retry_ms, first.due_ms); end if;
+      is_left := is_left or first.line = '';
+      continue;
+    end if;
+    if first.rank is distinct from ranks[1] then
+      ranks := first.rank || ranks;
+      is_contested := first.is_head;
+      if not is_contested and pool[1].rank = first.rank then
+        is_contested := exists (select from unnest(pool) where rank = first.rank and is_head);
+      end if;
+    end if;
+
+    if is_contested and pool[1].rank = first.rank then ${awaitTurn}
+    end if;
+    if settings.is_limited then ${checkLimits}
+    elsif first.is_head and first.line = any(groups) is not true then
+      groups := groups || first.line;
+    end if;
+    if first.is_own then keys := keys || ${firstKeySql}; end if;
+    if first.rank >= ${slotRanks} then turn_names := ${turnNameSql('first.rank', 'first.line')} || turn_names; end if;
+    exit when cardinality(keys) = wanted or ancestor.id is not null;
+    if first.is_last then ${addNextOfLine}
+    end if;
+  end loop;
+  -- These turns are stored only if a run may be left to wait for them.
+  if keys is not null and (is_left or settings.is_limited or cardinality(keys) = wanted) then
+    turn_names := coalesce(own_turn_names, turn_names); ${keepTurnsOfUngrouped}
+  elsif own_turn_names is not null then
+    turn_names := null;
+  end if;
+end;`
 
 export const choiceRoutines: string = `
 create function @.others_of(offer @.offer) returns @.scope[] language sql immutable
-  return array(select other from jsonb_populate_recordset(null::@.scope, offer.others) other);
+  return array(select other from jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
 
 -- How many places under a queue's limits each scope may take.
 create function @.places_of(scopes @.scope[], lanes @.lanes[]) returns float8[] language plpgsql as $$
@@ -172,111 +293,28 @@ end $$;
 create function @.is_behind(first @.candidate, lanes @.lanes[], now_ms float8) returns bool language plpgsql as $$
 begin
   return exists (select from unnest(lanes) l,
-    lateral (select * from @.heads where queue = l.queue and group_id = first.line and lane = l.id order by version desc limit 1) head
-    where head.key is not null and (not l.is_waiting or head.age_ms <= now_ms)
-      and (l.rank, head.age_ms, head.ordinal, head.key) < (first.rank, first.age_ms, first.ordinal, first.key));
+    lateral (${headSql('l', 'first.line')}) head
+    where head.age is not null and (not l.is_waiting or head.due_ms <= now_ms) and (l.rank, head.age) < (first.rank, first.age));
 end $$;
 
--- The interrupted runs of a queue that are in none of these lanes, so no live worker takes them.
-create function @.stranded_of(of_queue bytea, served @.lanes[]) returns int language plpgsql as $$
+-- Those of a queue's other lanes that some worker takes. It frees the own heads that are parked behind any further lane.
+create function @.served_lanes(offer @.offer, of_queue bytea, rest @.lanes[]) returns @.lanes[] language plpgsql as $$
+declare served @.lanes[]; ids bytea[]; freed @.lanes;
 begin
-  return (select count(*) from @.lanes l, lateral (select from @.live_runs where lane = l.id and is_interrupted offset 0) runs
-    where l.queue = of_queue and l.rank < ${slotRanks} and l.id <> all(array(select id from unnest(served))));
-end $$;
-
--- Chooses up to "wanted" runs. "lanes" begins with the own ones, and "has_rest" says that the queue has further lanes.
--- The columns of the result are:
--- - "keys", of which the "keepers" keep a slot, and the "ancestor" whose descendants must be reviewed;
--- - the budgets of the "whole" queue and of the groups that it has met;
--- - the named "groups" and the "ranks" of the chosen runs, and their new "turns";
--- - "floors", the first candidates of the lanes, in their order;
--- - "overtakers", the candidates that only an earlier run of other workers blocks;
--- - "wake_ms", when time alone may allow another run.
-create function @.choose_runs(offer @.offer, settings @.queues, lanes @.lanes[], own_count int, has_groups bool, has_rest bool,
-  wanted int, new_version bigint, clock_ms float8)
-returns @.choice language plpgsql as $$
-declare
-  keys bytea[]; keepers bytea[]; ancestor @.live_runs; whole @.budget; budgets @.budget[];
-  floors @.candidate[]; overtakers @.candidate[]; wake_ms float8; is_cut_short bool;
-  has_turns bool := has_groups or own_count < cardinality(lanes);
-  pool @.candidate[]; first @.candidate; behind @.candidate; spot int;
-  this @.lanes; is_own bool; level int; run @.live_runs; interrupted int; kept int;
-  groups bytea[]; nth_group int; budget @.budget; behind_count int; ignored_count int;
-  turn_names bytea[]; turn_orders bigint[]; own_turn_names bytea[]; turn_order bigint; ranks int[]; delayed_ranks int[];
-  others @.scope[]; places float8[]; taker int;
-begin
-  if settings.is_limited then
-    if settings.has_group_limits or settings.group_rate_ms is not null then ${freeHeads}
-    end if;
-    whole := @.budget_of(settings, '', clock_ms);
-    ignored_count := case when whole.interrupted > 0 then @.stranded_of(settings.id, lanes) else 0 end;
-    behind_count := 0;
-  end if;
-  select ${firstsSql} into floors;
-  pool := floors;
-  while cardinality(pool) > 0 loop
-    first := pool[1];
-    pool := pool[2 :];
-    this := lanes[first.lane];
-    if first.lane > own_count then
-      exit when not exists (select from unnest(pool) where lane <= own_count);
-      if others is null then
-        others := @.others_of(offer);
-        places := @.places_of(others, lanes[own_count + 1 :]);
-      end if;
-      taker := (select min(ordinality) from unnest(others) with ordinality other
-        where places[ordinality] >= 1 and ${isInScopeSql('other', 'this')});
-      continue when taker is null;
-    end if;
-    if first.is_head then
-      if not this.is_waiting or first.age_ms <= offer.now_ms or first.place_ms <= greatest(offer.now_ms, clock_ms) + ${clockSkewMsMax} then
-        ${addNextHead}
-      end if;
-    end if;
-    if this.is_waiting and first.age_ms > offer.now_ms then
-      if first.lane <= own_count then wake_ms := least(wake_ms, first.age_ms); end if;
-      if first.line = '' then delayed_ranks := delayed_ranks || first.rank; end if;
-      continue;
-    end if;
-
-    -- A turn matters only beside another candidate of the same rank.
-    if has_turns and first.rank >= ${slotRanks} and pool[1].rank = first.rank then ${awaitTurn}
-    end if;
-    if settings.is_limited then
-      is_own := first.lane <= own_count;
-      level := this.rank - ${slotRanks};
-      exit when ${isFullSql('whole', 'level < 0', 'ignored_count')};
-      if ${isSpentSql('whole')} then
-        wake_ms := least(wake_ms, @.rate_end(whole));
-        exit;
-      end if;
-      ${findBudget}
-      if budget.concurrency is not null or budget.rate_ms is not null then ${checkGroup}
-      end if;
-      if not is_own then
-        places[taker] := places[taker] - 1;
-        whole.reserved := whole.reserved + 1;
-        -- An interrupted run must not count twice.
-        if level < 0 then ignored_count := ignored_count + 1; end if;
-      else ${countRun}
-        keys := keys || first.key;
-      end if;
-    else
-      keys := keys || first.key;
-      if first.line <> '' and first.line = any(groups) is not true then groups := groups || first.line; end if;
-    end if;
-    if first.rank = any(ranks) is not true then ranks := ranks || first.rank; end if;
-    if has_turns and first.rank >= ${slotRanks} then ${takeTurn}
-    end if;
-    exit when cardinality(keys) = wanted or ancestor.id is not null;
-    if has_turns or this.is_waiting then ${addNextOfLine}
-    end if;
+  select array_agg(l), coalesce(array_agg(id), '{}') into served, ids from unnest(rest) l
+    where exists (select from unnest(@.others_of(offer)) other where ${isInScopeSql('other', 'l')});
+  for freed in
+    update @.lanes l set blockers = null where queue = of_queue and not blockers <@ ids and ${isInScopeSql('(offer.scope)', 'l')} returning *
+  loop
+    perform @.free_heads(freed, ${behindOthersMs}, ${behindOthersMs});
   end loop;
-  -- These turns are stored only if a run may be left to wait for them.
-  if has_groups and keys is not null and (has_rest or settings.is_limited or cardinality(keys) = wanted or ranks && delayed_ranks)
-  then ${keepTurnsOfUngrouped}
-  end if;
-  return (keys, keepers, ancestor, whole, budgets, groups, ranks, (offer.now_ms, own_turn_names, turn_orders)::@.turns,
-    floors, overtakers, wake_ms, is_cut_short)::@.choice;
+  return served;
+end $$;
+
+-- Counts the interrupted runs in those of the lanes that no live worker takes.
+create function @.stranded_of(rest @.lanes[], served @.lanes[]) returns int language plpgsql as $$
+begin
+  return (select count(*) from unnest(rest) l, lateral (select from @.live_runs where lane = l.id and is_interrupted offset 0) runs
+    where l.rank < ${slotRanks} and l.id <> all(array(select id from unnest(served))));
 end $$;
 `

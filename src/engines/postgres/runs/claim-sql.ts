@@ -1,7 +1,8 @@
 /** A claim: it goes round the queues, writes what `choice-sql.ts` chooses in each, and tends their lanes. */
 import { claimedPartBytesMax, claimedPartsMax } from '../../../platform/run-store.ts'
 import { clockMsSql } from '../settings-sql.ts'
-import { behindOthersMs, findSettings, isInScopeSql } from './lanes-sql.ts'
+import { choiceVariables, chooseRuns } from './choice-sql.ts'
+import { behindOthersMs, findSettings, floorSql, isInScopeSql } from './lanes-sql.ts'
 import { packedPartSql, packedRunSql } from './rows.ts'
 
 /**
@@ -25,30 +26,51 @@ const awakeQueuesSql = (range: string): string => `array(select distinct queue f
 /** All parts of `run`, or null if they exceed the limits. Most runs have none, and do not pay for the aggregates. */
 const claimedPartsSql = `case when exists (select from @.run_parts p where p.run = run.id offset 0) then @.claimed_parts(run.id) else '' end`
 
+const ownLanesSql = `select l from @.lanes l where queue = of_queue and ${isOwn}`
+
 const takeRuns = `
-    with changed as (
-      update @.live_runs run set state = 'running', owner = offer.worker, lane = null, line = null, age_ms = null,
+    for taken_mark, taken_run in
+      update @.live_runs run set state = 'running', owner = offer.worker, lane = null, line = null, age = null,
           is_interrupted = null, deadline_ms = null, version = new_version,
-          keeps_slot = case when is_exempt then keeps_slot when key = any(choice.keepers) then true end,
+          keeps_slot = case when is_exempt then keeps_slot when key = any(keepers) then true end,
           claim_label = offer.label, is_marked = function_name = any(offer.marked)
-        where key = any(choice.keys)
-        returning mark, ${packedRunSql('run.state', claimedPartsSql)} as packed)
-    select new_version, effects.failed, effects.marks || array_agg(mark), effects.woken,
-        effects.answer || record_send(row(new_version, choice.keys)), effects.claimed || string_agg(packed, '')
-      into effects from changed;`
+        where key = any(keys)
+        returning mark, ${packedRunSql('run.state', claimedPartsSql)}
+    loop
+      marks := marks || taken_mark;
+      claimed := claimed || taken_run;
+    end loop;
+    effects := (new_version, effects.failed, effects.marks || marks, effects.woken, effects.answer || record_send(row(new_version, keys)),
+      effects.claimed || claimed)::@.run_effects;`
 
 /** Raises the floors of the own lanes, and deletes those that are unused. */
 const tendLanes = `
-      foreach first in array choice.floors loop
-        continue when first.lane > cardinality(own) or own[first.lane].id = any(tended);
-        this := own[first.lane];
-        tended := tended || this.id;
-        continue when (first.place_ms, first.place_order) = (this.floor_ms, this.floor_order) and this.version > new_version - ${idleVersions};
-        update @.lanes set floor_ms = first.place_ms, floor_order = first.place_order, version = new_version
-          where queue = of_queue and id = this.id;
+      foreach first in array floors loop
+        update @.lanes set floor = ${floorSql('first.place')}, version = new_version where queue = of_queue and id = first.lane
+          and first.is_own and (floor <> ${floorSql('first.place')} or version <= new_version - ${idleVersions});
       end loop;
-      ignored := @.rest_lanes(array(select l from unnest(own) l where version < new_version - ${unusedVersions} and id <> all(tended)),
-        null, new_version);`
+      perform @.rest_lanes(array(${ownLanesSql} and version < new_version - ${unusedVersions}), null, new_version);`
+
+const settleLimits = `
+    if budgets is not null then
+      ignored := @.settle_groups(settings, budgets, null, case when served is null and settings.keep_slot is not true then ranks end,
+        turn_head, turn_names, effects.version, clock_ms);
+    end if;
+    if overtakers is not null then ignored := @.park_overtakers(of_queue, overtakers, served); end if;
+    if ancestor.id is not null then
+      effects := @.waking(effects, @.apply_moves(@.review_descendants(array[ancestor], new_version), new_version, clock_ms));
+    end if;
+    -- Other workers may have left their places to these runs.
+    if keys is not null and rest is not null then effects := @.waking(effects, rest); end if;
+    if is_cut_short then retry_ms := '-Infinity'; end if;`
+
+/** The reason must hold for every worker, whichever others it knows. */
+const parkQueue = `
+      own := array(${ownLanesSql});
+      is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
+        and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})
+        and not exists (select from unnest(budgets || whole) where reserved > 0 or interrupted > 0 and floors <> '{}');
+      if is_parked then ignored := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version); end if;`
 
 export const claimRoutines: string = `
 create function @.claimed_parts(run_id bigint) returns bytea language plpgsql stable as $$
@@ -63,7 +85,7 @@ create function @.rest_lanes(resting @.lanes[], until_ms float8, new_version big
 declare this @.lanes;
 begin
   foreach this in array resting loop
-    perform from @.live_runs where lane = this.id order by line desc, age_ms desc limit 1;
+    perform from @.live_runs where lane = this.id order by line desc, age desc limit 1;
     if found then
       update @.lanes set wake_ms = until_ms, version = new_version where queue = this.queue and id = this.id;
     else
@@ -73,94 +95,48 @@ begin
 end $$;
 
 -- Parks the heads that wait behind runs of other workers. The "blockers" of their lanes are the lanes of those workers.
-create function @.park_overtakers(overtakers @.candidate[], lanes @.lanes[], own_count int) returns void language plpgsql as $$
-declare first @.candidate; this @.lanes; others bytea[] := array(select id from unnest(lanes[own_count + 1 :]));
+create function @.park_overtakers(of_queue bytea, overtakers @.candidate[], served @.lanes[]) returns void language plpgsql as $$
+declare first @.candidate; others bytea[] := array(select id from unnest(served));
 begin
   foreach first in array overtakers loop
-    this := lanes[first.lane];
     update @.heads set wake_ms = ${behindOthersMs}
-      where ctid = (select ctid from @.heads where queue = this.queue and group_id = first.line and lane = this.id order by version desc limit 1);
-    update @.lanes set blockers = others where queue = this.queue and id = this.id and blockers is distinct from others;
+      where ctid = (select ctid from @.heads where queue = of_queue and group_id = first.line and lane = first.lane order by version desc limit 1);
+    update @.lanes set blockers = others where queue = of_queue and id = first.lane and blockers is distinct from others;
   end loop;
-end $$;
-
--- Appends the lanes of other workers to the own ones. It frees the heads that are parked behind any further lane.
-create function @.with_others(offer @.offer, own @.lanes[], rest @.lanes[]) returns @.lanes[] language plpgsql as $$
-declare served @.lanes[]; ids bytea[];
-begin
-  select array_agg(l), coalesce(array_agg(id), '{}') into served, ids from unnest(rest) l
-    where exists (select from unnest(@.others_of(offer)) other where ${isInScopeSql('other', 'l')});
-  for nth in 1 .. cardinality(own) loop
-    if not own[nth].blockers <@ ids then
-      own[nth] := @.free_heads(own[nth], ${behindOthersMs}, ${behindOthersMs});
-      update @.lanes set blockers = null where queue = own[nth].queue and id = own[nth].id;
-    end if;
-  end loop;
-  return own || served;
 end $$;
 
 -- Claims up to "wanted" runs of one queue. It appends their version and keys to the answer.
-create function @.claim_from(effects @.run_effects, offer @.offer, of_queue bytea, wanted int, may_park bool, clock_ms float8)
-returns @.visit language plpgsql as $$
+create function @.claim_from(effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool,
+  clock_ms float8) returns @.visit language plpgsql as $$
 declare
-  scope @.scope := offer.scope;
   new_version bigint := effects.version + 1;
-  settings @.queues; own @.lanes[]; rest @.lanes[]; served @.lanes[]; this @.lanes;
-  has_groups bool; has_blockers bool; is_parked bool; choice @.choice; first @.candidate; tended bytea[]; ignored text;
+  ${choiceVariables}
+  settings @.queues; first @.candidate; own @.lanes[]; is_parked bool; ignored text;
+  taken_mark int; taken_run bytea; marks int[]; claimed bytea[];
 begin
   ${findSettings('of_queue')}
-  foreach this in array array(select l from @.lanes l where queue = of_queue) loop
-    if ${isInScopeSql('scope', 'this')} then
-      own := own || this;
-    else
-      rest := rest || this;
-    end if;
-    has_groups := has_groups or this.is_grouped;
-    has_blockers := has_blockers or this.blockers is not null;
-  end loop;
-  if settings.is_limited and rest is not null or has_blockers then
-    served := @.with_others(offer, own, case when settings.is_limited then rest end);
-  end if;
   if greatest(settings.paused_until_ms, settings.held_until_ms) > offer.now_ms then
-    perform from unnest(own) l, lateral (select from @.live_runs where lane = l.id order by line desc, age_ms desc limit 1) run limit 1;
-    if found then choice.wake_ms := greatest(settings.paused_until_ms, settings.held_until_ms); end if;
-  else
-    choice := @.choose_runs(offer, settings, coalesce(served, own), cardinality(own), has_groups is true, rest is not null,
-      wanted, new_version, clock_ms);
+    perform from @.lanes l, lateral (select from @.live_runs where lane = l.id order by line desc, age desc limit 1) run
+      where queue = of_queue and ${isOwn} limit 1;
+    if found then retry_ms := greatest(settings.paused_until_ms, settings.held_until_ms); end if;
+  else ${chooseRuns}
   end if;
 
-  if choice.keys is not null then ${takeRuns}
-    if new_version % ${runsPerFloor} < cardinality(choice.keys) then ${tendLanes}
+  if keys is not null then ${takeRuns}
+    if new_version % ${runsPerFloor} < cardinality(keys) then ${tendLanes}
     end if;
   end if;
-  if (choice.whole).is_changed then ignored := @.save_tally(of_queue, choice.whole, effects.version); end if;
-  if settings.is_limited then
-    if choice.budgets is not null then
-      ignored := @.settle_groups(settings, choice.budgets, null,
-        case when served is null and settings.keep_slot is not true then choice.ranks end, choice.turns, effects.version, clock_ms);
-    end if;
-    if choice.overtakers is not null then ignored := @.park_overtakers(choice.overtakers, served, cardinality(own)); end if;
-    if (choice.ancestor).id is not null then
-      effects := @.waking(effects, @.apply_moves(@.review_descendants(array[choice.ancestor], new_version), new_version, clock_ms));
-    end if;
-    -- Other workers may have left their places to these runs.
-    if choice.keys is not null and rest is not null then effects := @.waking(effects, rest); end if;
-    if choice.is_cut_short then choice.wake_ms := '-Infinity'; end if;
-  elsif choice.groups is not null then
-    ignored := @.settle_heads(of_queue, choice.groups, choice.ranks, choice.turns, null, null, new_version);
+  if whole.is_changed then ignored := @.save_tally(of_queue, whole, effects.version); end if;
+  if settings.is_limited then ${settleLimits}
+  elsif groups is not null then
+    ignored := @.settle_heads(of_queue, groups, ranks, turn_head, turn_names, null, null, new_version, clock_ms);
   end if;
-
-  if choice.keys is null then
-    if may_park or not exists (select from unnest(own) where version > new_version - ${idleVersions}) then
-      -- The reason must hold for every worker, whichever others it knows.
-      is_parked := coalesce(choice.wake_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
-        and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})
-        and not exists (select from unnest(choice.budgets || choice.whole) where reserved > 0 or interrupted > 0 and choice.floors <> '{}');
-      if is_parked then ignored := @.rest_lanes(own, coalesce(choice.wake_ms, 'Infinity'), effects.version); end if;
+  if keys is null then
+    if may_park or not exists (${ownLanesSql} and version > new_version - ${idleVersions}) then ${parkQueue}
     end if;
   end if;
-  return (effects, coalesce(cardinality(choice.keys), 0), cardinality(choice.keys) = wanted or (choice.ancestor).id is not null,
-    choice.wake_ms, is_parked, settings.is_limited)::@.visit;
+  return (effects, coalesce(cardinality(keys), 0), cardinality(keys) = wanted or ancestor.id is not null, retry_ms, is_parked,
+    settings.is_limited)::@.visit;
 end $$;
 
 -- Answers with the version, the time at which to retry, what each visit of a queue has taken, and whether one has limits.
@@ -210,7 +186,7 @@ begin
     end if;
     share := case when is_listed and again is null then greatest(1, missing / nullif(cardinality(pending), 0)) else 1 end;
     foreach of_queue in array pending loop
-      visit := @.claim_from(effects, offer, of_queue, share, idle_count >= ${idleQueuesMax}, clock_ms);
+      visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= ${idleQueuesMax}, clock_ms);
       effects := visit.effects;
       missing := missing - visit.taken;
       retry_ms := least(retry_ms, visit.retry_ms);

@@ -1,46 +1,84 @@
 /** Offers and the changes of queues, as commands of a request. */
 import type { Among, Offer, QueueChange, Scope } from '../../../platform/run-store.ts'
+import { packBytes, type Packer } from '../packer.ts'
 import { indexed } from '../wire.ts'
 import { workMarkOf } from './marks.ts'
 import { indexedName, jsonBytes, jsonIfCut, jsonNumber } from './records.ts'
-import type { Command } from './run-rounds.ts'
 
-/** @param listener - unset if the worker gets no notifications. */
-export function claimCommand(offer: Offer, id: number, listener: number | undefined): Command {
-  return {
-    kind: 'claim',
-    id,
-    listener,
-    scope: packedScope(offer),
-    work_mark: workMarkOf(offer.module),
-    worker: jsonBytes(offer.worker),
-    present_key: jsonBytes(indexed(offer.whilePresent)),
-    now_ms: offer.nowMs,
-    runs_max: offer.runsMax,
-    after_queue: jsonBytes(offer.afterQueue),
-    others: offer.others.map((other) => ({
-      ...packedScope(other, other.slots),
-      workers: other.workers?.map(jsonBytes),
-    })),
-    label: jsonBytes(offer.label),
-    marked: offer.marked.map(jsonBytes),
-  }
+/** A change of a queue or a removal of expired runs, which travels as JSON. */
+export interface Command {
+  readonly kind: string
+  readonly [column: string]: unknown
+}
+
+export interface Claim {
+  readonly offer: Offer
+  /** The same for all offers of one worker and scope. */
+  readonly id: number
+  /** Unset if the worker gets no notifications. */
+  readonly listener: number | undefined
+}
+
+export const offerFieldCount = 13
+const scopeFieldCount = 7
+const packedOthers = new WeakMap<Offer['others'], Buffer>()
+
+/** Packs the fields of the type `offer`. */
+export function packOffer(packer: Packer, { offer, id, listener }: Claim): void {
+  packer.bigint(listener)
+  packer.float(offer.nowMs)
+  packer.composed(offer.nowMs, packTurnTime)
+  packer.int(offer.runsMax)
+  packer.bytes(offer.afterQueue)
+  packer.bytes(offer.label)
+  packer.array(offer.marked, packBytes)
+  packer.bytes(othersOf(offer))
+  packer.bigint(id)
+  packer.record(scopeFieldCount, offer, packScope)
+  packer.int(workMarkOf(offer.module))
+  packer.bytes(offer.worker)
+  packer.bytes(indexed(offer.whilePresent))
+}
+
+function packTurnTime(packer: Packer, nowMs: number): void {
+  packer.rawOrdered(nowMs)
+  packer.rawByte(0xff)
+}
+
+function packScope(packer: Packer, { module, queues, routes }: Scope): void {
+  packer.bytes(module)
+  packer.bool('only' in queues)
+  packer.array(namesOf(queues), packBytes)
+  packer.bool('only' in routes)
+  packer.array(namesOf(routes), packBytes)
+  // Only the scopes of others have slots and workers.
+  packer.null()
+  packer.null()
+}
+
+function othersOf({ others }: Offer): Buffer {
+  const known = packedOthers.get(others)
+  if (known !== undefined) return known
+  const scopes = others.map(({ module, queues, routes, slots, workers }) => ({
+    module: jsonBytes(module),
+    has_only_queues: 'only' in queues,
+    queues: namesOf(queues).map(jsonBytes),
+    has_only_routes: 'only' in routes,
+    routes: namesOf(routes).map(jsonBytes),
+    slots: jsonNumber(slots),
+    workers: workers?.map(jsonBytes),
+  }))
+  const packed = Buffer.from(JSON.stringify(scopes))
+  packedOthers.set(others, packed)
+  return packed
+}
+
+function namesOf(among: Among): readonly string[] {
+  return 'only' in among ? among.only : among.except
 }
 
 export function queueCommand(id: string, change: QueueChange): Command {
   return { kind: change.kind, id: jsonBytes(id), ...columnsOf(change) }
-}
-
-function packedScope({ module, queues, routes }: Scope, slots?: number): object {
-  const namesOf = (among: Among): string[] => ('only' in among ? among.only : among.except).map(jsonBytes)
-  return {
-    module: jsonBytes(module),
-    has_only_queues: 'only' in queues,
-    queues: namesOf(queues),
-    has_only_routes: 'only' in routes,
-    routes: namesOf(routes),
-    slots: jsonNumber(slots),
-  }
 }
 
 function columnsOf(change: QueueChange): object {

@@ -6,8 +6,12 @@
  * run or head is before its floor.
  *
  * A lane without groups is read straight from the index of the runs. In a grouped lane, each group has a *line* of runs and
- * a *head*, which names the first of them and the group's place. The head of an empty line has no key. Each head with
- * a key has the latest turn of its group at its rank.
+ * a *head*, which names the first of them and the group's place. The head of an empty line has no age. Each head with
+ * an age has the latest turn of its group at its rank.
+ *
+ * Ages, turns and places are bytes that compare in the order of a claim. An *age* is a run's due time, the byte 00, its order
+ * and its key. A *turn* is a claim's time, the byte ff, its version and a counter. A *place* is the age, preceded by the turn
+ * if that is later.
  *
  * A lane or a head with `wake_ms` is *parked*: no claim looks at it until that time, or until a write frees it.
  */
@@ -47,11 +51,30 @@ export function laneHashSql(id: string): string {
 
 /** The current row of a head, with its `ctid`. */
 export function headSql(lane: string, group: string): string {
-  return `select ctid, * from @.heads where queue = ${lane}.queue and group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
+  return `select ctid, lane, group_id, age, turn, due_ms from @.heads
+    where queue = ${lane}.queue and group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
+}
+
+/** The bytes of an age before its key. A floor has only these, so that it keeps no key of a run that was erased. */
+export const ageHeadBytes = 17
+/** The bytes of a turn before its version. */
+const turnTimeBytes = 9
+
+export function floorSql(place: string): string {
+  return `substring(${place}, 1, ${ageHeadBytes})`
+}
+
+export function placeSql(turn: string, age: string): string {
+  return `greatest(${age}, ${turn} || ${age})`
 }
 
 export function turnNameSql(rank: string, group: string): string {
   return `(int4send(${rank}) || ${group})`
+}
+
+/** The turn that a claim has given a group, if any. `turn_names` has its turns, the latest first, which begin with `turn_head`. */
+export function newTurnSql(rank: string, group: string): string {
+  return `(turn_head || int4send(cardinality(turn_names) - array_position(turn_names, ${turnNameSql(rank, group)})))`
 }
 
 /** Until when the limits of `budget` park a head. */
@@ -65,78 +88,81 @@ declare entered @.lanes;
 begin
   select * into entered from @.lanes where queue = case when run.is_exempt then '' else run.queue end and id = run.lane;
   if not found then
-    insert into @.lanes values (new_version, run.age_ms, run.ordinal, null, run.work_mark,
+    insert into @.lanes values (new_version, null, run.work_mark,
         get_byte(run.lane, ${laneBytes.lacksSlot}) * ${slotRanks} + get_byte(run.lane, ${laneBytes.priority}),
-        run.line <> '', run.state = 'waiting', case when run.is_exempt then '' else run.queue end, run.lane, run.module, run.route)
+        run.line <> '', run.state = 'waiting', case when run.is_exempt then '' else run.queue end, run.lane, run.module, run.route,
+        ${floorSql('run.age')})
       returning * into entered;
-  elsif not entered.is_grouped and (run.age_ms, run.ordinal) < (entered.floor_ms, entered.floor_order) then
-    update @.lanes set floor_ms = run.age_ms, floor_order = run.ordinal, wake_ms = null where queue = entered.queue and id = run.lane;
-  elsif entered.wake_ms is not null and (not entered.is_waiting or run.age_ms < entered.wake_ms) then
-    update @.lanes set wake_ms = null where queue = entered.queue and id = run.lane;
+  elsif not entered.is_grouped and run.age < entered.floor
+    or entered.wake_ms is not null and (not entered.is_waiting or run.due_ms < entered.wake_ms)
+  then
+    update @.lanes set floor = case when is_grouped then floor else least(floor, ${floorSql('run.age')}) end, wake_ms = null
+      where queue = entered.queue and id = run.lane;
   end if;
   return entered;
 end $$;
 
-create function @.lower_floor(of_lane @.lanes, place_ms float8, place_order bigint) returns void language plpgsql as $$
+create function @.lower_floor(of_queue bytea, of_lane bytea, place bytea) returns void language plpgsql as $$
 begin
-  update @.lanes set floor_ms = place_ms, floor_order = place_order
-    where queue = of_lane.queue and id = of_lane.id and (place_ms, place_order) < (floor_ms, floor_order);
+  update @.lanes set floor = ${floorSql('place')} where queue = of_queue and id = of_lane and place < floor;
 end $$;
 
 -- Makes a run the head of its line unless an older one is, and returns whether it did. The head is not parked then.
 create function @.enter_line(run @.live_runs, entered @.lanes, new_version bigint) returns bool language plpgsql as $$
-declare old record; new @.heads;
+declare head record; row_id tid; latest_turn bytea; new_place bytea;
 begin
-  ${headSql('entered', 'run.line')} into old;
-  if (old.age_ms, old.ordinal, old.key) < (run.age_ms, run.ordinal, run.key) then return false; end if;
-  select turn_ms, turn_order into new.turn_ms, new.turn_order from @.lanes l, lateral (${headSql('l', 'run.line')}) head
-    where l.queue = entered.queue and l.rank = entered.rank and l.is_grouped order by turn_order desc nulls last;
-  new := (new_version, greatest(new.turn_ms, run.age_ms), case when new.turn_ms >= run.age_ms then new.turn_order else run.ordinal end,
-    run.age_ms, run.ordinal, null, new.turn_ms, new.turn_order, entered.queue, run.line, entered.id, run.key)::@.heads;
-  update @.heads set version = new_version, place_ms = new.place_ms, place_order = new.place_order, age_ms = new.age_ms,
-      ordinal = new.ordinal, wake_ms = null, turn_ms = new.turn_ms, turn_order = new.turn_order, key = new.key
-    where ctid = old.ctid;
-  if not found then insert into @.heads values (new.*); end if;
-  if (new.place_ms, new.place_order) < (entered.floor_ms, entered.floor_order) then
-    perform @.lower_floor(entered, new.place_ms, new.place_order);
+  for head in
+    select h.ctid, h.lane, h.age, h.turn from @.lanes l, lateral (${headSql('l', 'run.line')}) h
+      where l.queue = entered.queue and l.rank = entered.rank and l.is_grouped
+  loop
+    if head.lane = entered.id then
+      if head.age < run.age then return false; end if;
+      row_id := head.ctid;
+    end if;
+    if latest_turn is null or substring(head.turn, ${turnTimeBytes + 1}) > substring(latest_turn, ${turnTimeBytes + 1}) then
+      latest_turn := head.turn;
+    end if;
+  end loop;
+  new_place := ${placeSql('latest_turn', 'run.age')};
+  update @.heads set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
+    where ctid = row_id;
+  if not found then
+    insert into @.heads values (new_version, run.due_ms, null, entered.queue, run.line, entered.id, run.age, latest_turn, new_place);
   end if;
+  if new_place < entered.floor then perform @.lower_floor(entered.queue, entered.id, new_place); end if;
   return true;
 end $$;
 
 -- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is null.
 -- The arrays of times park the heads of each group: those of runs with a slot, and the others.
-create function @.settle_heads(of_queue bytea, groups bytea[], ranks int[], turns @.turns, slot_wakes_ms float8[], wakes_ms float8[],
-  new_version bigint) returns void language plpgsql as $$
-declare ignored text[];
+create function @.settle_heads(of_queue bytea, groups bytea[], ranks int[], turn_head bytea, turn_names bytea[],
+  slot_wakes_ms float8[], wakes_ms float8[], new_version bigint, clock_ms float8) returns void language plpgsql as $$
+declare lowered_lane bytea; lowered_place bytea;
 begin
-  with changed as (
-    update @.heads h set version = new_version, age_ms = first.age_ms, ordinal = first.ordinal, key = first.key,
-        place_ms = case when due.turn_ms >= first.age_ms then due.turn_ms else first.age_ms end,
-        place_order = case when due.turn_ms >= first.age_ms then due.turn_order else first.ordinal end,
-        wake_ms = case when first.key is not null then due.wake_ms end, turn_ms = due.turn_ms, turn_order = due.turn_order
+  for lowered_lane, lowered_place in
+    update @.heads h set version = new_version, age = first.age, due_ms = coalesce(first.due_ms, clock_ms), turn = due.turn,
+        place = ${placeSql('due.turn', 'first.age')}, wake_ms = case when first.age is not null then due.wake_ms end
       from (
-        select l, old.ctid as row_id, old.lane, old.group_id, old.age_ms, old.ordinal,
-            case when ${turnNameSql('l.rank', 'old.group_id')} = any(turns.names) then turns.at_ms else old.turn_ms end as turn_ms,
-            coalesce(turns.orders[array_position(turns.names, ${turnNameSql('l.rank', 'old.group_id')})], old.turn_order) as turn_order,
+        select l.floor, old.ctid as row_id, old.lane, old.group_id, old.age,
+            coalesce(${newTurnSql('l.rank', 'old.group_id')}, old.turn) as turn,
             case when l.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
-          from (select lanes as l, queue, id, rank, generate_subscripts(groups, 1) as nth from @.lanes
+          from (select floor, queue, id, rank, generate_subscripts(groups, 1) as nth from @.lanes
               where queue = of_queue and is_grouped and (rank = any(ranks)) is not false) l,
             lateral (${headSql('l', 'groups[nth]')}) old
-          where old.key is not null offset 0) due
-        left join lateral (select age_ms, ordinal, key from @.live_runs
-          where lane = due.lane and line = due.group_id and (age_ms, ordinal) >= (due.age_ms, due.ordinal)
-          order by age_ms, ordinal, key limit 1) first on true
-      where h.ctid = due.row_id and (h.key, h.age_ms, h.ordinal, h.turn_order, h.wake_ms)
-        is distinct from (first.key, first.age_ms, first.ordinal, due.turn_order, due.wake_ms)
-      returning due.l, h.place_ms, h.place_order, h.wake_ms)
-  select array(select @.lower_floor(l, place_ms, place_order)::text from changed
-    where wake_ms is null and (place_ms, place_order) < ((l).floor_ms, (l).floor_order)) into ignored;
+          where old.age is not null offset 0) due
+        left join lateral (select age, due_ms from @.live_runs
+          where lane = due.lane and line = due.group_id and age >= due.age order by age limit 1) first on true
+      where h.ctid = due.row_id and (h.age, h.turn, h.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+      returning h.lane, case when h.wake_ms is null and h.place < due.floor then h.place end
+  loop
+    if lowered_place is not null then perform @.lower_floor(of_queue, lowered_lane, lowered_place); end if;
+  end loop;
 end $$;
 
 -- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run.
 -- The heads of "unaffected" groups stay as they are. If "ranks" is given, so do those of other ranks, unless one must be parked.
-create function @.settle_groups(settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turns @.turns,
-  new_version bigint, clock_ms float8) returns void language plpgsql as $$
+create function @.settle_groups(settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turn_head bytea,
+  turn_names bytea[], new_version bigint, clock_ms float8) returns void language plpgsql as $$
 declare budget @.budget; groups bytea[]; slot_wakes_ms float8[]; wakes_ms float8[]; forget_ms float8; ignored text;
 begin
   foreach budget in array budgets loop
@@ -154,22 +180,16 @@ begin
     if wakes_ms[cardinality(wakes_ms)] is not null then ranks := null; end if;
   end loop;
   if groups is null then return; end if;
-  ignored := @.settle_heads(settings.id, groups, ranks, turns, slot_wakes_ms, wakes_ms, new_version);
+  ignored := @.settle_heads(settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms);
 end $$;
 
 -- Frees the heads of a lane that are parked until a time in this range.
-create function @.free_heads(of_lane @.lanes, from_ms float8, until_ms float8) returns @.lanes language plpgsql as $$
-declare first record;
+create function @.free_heads(of_lane @.lanes, from_ms float8, until_ms float8) returns void language plpgsql as $$
+declare first bytea;
 begin
-  with freed as (
-    update @.heads set wake_ms = null where lane = of_lane.id and wake_ms between from_ms and until_ms returning place_ms, place_order)
-  select * into first from freed order by place_ms, place_order limit 1;
-  if (first.place_ms, first.place_order) < (of_lane.floor_ms, of_lane.floor_order) then
-    perform @.lower_floor(of_lane, first.place_ms, first.place_order);
-    of_lane.floor_ms := first.place_ms;
-    of_lane.floor_order := first.place_order;
-  end if;
-  return of_lane;
+  with freed as (update @.heads set wake_ms = null where lane = of_lane.id and wake_ms between from_ms and until_ms returning place)
+  select place into first from freed order by place limit 1;
+  if first < of_lane.floor then perform @.lower_floor(of_lane.queue, of_lane.id, first); end if;
 end $$;
 
 -- Applies the moves of runs to their tallies and heads. Returns the lanes in which a place may have become free.
@@ -186,7 +206,7 @@ begin
   loop
     if total.group_id = '' then
       if budgets is not null then
-        ignored := @.settle_groups(settings, budgets, unaffected, null, null, new_version, clock_ms);
+        ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms);
         budgets := null;
         unaffected := null;
       end if;
@@ -217,7 +237,7 @@ begin
       budgets := budgets || budget;
     end if;
   end loop;
-  if budgets is not null then ignored := @.settle_groups(settings, budgets, unaffected, null, null, new_version, clock_ms); end if;
+  if budgets is not null then ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms); end if;
   return woken;
 end $$;
 

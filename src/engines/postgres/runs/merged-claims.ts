@@ -29,9 +29,9 @@ export function mayMerge(earlier: Offer, later: Offer): boolean {
 }
 
 /** Other claims may, and writes of runs whose versions the caller already knows, such as steps and ends. */
-export function mayOvertakeClaim({ then, otherwise, runs, command }: Commanding): boolean {
+export function mayOvertakeClaim({ then, otherwise, runs, claim }: Commanding): boolean {
   if (then.length > 0 || otherwise !== undefined) return false
-  return runs?.every(({ ifVersion }) => ifVersion !== undefined) ?? command?.kind === 'claim'
+  return runs?.every(({ ifVersion }) => ifVersion !== undefined) ?? claim !== undefined
 }
 
 export function merged(earlier: Offer, later: Offer): Offer {

@@ -27,13 +27,13 @@ import type { StoredSystem } from '../stored-system.ts'
 import { byteasOrNull } from '../wire.ts'
 import type { WriteQueue } from '../write-queue.ts'
 import type { Answered } from '../write-request.ts'
-import { claimCommand, queueCommand } from './commands.ts'
+import { type Command, queueCommand } from './commands.ts'
 import { type Caller, divide, mayMerge, mayOvertakeClaim, type MergedClaim, merged } from './merged-claims.ts'
 import { allPartsQuery, bound, countQuery, endingsQuery, endOf, findQuery, limitOf, type Query } from './queries.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
 import { indexedName, jsonBytes, jsonNumber, recordOf, recordsOf } from './records.ts'
 import { entriesOf, entryOf, namedPartsOf, type PackedRun, partsOf } from './rows.ts'
-import type { Command, Commanding } from './run-rounds.ts'
+import type { Commanding } from './run-rounds.ts'
 import type { KnownOffer, RunWaits } from './run-waits.ts'
 
 const queuesPerQuery = 1_000
@@ -185,7 +185,7 @@ export class PostgresRunStore implements RunStore {
     const transaction: Commanding = {
       conditions: [{ kind: 'present', key: offer.whilePresent }],
       then: [],
-      command: claimCommand(offer, known.id, waits.listener),
+      claim: { offer, id: known.id, listener: waits.listener },
     }
     this.#latestClaims.set(known, { offer, callers, transaction })
     known.wokenVersion = 0

@@ -5,6 +5,7 @@ import { claimRoutines } from './claim-sql.ts'
 import { laneRoutines } from './lanes-sql.ts'
 import { queueRoutines } from './queues-sql.ts'
 import { readRoutines } from './read-sql.ts'
+import { requestRoutines } from './request-sql.ts'
 import { versionRoutines } from './versions-sql.ts'
 import { waitRoutines } from './waits-sql.ts'
 import { writeRoutines } from './write-sql.ts'
@@ -18,5 +19,6 @@ export const runRoutines: string = [
   choiceRoutines,
   claimRoutines,
   waitRoutines,
+  requestRoutines,
   readRoutines,
 ].join('')

@@ -2,14 +2,15 @@
 import { createHash } from 'node:crypto'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { compareCodePoints } from '../../../base/text.ts'
-import type { PartName, RunEntry, RunFacts, RunPart } from '../../../platform/run-store.ts'
-import { laneBytes } from './lanes-sql.ts'
+import type { PartName, RunEntry, RunFacts, RunPart, RunPut } from '../../../platform/run-store.ts'
+import { packBytes, type Packer, packInt } from '../packer.ts'
 import { markOf, workMarkOf } from './marks.ts'
-import { indexedName, jsonBytes, jsonIfCut, recordsOf } from './records.ts'
+import { indexedName, recordsOf } from './records.ts'
+import { putColumns } from './tables-sql.ts'
 
-const laneIdBytes = 16
+const laneHashBytes = 12
 const knownLanesMax = 1_024
-const knownLanes = new BoundedMap<string, string>(knownLanesMax)
+const knownLanes = new BoundedMap<string, Buffer>(knownLanesMax)
 
 /** The expression for each fact of the row `run`. */
 export const factColumns = {
@@ -97,59 +98,91 @@ export function namedPartsOf(packed: Buffer | undefined): (RunPart & PartName)[]
   )
 }
 
-/** The columns of a run that its key and facts decide, as JSON. */
-export function rowOf(key: string, facts: RunFacts): object {
-  const group = indexedName(facts.group)
-  const isInLine = facts.state === 'ready' || (facts.state === 'waiting' && facts.dueMs !== undefined)
-  return {
-    mark: markOf(key),
-    key: jsonBytes(indexedName(key)),
-    long_key: jsonIfCut(key, indexedName(key)),
-    state: facts.state,
-    module: jsonBytes(facts.module),
-    work_mark: workMarkOf(facts.module),
-    function_name: jsonBytes(facts.functionName),
-    route: jsonBytes(facts.route),
-    queue: jsonBytes(facts.queue),
-    group_id: jsonBytes(group),
-    long_group: jsonIfCut(facts.group, group),
-    priority: facts.priority,
-    ordinal: facts.order,
-    started_at_ms: facts.startedAtMs,
-    at_ms: facts.atMs,
-    due_ms: facts.dueMs,
-    deadline_ms: facts.deadlineMs,
-    expires_ms: facts.expiresMs,
-    is_interrupted: facts.isInterrupted,
-    keeps_slot: facts.keepsSlot,
-    is_exempt: facts.isExempt,
-    owner: facts.owner && jsonBytes(facts.owner),
-    pin: facts.pin && jsonBytes(facts.pin),
-    flag: facts.flag,
-    attempt: facts.attempt,
-    failure: facts.failure && jsonBytes(facts.failure),
-    tags: facts.tags?.map(jsonBytes),
-    tag_marks: facts.tags?.map(markOf),
-    lane: isInLine ? laneOf(facts) : undefined,
-    line: isInLine ? jsonBytes(facts.isExempt ? '' : group) : undefined,
-    age_ms: isInLine ? (facts.dueMs ?? 0) : undefined,
-  }
+/** A put, with the position of its write in the round. */
+export interface PlacedPut {
+  readonly position: number
+  readonly key: string
+  readonly mark: number
+  readonly put: RunPut
 }
 
-/** The server changes the byte for the slot if the queue has `keepSlot`. */
-function laneOf(facts: RunFacts): string {
-  const { queue, group, priority } = facts.isExempt ? { queue: '', group: '', priority: 0 } : facts
-  const traits: number[] = []
-  traits[laneBytes.lacksSlot] = facts.isInterrupted ? 0 : 1
-  traits[laneBytes.priority] = priority
-  traits[laneBytes.isWaiting] = Number(facts.state === 'waiting')
-  traits[laneBytes.isGrouped] = Number(group !== '')
-  const place = JSON.stringify([queue, facts.module, facts.route])
-  const name = traits.join() + place
-  let id = knownLanes.get(name)
-  if (id === undefined) {
-    id = jsonBytes(Buffer.concat([Buffer.from(traits), createHash('sha256').update(place).digest()], laneIdBytes))
-    knownLanes.set(name, id)
+export const rowFieldCount: number = 4 + Object.keys(putColumns).length
+
+/** Whether a claim may take the run, now or later. */
+export function isInLine({ state, dueMs }: RunFacts): boolean {
+  return state === 'ready' || (state === 'waiting' && dueMs !== undefined)
+}
+
+/** Packs the fields of a row of `live_runs`, in the order of `putColumns`. */
+export function packRow(packer: Packer, placed: PlacedPut): void {
+  const { position, key, mark, put } = placed
+  const { facts } = put
+  const shortKey = indexedName(key)
+  const group = indexedName(facts.group)
+  packer.bigint(position)
+  packer.int(mark)
+  packer.bytes(shortKey)
+  packer.bytes(shortKey === key ? null : key)
+  packer.float(facts.startedAtMs)
+  packer.float(facts.atMs)
+  packer.bigint(facts.order)
+  packer.float(facts.dueMs)
+  packer.float(facts.deadlineMs)
+  packer.float(facts.expiresMs)
+  packer.float(facts.attempt)
+  packer.int(facts.priority)
+  packer.int(workMarkOf(facts.module))
+  packer.flag(facts.isInterrupted)
+  packer.flag(facts.keepsSlot)
+  packer.flag(facts.isExempt)
+  packer.bytes(facts.state)
+  packer.bytes(facts.module)
+  packer.bytes(facts.functionName)
+  packer.bytes(facts.route)
+  packer.bytes(facts.queue)
+  packer.bytes(group)
+  packer.bytes(group === facts.group ? null : facts.group)
+  if (isInLine(facts)) {
+    packer.composed(facts, packLane)
+    packer.bytes(facts.isExempt ? '' : group)
+    packer.composed(placed, packAge)
+  } else packNulls(packer, 3)
+  packer.bytes(facts.owner)
+  packer.bytes(facts.pin)
+  packer.bytes(facts.flag)
+  packer.bytes(facts.failure)
+  packer.array(facts.tags, packBytes)
+  packer.array(facts.tags?.map(markOf), packInt)
+  // The server sets the version, and a claim its two columns.
+  packNulls(packer, 3)
+  packer.bytes(put.details)
+}
+
+function packNulls(packer: Packer, count: number): void {
+  for (let index = 0; index < count; index++) packer.null()
+}
+
+function packAge(packer: Packer, { key, put: { facts } }: PlacedPut): void {
+  const shortKey = indexedName(key)
+  packer.rawOrdered(facts.dueMs ?? 0)
+  packer.rawByte(0)
+  packer.rawOrdered(facts.order)
+  if (typeof shortKey === 'string') packer.rawText(shortKey)
+  else packer.raw(shortKey)
+}
+
+/** It begins with the `laneBytes`. The server changes the first if the queue has `keepSlot`. */
+function packLane(packer: Packer, facts: RunFacts): void {
+  const { module, route, isExempt = false } = facts
+  packer.rawByte(facts.isInterrupted ? 0 : 1)
+  packer.rawByte(isExempt ? 0 : facts.priority)
+  packer.rawByte(Number(facts.state === 'waiting'))
+  packer.rawByte(Number(!isExempt && facts.group !== ''))
+  const name = `${module.length} ${route.length} ${module}${route}${isExempt ? '' : facts.queue}`
+  let hash = knownLanes.get(name)
+  if (hash === undefined) {
+    hash = createHash('sha256').update(name).digest().subarray(0, laneHashBytes)
+    knownLanes.set(name, hash)
   }
-  return id
+  packer.raw(hash)
 }

@@ -1,25 +1,26 @@
-/** What the rounds of a request do to runs, as parameters of the procedure `write`. */
+/** What the rounds of a request do to runs, as its parameter `run_rounds`. `tables-sql.ts` has the types. */
 import type { Transaction } from '../../../platform/engine.ts'
-import type { RunWrite } from '../../../platform/run-store.ts'
-import { type Bytes, byteasOrNull } from '../wire.ts'
-import { partMarkOf } from './marks.ts'
-import { indexedName, jsonBytes, jsonIfCut } from './records.ts'
-import { rowOf } from './rows.ts'
+import type { PartWrite, RunPut, RunWrite } from '../../../platform/run-store.ts'
+import { packBytes, Packer, packInt } from '../packer.ts'
+import { type Claim, type Command, offerFieldCount, packOffer } from './commands.ts'
+import { deadlineMark, endOffset, markOf, partMarkOf, removalOffset, workMarkOf } from './marks.ts'
+import { indexedName } from './records.ts'
+import { isInLine, packRow, type PlacedPut, rowFieldCount } from './rows.ts'
 import { idsPerVersion } from './write-sql.ts'
 
-/** A claim, a change of a queue or a removal of expired runs, as JSON. */
-export interface Command {
-  readonly kind: string
-  readonly [column: string]: unknown
-}
+const fieldCounts = { round: 5, changes: 10, write: 8, partVersion: 2, input: 3, part: 5 }
+const sharedPacker = new Packer()
 
-/** A command is executed after the writes of its round, if the conditions of its transaction hold. */
+/** A claim or a command is executed after the writes of its round, if the conditions of its transaction hold. */
 export interface Commanding extends Transaction {
+  readonly claim?: Claim | undefined
   readonly command?: Command | undefined
 }
 
-export function concernsRuns({ runs = [], command }: Commanding): boolean {
-  return runs.length > 0 || command !== undefined
+export type Round = readonly Commanding[]
+
+export function concernsRuns({ runs, claim, command }: Commanding): boolean {
+  return (runs !== undefined && runs.length > 0) || (claim ?? command) !== undefined
 }
 
 /** Decides which consecutive transactions may share a version: those that name different runs. */
@@ -34,47 +35,139 @@ export class SharedVersion {
   }
 }
 
-/** The parameters `run_rounds` and `blobs`. Both are null for a request without runs. */
-export function runParametersOf(rounds: readonly (readonly Commanding[])[]): [Bytes, Bytes] {
-  if (!rounds.some((round) => round.some(concernsRuns))) return [null, null]
-  const blobs: Uint8Array[] = []
-  const packed = rounds.map((round) => {
-    const writes = round.flatMap(({ runs = [] }, index) => runs.map((write) => packedWrite(write, index + 1, blobs)))
-    const command = round.at(-1)?.command
-    const ending = command?.kind === 'claim' ? { offer: command } : { command }
-    return { writes: writes.length > 0 ? writes : undefined, ...ending, commander: command && round.length }
-  })
-  return [JSON.stringify(packed), byteasOrNull(blobs)]
+export function packRounds(rounds: readonly Round[]): Buffer {
+  // A parameter gets its length from the message that carries it.
+  return sharedPacker.packed((packer) => packer.array(rounds, packRound, fieldCounts.round)).subarray(4)
 }
 
-function packedWrite(write: RunWrite, transaction: number, blobs: Uint8Array[]): object {
-  const { key, put, parts = [] } = write
-  const indexOf = (bytes: Uint8Array | undefined): number | undefined => bytes && blobs.push(bytes)
-  const packedParts = parts.map(({ name, value }) => {
-    const short = indexedName(name)
-    return {
-      name: jsonBytes(short),
-      long_name: jsonIfCut(name, short),
-      mark: partMarkOf(key, name),
-      value: indexOf(value),
+interface NumberedWrite {
+  readonly transaction: number
+  readonly write: RunWrite
+}
+
+interface PlacedPart {
+  readonly position: number
+  readonly part: PartWrite
+}
+
+/** The writes of a round, by the statement that executes them. A list without items is unset. */
+class Changes {
+  readonly writes: NumberedWrite[] = []
+  queues: string[] | undefined
+  marks: number[] | undefined
+  started: PlacedPut[] | undefined
+  changed: PlacedPut[] | undefined
+  ended: PlacedPut[] | undefined
+  inputs: PlacedPut[] | undefined
+  parts: PlacedPart[] | undefined
+  deletedParts: PlacedPart[] | undefined
+
+  add(transaction: number, write: RunWrite): void {
+    const { key, put, parts = [] } = write
+    const position = this.writes.push({ transaction, write })
+    if (put !== undefined) this.#addPut(position, write, put)
+    if (write.removes) for (const offset of [0, endOffset, removalOffset]) this.#mark(markOf(key) + offset)
+    for (const part of parts) {
+      this.#mark(partMarkOf(key, part.name))
+      if (part.value === undefined) this.deletedParts = appended(this.deletedParts, { position, part })
+      else this.parts = appended(this.parts, { position, part })
     }
-  })
-  return {
-    transaction,
-    key: jsonBytes(indexedName(key)),
-    if_version: write.ifVersion === undefined ? undefined : storable(write.ifVersion),
-    if_owner: write.ifOwner && jsonBytes(write.ifOwner),
-    if_parts: write.ifParts?.map(({ name, version }) => ({
-      name: jsonBytes(indexedName(name)),
-      version: storable(version),
-    })),
-    needs_run: put === undefined ? parts.some(({ value }) => value !== undefined) : undefined,
-    put: put && rowOf(key, put.facts),
-    details: indexOf(put?.details),
-    input: indexOf(put?.input),
-    parts: parts.length > 0 ? packedParts : undefined,
-    removes: write.removes,
   }
+
+  #addPut(position: number, { key, ifVersion }: RunWrite, put: RunPut): void {
+    const { facts, input } = put
+    const mark = markOf(key)
+    const placed = { position, key, mark, put }
+    const isLive = facts.state === 'running' || facts.state === 'ready' || facts.state === 'waiting'
+    if (!isLive) this.ended = appended(this.ended, placed)
+    else if (ifVersion === 0) this.started = appended(this.started, placed)
+    else this.changed = appended(this.changed, placed)
+    if (input !== undefined) this.inputs = appended(this.inputs, placed)
+    if (this.queues?.at(-1) !== facts.queue) this.queues = appended(this.queues, facts.queue)
+    this.#mark(mark)
+    if (!isLive || (input !== undefined && ifVersion !== 0)) this.#mark(mark + endOffset)
+    if (isInLine(facts)) this.#mark(workMarkOf(facts.module))
+    if (facts.deadlineMs !== undefined) this.#mark(deadlineMark)
+  }
+
+  #mark(mark: number): void {
+    this.marks = appended(this.marks, mark)
+  }
+}
+
+function appended<Item>(items: Item[] | undefined, item: Item): Item[] {
+  if (items === undefined) return [item]
+  items.push(item)
+  return items
+}
+
+function packRound(packer: Packer, round: Round): void {
+  let changes: Changes | undefined
+  let guarded: number[] | undefined
+  let number = 0
+  for (const { conditions = [], runs = [] } of round) {
+    number++
+    if (conditions.length > 0) guarded = appended(guarded, number)
+    for (const write of runs) {
+      changes ??= new Changes()
+      changes.add(number, write)
+    }
+  }
+  const { claim, command } = round[number - 1] as Commanding
+  packer.record(fieldCounts.changes, changes, packChanges)
+  packer.record(offerFieldCount, claim, packOffer)
+  packer.bytes(command && JSON.stringify(command))
+  packer.int((claim ?? command) && number)
+  packer.array(guarded, packInt)
+}
+
+function packChanges(packer: Packer, changes: Changes): void {
+  packer.array(changes.writes, packWrite, fieldCounts.write)
+  packer.array(changes.queues, packBytes)
+  packer.array(changes.marks, packInt)
+  packer.array(changes.started, packRow, rowFieldCount)
+  packer.array(changes.changed, packRow, rowFieldCount)
+  packer.array(changes.ended, packRow, rowFieldCount)
+  packer.array(changes.ended, packKey)
+  packer.array(changes.inputs, packInput, fieldCounts.input)
+  packer.array(changes.parts, packPart, fieldCounts.part)
+  packer.array(changes.deletedParts, packPart, fieldCounts.part)
+}
+
+function packWrite(packer: Packer, { transaction, write }: NumberedWrite): void {
+  const { ifVersion, ifParts, put, parts } = write
+  packer.int(transaction)
+  packer.bytes(indexedName(write.key))
+  packer.bigint(ifVersion === undefined ? undefined : storable(ifVersion))
+  packer.bytes(write.ifOwner)
+  packer.array(ifParts, packPartVersion, fieldCounts.partVersion)
+  packer.flag(put === undefined && parts?.some(({ value }) => value !== undefined))
+  packer.flag(put?.input !== undefined && ifVersion !== 0)
+  packer.flag(write.removes)
+}
+
+function packPartVersion(packer: Packer, { name, version }: NonNullable<RunWrite['ifParts']>[number]): void {
+  packer.bytes(indexedName(name))
+  packer.bigint(storable(version))
+}
+
+function packKey(packer: Packer, { key }: PlacedPut): void {
+  packer.bytes(indexedName(key))
+}
+
+function packInput(packer: Packer, { position, put }: PlacedPut): void {
+  packer.bigint(position)
+  packer.null()
+  packer.bytes(put.input)
+}
+
+function packPart(packer: Packer, { position, part: { name, value } }: PlacedPart): void {
+  const short = indexedName(name)
+  packer.bigint(position)
+  packer.null()
+  packer.bytes(short)
+  packer.bytes(short === name ? null : name)
+  packer.bytes(value)
 }
 
 /** A version that cannot exist must fail its own transaction, and not the whole request. */

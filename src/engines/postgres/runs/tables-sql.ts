@@ -37,7 +37,6 @@ export const putColumns = {
   at_ms: 'float8 not null',
   ordinal: 'bigint not null',
   due_ms: 'float8',
-  age_ms: 'float8',
   deadline_ms: 'float8',
   expires_ms: 'float8',
   attempt: 'float8',
@@ -55,6 +54,7 @@ export const putColumns = {
   long_group: 'bytea',
   lane: 'bytea',
   line: 'bytea',
+  age: 'bytea',
   owner: 'bytea',
   pin: 'bytea',
   flag: 'text collate "C"',
@@ -77,11 +77,11 @@ create index on ${table} (work_mark, substring(pin, 1, ${searchedBytesMax})) whe
 create index on ${table} using gin (tag_marks) with (gin_pending_list_limit = 256) where tag_marks is not null;`
 
 const runs = `
--- A "long_" column has the whole text if its indexed form is cut. "lane", "line" and "age_ms" are set while a claim may
+-- A "long_" column has the whole text if its indexed form is cut. "lane", "line" and "age" are set while a claim may
 -- take the run, now or later. The line is the group in which the run waits.
 create table @.live_runs (id bigint not null, mark int not null, key bytea primary key, long_key bytea, ${runColumns.join(', ')})
   with (fillfactor = 70, ${vacuumed});
-create index on @.live_runs (lane, line, age_ms, ordinal, key) where lane is not null;
+create index on @.live_runs (lane, line, age) where lane is not null;
 create index on @.live_runs (state, at_ms) where state <> 'running';
 create index on @.live_runs (state, queue, at_ms);
 -- Most ready runs are due since their start, so the indexes above also have them in this order.
@@ -91,8 +91,8 @@ ${sparseIndexes('@.live_runs')}
 -- Finished runs have their own table, so that the table that changes stays small and is quick to vacuum.
 create table @.ended_runs (like @.live_runs, primary key (key)) with (${vacuumed});
 create index on @.ended_runs (state, at_ms);
-create index on @.ended_runs (substring(function_name, 1, ${searchedBytesMax}), at_ms);
-create index on @.ended_runs (state, queue, at_ms);
+create index on @.ended_runs (state, substring(function_name, 1, ${searchedBytesMax}), at_ms);
+create index on @.ended_runs (state, queue, at_ms) include (key);
 ${sparseIndexes('@.ended_runs')}
 
 -- Ids grow, so new inputs and parts share the last pages of their indexes, whatever their keys are.
@@ -119,28 +119,30 @@ create table @.endings (queue bytea, version bigint, position int, key bytea not
   recorded_ms float8 not null, primary key (queue, version, position)) with (${vacuumed});
 
 -- "lanes-sql.ts" explains these three tables.
-create table @.lanes (version bigint not null, floor_ms float8 not null, floor_order bigint not null, wake_ms float8, work_mark int not null,
+create table @.lanes (version bigint not null, wake_ms float8, work_mark int not null,
   rank int not null, is_grouped bool not null, is_waiting bool not null, queue bytea, id bytea, module bytea not null, route bytea not null,
-  blockers bytea[], primary key (queue, id)) with (fillfactor = 50, ${vacuumed});
+  floor bytea not null, blockers bytea[], primary key (queue, id)) with (fillfactor = 50, ${vacuumed});
 create index on @.lanes (work_mark, queue) where wake_ms is null;
 create index on @.lanes (work_mark, wake_ms) where wake_ms is not null;
 
-create table @.heads (version bigint, place_ms float8, place_order bigint, age_ms float8, ordinal bigint, wake_ms float8,
-  turn_ms float8, turn_order bigint, queue bytea, group_id bytea, lane bytea, key bytea, primary key (queue, group_id, lane, version)) with (${vacuumed});
-create index on @.heads (lane, place_ms, place_order, age_ms, ordinal, key) where wake_ms is null and key is not null;
+-- "due_ms" is that of the first run, or the time at which the line became empty.
+create table @.heads (version bigint, due_ms float8, wake_ms float8, queue bytea, group_id bytea, lane bytea, age bytea, turn bytea,
+  place bytea, primary key (queue, group_id, lane, version)) with (${vacuumed});
+create index on @.heads (lane, place) where wake_ms is null and place is not null;
 create index on @.heads (lane, wake_ms) where wake_ms is not null;
 
--- The arrays of turns are indexed by rank. Nothing needs the row after "forget_ms".
+-- The turns are indexed by rank. Nothing needs the row after "forget_ms".
 create table @.tallies (version bigint, forget_ms float8, running int not null, interrupted int not null, kept int not null,
-  queue bytea, group_id bytea, starts_ms float8[], start_counts int[], turns_ms float8[], turn_orders bigint[],
+  queue bytea, group_id bytea, starts_ms float8[], start_counts int[], turns bytea[],
   primary key (queue, group_id, version)) with (${vacuumed});
 create index on @.tallies (forget_ms) where forget_ms is not null;
 `
 
 const commits = `
 -- A row for each request that has changed the store, under its last version. The answer serves a repeated request.
+-- A client that has seen the version "calm_since" needs no check of its history ("request-sql.ts"). Null stands for the row's own.
 create table @.run_commits (version bigint primary key, at timestamptz not null default clock_timestamp(), writer bigint, seq bigint,
-  is_async bool not null default false, marks int[], answer bytea) with (${vacuumed});
+  calm_since bigint, is_async bool not null default false, marks int[], answer bytea) with (${vacuumed});
 insert into @.run_commits (version) values (1);
 -- The versions strictly between these were skipped. A client that has seen one has seen history that is lost.
 create table @.version_gaps (after bigint not null, before bigint primary key);
@@ -159,30 +161,32 @@ create table @.run_waits (listener bigint, at timestamptz not null default clock
 `
 
 const types = `
--- The parts of a request, which arrive as JSON. "details", "input" and "value" are indexes of the request's array of bytes.
-create type @.part_write as (name bytea, long_name bytea, mark int, version bigint, value int);
-create type @.run_write as (transaction int, key bytea, if_version bigint, if_owner bytea, if_parts @.part_write[], needs_run bool,
-  put @.live_runs, details int, input int, parts @.part_write[], removes bool);
-create type @.offer as (id bigint, listener bigint, scope @.scope, work_mark int, worker bytea, present_key bytea, now_ms float8,
-  runs_max int, after_queue bytea, others jsonb, label bytea, marked bytea[]);
+-- The parts of a request, as "run-rounds.ts" packs them.
+create type @.part_version as (name bytea, version bigint);
+create type @.run_write as (transaction int, key bytea, if_version bigint, if_owner bytea, if_parts @.part_version[], needs_run bool,
+  replaces_input bool, removes bool);
+-- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is written.
+create type @.run_changes as (writes @.run_write[], queues bytea[], marks int[], started @.live_runs[], changed @.live_runs[],
+  ended @.live_runs[], ended_keys bytea[], inputs @.run_inputs[], parts @.run_parts[], deleted_parts @.run_parts[]);
+-- "now" is the time in the form of a turn. "others" is JSON, since few claims read it.
+create type @.offer as (listener bigint, now_ms float8, now bytea, runs_max int, after_queue bytea, label bytea, marked bytea[],
+  others text, id bigint, scope @.scope, work_mark int, worker bytea, present_key bytea);
 -- A round may end with an offer or another command. "commander" is the transaction whose conditions that needs.
-create type @.run_round as (writes @.run_write[], offer @.offer, command jsonb, commander int);
+-- The "guarded" transactions have conditions on keys.
+create type @.run_round as (changes @.run_changes, offer @.offer, command text, commander int, guarded int[]);
 
 -- What a request has done so far. "woken" has a lane for each worker to wake, and "claimed" the runs that its claims return.
-create type @.run_effects as (version bigint, failed int[], marks int[], woken @.lanes[], answer bytea, claimed bytea);
+create type @.run_effects as (version bigint, failed int[], marks int[], woken @.lanes[], answer bytea, claimed bytea[]);
 -- What a write adds to the counts of a group, and whether that may let another run begin.
 create type @.move as (queue bytea, group_id bytea, running int, interrupted int, kept int, may_free bool);
 -- A tally with its limits. "reserved" counts the places that the current claim leaves to other workers.
 create type @.budget as (version bigint, forget_ms float8, running int, interrupted int, kept int, group_id bytea,
-  starts_ms float8[], start_counts int[], turns_ms float8[], turn_orders bigint[],
+  starts_ms float8[], start_counts int[], turns bytea[],
   concurrency float8, rate_calls float8, rate_ms float8, started int, reserved int, is_changed bool);
--- Candidates compare in the order of a claim. "lane" is an index of the claim's array of lanes.
-create type @.candidate as (rank int, place_ms float8, place_order bigint, age_ms float8, ordinal bigint, key bytea, line bytea,
-  lane int, is_head bool);
--- The turns that a claim gives, the latest first. A name is a rank and a group.
-create type @.turns as (at_ms float8, names bytea[], orders bigint[]);
-create type @.choice as (keys bytea[], keepers bytea[], ancestor @.live_runs, whole @.budget, budgets @.budget[], groups bytea[], ranks int[],
-  turns @.turns, floors @.candidate[], overtakers @.candidate[], wake_ms float8, is_cut_short bool);
+-- Candidates compare in the order of a claim. "due_ms" is set in a waiting lane. If "is_last" is set, the pool lacks the
+-- rest of the candidate's line.
+create type @.candidate as (rank int, place bytea, age bytea, line bytea, lane bytea, due_ms float8, is_own bool, is_head bool,
+  is_last bool);
 create type @.visit as (effects @.run_effects, taken int, has_more bool, retry_ms float8, is_parked bool, is_limited bool);
 `
 

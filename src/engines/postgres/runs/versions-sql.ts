@@ -2,11 +2,11 @@
  * How the writes of runs are ordered, and what a client may learn of them.
  *
  * A request with runs holds the *runs' lock* while it works, so versions are in the order of the commits, and limits are
- * counted exactly. If it meets another request or may wake a worker, it commits asynchronously and waits for the disk
+ * counted exactly. If it meets another request or notifies a process, it commits asynchronously and waits for the disk
  * without the lock. A client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
  *
- * The order of locks is: the runs' lock, the writers' turn, keys, revisions (`commit-order-sql.ts`). A request that writes no
- * key shares the turn and the keys that it reads, and needs no revision. So the turn alone excludes all writers of runs.
+ * The order of locks is: the runs' lock, the writers' turn, keys, revisions (`commit-order-sql.ts`). A request of runs alone
+ * shares the turn and the key that it requires, and needs no revision. So the turn alone excludes all writers of runs.
  */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { asOwner, callerSql, runsLock, tidyLock, turnLock } from '../commit-order-sql.ts'
@@ -20,11 +20,11 @@ const versionsKeptMin = 1_000
 export const waitsRenewedMs = 120_000
 const tidiedRowsMax = 1_000
 
-export const versionVariables = 'last_version bigint; is_unflushed bool; is_version_lost bool;'
-/** Sets `last_version`, and `is_unflushed` if that may not be on disk. Fails if `seen_version` was lost. */
-export const findVersion = `select c.version, c.is_async and c.version > seen_version,
+export const versionVariables = 'last_version bigint; calm_version bigint; is_unflushed bool; is_version_lost bool;'
+/** Sets `last_version` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if `seen_version` was lost. */
+export const findVersion = `select c.version, coalesce(c.calm_since, c.version), c.is_async and c.version > seen_version,
       c.version < seen_version or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-    into last_version, is_unflushed, is_version_lost from @.run_commits c order by c.version desc limit 1;
+    into last_version, calm_version, is_unflushed, is_version_lost from @.run_commits c order by c.version desc limit 1;
   if is_version_lost then
     raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
   end if;`
@@ -42,13 +42,6 @@ begin
     perform @.flush();
   end if;
   return last_version;
-end $$;
-
--- Makes this transaction write, so that its commit proves that of a version. Unlike "flush", it relies on the default settings.
-create function @.flush_version(written bigint) returns bool language plpgsql set enable_seqscan = off set jit = off as $$
-begin
-  perform from @.run_commits where version = written for key share skip locked;
-  return found;
 end $$;
 
 -- Records that the standby has this version, unless a failover has lost it.
@@ -120,7 +113,7 @@ begin
     from (select queue, max(version) as version from @.endings where recorded_ms < clock_ms - ${endingsKeptMs} group by queue) old;
   call @.begin_tidying();
   delete from @.heads where ctid = any(array(
-    select ctid from @.heads where key is null and coalesce(turn_ms, 0) < clock_ms - ${answersKeptMs} for update skip locked));
+    select ctid from @.heads where age is null and due_ms < clock_ms - ${answersKeptMs} for update skip locked));
   while has_more loop
     call @.begin_tidying();
     perform pg_advisory_xact_lock(${runsLock}), pg_advisory_xact_lock_shared(${turnLock});

@@ -2,10 +2,12 @@
  * How a commit of runs reaches the processes that wait for it.
  *
  * A process that gets notifications is a *listener*, with a channel of its own. `run_waits` has the marks (`marks.ts`) that it
- * waits for, and `idle_offers` its offers whose last claim has left a slot free. A writer reads both after its commit, and a
- * waiter checks its subject after its own commit, so one of them sees the other. Every waiting process also polls the marks
- * of the recent commits, which covers lost notifications, frozen workers and poolers.
+ * waits for, and `idle_offers` its offers whose last claim has left a slot free. A writer holds the *waits' lock* from
+ * reading these until its commit. A waiter takes it before its own commit, and checks its subject afterwards, so one of them
+ * sees the other. Every waiting process also polls the marks of the recent commits, which covers lost notifications, frozen
+ * workers and poolers.
  */
+import { waitsLock } from '../commit-order-sql.ts'
 import { byIndex } from '../settings-sql.ts'
 import { isInScopeSql, laneHashSql } from './lanes-sql.ts'
 import { channelPrefix } from './marks.ts'
@@ -16,8 +18,49 @@ const newsLengthMax = 7_900
 /** A poll that is further behind checks its subjects instead. */
 const polledVersionsMax = 20_000
 
-const notifySql = (listener: string, news: string): string => `set_config('synchronous_commit', 'off', true)
-      || pg_notify('${channelPrefix}' || ${listener}, concat_ws(',', effects.version, ${news}))::text`
+const notifySql = (listener: string, news: string): string =>
+  `case when pg_notification_queue_usage() < 0.5 then pg_notify('${channelPrefix}' || ${listener}, concat_ws(',', effects.version, ${news})) end`
+
+/** Each woken lane gets the next of its idle offers, counted by the writer's `wake_turn`. Those of the writer go to `own_offers`. */
+const wakeWorkers = `
+      declare woken @.lanes; previous bytea; offers @.idle_offers[]; chosen @.idle_offers; asleep int;
+      begin
+        foreach woken in array effects.woken loop
+          if ${laneHashSql('woken.id')} is distinct from ${laneHashSql('previous')} then
+            previous := woken.id;
+            offers := array(select idle from @.idle_offers idle
+              where work_mark = woken.work_mark and is_idle and ${isInScopeSql('(scope)', 'woken')}
+                and (select revision from @.kv where k = present_key) is not null);
+            asleep := cardinality(offers);
+          end if;
+          continue when asleep = 0;
+          asleep := asleep - 1;
+          wake_turn := wake_turn + 1;
+          chosen := offers[1 + wake_turn % cardinality(offers)];
+          if chosen.listener = me then
+            own_offers := own_offers || chosen.id;
+          else
+            ignored := ${notifySql('chosen.listener', 'chosen.id')};
+            is_async := true;
+          end if;
+        end loop;
+      end;`
+
+/**
+ * Notifies the listeners that wait for a request's `effects`. NOTIFY holds a lock of the whole server until its commit ends,
+ * so this sets `is_async`. A worker then also wakes while the commit is on its way to the disk.
+ */
+export const notifyListeners: string = `
+    ignored := pg_advisory_xact_lock(${waitsLock});
+    perform from @.run_waits where mark = any(effects.marks) and listener <> me;
+    if found then
+      perform ${notifySql('listener', `case when length(news) < ${newsLengthMax} then news end`)}
+        from (select listener, string_agg(mark::text, ',') as news from @.run_waits
+          where mark = any(effects.marks) and listener <> me group by listener) grouped;
+      is_async := true;
+    end if;
+    if effects.woken is not null then ${wakeWorkers}
+    end if;`
 
 export const waitRoutines: string = `
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it wakes another.
@@ -31,39 +74,6 @@ begin
   end if;
   update @.idle_offers set is_idle = false where work_mark = offer.work_mark and id = offer.id;
   return @.waking(effects, array(select l from @.lanes l where queue = last_queue and ${isInScopeSql('(offer.scope)', 'l')} limit 1));
-end $$;
-
--- Notifies the listeners that wait for a commit, with its version and their marks and offers. Returns the offers of the
--- writer itself. Each woken lane gets the next of its idle offers, counted by the writer's "turn".
-create function @.ring_runs(effects @.run_effects, me bigint, turn bigint) returns bigint[] language plpgsql ${byIndex} as $$
-declare lane @.lanes; previous bytea; offers bigint[]; chosen int; pairs bigint[]; own bigint[]; ignored text;
-begin
-  -- Both arrays have pairs of a listener and what it is told.
-  pairs := array(select array[listener, mark] from @.run_waits where mark = any(effects.marks) and listener <> me);
-  if effects.woken is null and cardinality(pairs) = 0 then return null; end if;
-  foreach lane in array coalesce(effects.woken, '{}') loop
-    if ${laneHashSql('lane.id')} is distinct from ${laneHashSql('previous')} then
-      previous := lane.id;
-      offers := array(select array[listener, id] from @.idle_offers
-        where work_mark = lane.work_mark and is_idle and ${isInScopeSql('(scope)', 'lane')}
-          and (select revision from @.kv where k = present_key) is not null);
-    end if;
-    turn := turn + 1;
-    chosen := 1 + turn % array_length(offers, 1);
-    if offers[chosen][1] <> me then
-      pairs := pairs || offers[chosen : chosen];
-    elsif chosen is not null then
-      own := own || offers[chosen][2];
-    end if;
-  end loop;
-  if cardinality(pairs) = 0 or pg_notification_queue_usage() >= 0.5 then return own; end if;
-  if cardinality(pairs) = 2 then
-    ignored := ${notifySql('pairs[1][1]', 'pairs[1][2]')};
-  else
-    perform ${notifySql('listener', `case when length(news) < ${newsLengthMax} then news end`)}
-      from (select pairs[nth][1] as listener, string_agg(pairs[nth][2]::text, ',') as news from generate_subscripts(pairs, 1) nth group by 1) grouped;
-  end if;
-  return own;
 end $$;
 
 -- Answers with the latest version, and with the indexes of the subjects that hold. "name" is a run's key or a queue's id.
@@ -112,6 +122,7 @@ create function @.change_waits(me bigint, added int[], dropped int[]) returns vo
 begin
   if dropped is not null then delete from @.run_waits where mark = any(dropped) and listener = me; end if;
   insert into @.run_waits (listener, mark) select me, unnest(added) on conflict (mark, listener) do update set at = excluded.at;
+  perform pg_advisory_xact_lock_shared(${waitsLock});
 end $$;
 
 -- The latest version, durable or not. It only tells the client when to read the marks.

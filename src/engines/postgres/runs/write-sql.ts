@@ -1,83 +1,152 @@
-/** The writes of runs. `apply` calls these routines for each round, with the runs' lock and with its settings for plans. */
+/**
+ * The writes of runs: starts, steps, ends and removals. A request calls `change_runs` for each round, with the runs' lock and
+ * with its settings for plans. That checks the conditions, writes each table in one statement, and puts runs into their lines.
+ */
 import { clockMsSql } from '../settings-sql.ts'
 import { countsSql } from './budgets-sql.ts'
 import { findSettings } from './lanes-sql.ts'
-import { deadlineMark, endingMark, endOffset, removalOffset } from './marks.ts'
+import { endingMark, endOffset, removalOffset } from './marks.ts'
 import { putColumns } from './tables-sql.ts'
 
 /** A run's id is its first version times this number, plus its position in its round. So a round has fewer writes. */
 export const idsPerVersion = 1_024
-/** A request wakes at most this many workers for consecutive runs of one lane. A worker that fills up wakes another. */
-const wokenPerLaneMax = 16
 
-const assignments = Object.keys(putColumns).map((name) => `${name} = new.${name}`)
+const putNames = Object.keys(putColumns)
+const valueOf = (name: string): string => (name === 'version' ? 'new_version' : `put.${name}`)
+const rowsOf = (puts: string): string =>
+  `select ids[put.id], put.mark, put.key, put.long_key, ${putNames.map(valueOf).join(', ')} from unnest(${puts}) put`
 const isLive = (run: string): string => `${run}.state = any('{ready,running,waiting}')`
 const standingOf = (run: string): string =>
   `(${run}.state, ${run}.queue, ${run}.group_id, ${run}.keeps_slot, ${run}.is_exempt)`
 
+/** A write is *accounted* if it may change more than its own rows, or must first remove some. */
 const checkConditions = `
     select * into old from @.live_runs where key = write.key;
     if not found then select * into old from @.ended_runs where key = write.key; end if;
-    olds := olds || old;
+    ids := ids || coalesce(old.id, new_version * ${idsPerVersion} + cardinality(ids) + 1);
     if write.if_version <> coalesce(old.version, 0) or write.needs_run and not found
       or write.if_owner is not null and (old.state = 'running' and old.owner = write.if_owner) is not true
     then
       failed := failed || write.transaction;
-    elsif write.if_parts is not null then
+    elsif has_settings or old.state <> 'running' or old.queue <> all(changes.queues) or write.removes or write.replaces_input then
+      accounted := accounted || cardinality(ids);
+      olds[cardinality(ids)] := old;
+    end if;
+    if write.if_parts is not null then
       foreach part in array write.if_parts loop
         select version into part_version from @.run_parts where run = old.id and name = part.name;
         if part.version <> coalesce(part_version, 0) then failed := failed || write.transaction; end if;
       end loop;
     end if;`
 
-const writeParts = `
-      foreach part in array write.parts loop
-        if part.value is null then
-          delete from @.run_parts where run = run_id and name = part.name;
-        else
-          insert into @.run_parts values (run_id, new_version, part.name, part.long_name, blobs[part.value])
-            on conflict (run, name) do update set version = excluded.version, value = excluded.value;
+const executedOf = (rows: string, position: string): string =>
+  `changes.${rows} := (select array_agg(given) from unnest(changes.${rows}) given where ${position} <> all(refused));`
+
+const dropRefusedWrites = `
+    refused := array(select ordinality from unnest(changes.writes) with ordinality where transaction = any(failed || lost));
+    accounted := (select array_agg(position) from unnest(accounted) position where position <> all(refused));
+    ${['started', 'changed', 'ended'].map((rows) => executedOf(rows, 'id')).join('\n    ')}
+    ${['inputs', 'parts', 'deleted_parts'].map((rows) => executedOf(rows, 'run')).join('\n    ')}
+    changes.ended_keys := array(select key from unnest(changes.ended));
+    if num_nonnulls(changes.started, changes.changed, changes.ended, changes.parts, changes.deleted_parts) = 0
+      and not exists (select from unnest(accounted) position where changes.writes[position].removes)
+    then
+      changes.marks := null;
+    end if;`
+
+/** Makes way for `new`, which is null if the run is removed. A run that continues after its end returns to the live runs. */
+const removeOldRows = `
+        if write.removes or write.replaces_input then delete from @.run_inputs where run = old.id; end if;
+        if write.removes then
+          delete from @.run_parts where run = old.id;
+          delete from @.live_runs where key = old.key;
         end if;
-        marks := marks || part.mark;
-      end loop;`
+        if not ${isLive('old')} then
+          delete from @.ended_runs where key = old.key;
+          if ${isLive('new')} then insert into @.live_runs values (old.*); end if;
+        end if;`
 
 /** Takes `old` out of its queue's counts and lines. */
 const leaveQueue = `
-      if settings.is_limited or old.line <> '' then
-        moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, true)::@.move;
-      end if;
-      if old.lane is not null then
-        -- The lane may be parked until a time that only this run has needed.
-        update @.lanes set wake_ms = null where queue = case when old.is_exempt then '' else old.queue end and id = old.lane
-          and nullif(wake_ms, 'Infinity') is not null;
-      end if;
-      if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
-        ancestors := ancestors || old;
-      end if;`
+          if old.queue is distinct from settings.id then ${findSettings('old.queue')} end if;
+          if settings.is_limited or old.line <> '' then
+            moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, true)::@.move;
+          end if;
+          if old.lane is not null then
+            -- The lane may be parked until a time that only this run has needed.
+            update @.lanes set wake_ms = null where queue = case when old.is_exempt then '' else old.queue end and id = old.lane
+              and nullif(wake_ms, 'Infinity') is not null;
+          end if;
+          if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
+            ancestors := ancestors || old;
+          end if;`
 
-/** Adds `new` to its queue's counts and lines. */
+/** Adds `new` to the counts of a queue with limits. */
 const enterQueue = `
-      if settings.is_limited then
-        if settings.keep_slot then
-          if new.is_exempt is null then new.lane := @.lane_of(new, true); end if;
-          if new.keeps_slot and (old.keeps_slot and old.queue = new.queue) is not true then ancestors := ancestors || new; end if;
+          if settings.keep_slot then
+            slot_seekers := slot_seekers || new;
+            if new.keeps_slot and (old.keeps_slot and old.queue = new.queue) is not true then ancestors := ancestors || new; end if;
+          end if;
+          if new.state = 'running' or new.is_interrupted or new.keeps_slot then
+            moves := moves || (new.queue, new.group_id, ${countsSql('new')}, new.lane is null)::@.move;
+          end if;`
+
+const recordEnding = `
+          if settings.followed_until_ms > ${clockMsSql} then
+            insert into @.endings values (new.queue, new_version, nth, coalesce(new.long_key, new.key), new.state,
+              case new.state when 'stopped' then ${clockMsSql} else new.at_ms end, ${clockMsSql});
+            changes.marks := changes.marks || ${endingMark};
+          else
+            update @.queues set followed_until_ms = null where id = new.queue returning * into settings;
+          end if;`
+
+const accountWrites = `
+    declare writes @.run_write[] := changes.writes; puts @.live_runs[]; settings @.queues; nth int;
+    begin
+      foreach new in array coalesce(changes.started || changes.changed || changes.ended, '{}') loop
+        puts[new.id] := new;
+      end loop;
+      foreach nth in array accounted loop
+        write := writes[nth];
+        old := olds[nth];
+        new := puts[nth];
+        continue when new.id is null and write.removes is null;
+        ${removeOldRows}
+        -- A step changes nothing in the run's queue.
+        continue when new.state = 'running' and ${standingOf('new')} is not distinct from ${standingOf('old')};
+        if ${isLive('old')} then ${leaveQueue}
         end if;
-        if new.state = 'running' or new.is_interrupted or new.keeps_slot then
-          moves := moves || (new.queue, new.group_id, ${countsSql('new')}, new.lane is null)::@.move;
+        continue when write.removes;
+        if new.queue is distinct from settings.id then ${findSettings('new.queue')} end if;
+        if ${isLive('new')} then
+          continue when settings.is_limited is not true; ${enterQueue}
+        elsif settings.followed_until_ms is not null and new.state is distinct from old.state then ${recordEnding}
         end if;
+      end loop;
+    end;`
+
+const insertInputs = 'insert into @.run_inputs select ids[run], new_version, input from unnest(changes.inputs);'
+const startRuns = `insert into @.live_runs ${rowsOf('changes.started')};`
+const updateRuns = `update @.live_runs run set ${putNames.map((name) => `${name} = ${valueOf(name)}`).join(', ')}
+      from unnest(changes.changed) put where run.key = put.key;`
+const endRuns = `delete from @.live_runs where key = any(changes.ended_keys);
+    insert into @.ended_runs ${rowsOf('changes.ended')};`
+const putParts = `insert into @.run_parts select ids[run], new_version, name, long_name, value from unnest(changes.parts)
+      on conflict (run, name) do update set version = excluded.version, value = excluded.value;`
+const deleteParts = `delete from @.run_parts where ctid = any(array(
+      select (select ctid from @.run_parts where run = ids[given.run] and name = given.name) from unnest(changes.deleted_parts) given));`
+
+const enterLine = `
+      continue when new.lane is null;
+      -- The first of a series of starts has prepared the lane for the younger ones.
+      if (new.lane = entered.id and new.age >= entered_age) is not true then
+        entered := @.enter_lane(new, new_version);
+        entered_age := new.age;
       end if;
-      if new.lane is not null then
-        -- The first of a series of starts has prepared the lane for the younger ones.
-        if (new.lane = entered_lane.id and (new.age_ms, new.ordinal) >= (entered.age_ms, entered.ordinal)) is not true then
-          entered := new;
-          entered_lane := @.enter_lane(new, new_version);
-        end if;
-        if woken[cardinality(woken) - ${wokenPerLaneMax - 1}].id is distinct from new.lane or woken[cardinality(woken)].id <> new.lane then
-          woken := woken || entered_lane;
-        end if;
-        if entered_lane.is_grouped then
-          is_head := @.enter_line(new, entered_lane, new_version);
-          if is_head and settings.is_limited then moves := moves || (new.queue, new.group_id, 0, 0, 0, false)::@.move; end if;
+      woken := woken || entered;
+      if entered.is_grouped then
+        if @.enter_line(new, entered, new_version) and has_settings then
+          moves := moves || (new.queue, new.group_id, 0, 0, 0, false)::@.move;
         end if;
       end if;`
 
@@ -95,94 +164,61 @@ end $$;
 
 -- Executes the writes of one round, which have different keys, with one version. "failed" has the transactions whose
 -- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked.
-create function @.write_runs(effects @.run_effects, writes @.run_write[], blobs bytea[], failed int[], lost int[])
+create function @.change_runs(effects @.run_effects, changes @.run_changes, failed int[], lost int[])
 returns @.run_effects language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
-  write @.run_write; part @.part_write; part_version bigint; run_id bigint;
-  old @.live_runs; new @.live_runs; olds @.live_runs[]; settings @.queues;
-  entered @.live_runs; entered_lane @.lanes; is_head bool;
-  left_keys bytea[]; inputs @.run_inputs[]; live @.live_runs[]; ended @.live_runs[];
-  moves @.move[]; ancestors @.live_runs[]; marks int[]; woken @.lanes[];
+  ids bigint[] := '{}';
+  write @.run_write; part @.part_version; part_version bigint; old @.live_runs; new @.live_runs;
+  has_settings bool; refused int[]; accounted int[]; olds @.live_runs[];
+  moves @.move[]; ancestors @.live_runs[]; slot_seekers @.live_runs[];
+  entered @.lanes; entered_age bytea; woken @.lanes[];
 begin
-  foreach write in array writes loop ${checkConditions}
+  select true into has_settings from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null);
+  foreach write in array changes.writes loop ${checkConditions}
   end loop;
-  for nth in 1 .. cardinality(writes) loop
-    write := writes[nth];
-    continue when write.transaction = any(failed) or write.transaction = any(lost);
-    old := olds[nth];
-    run_id := coalesce(old.id, new_version * ${idsPerVersion} + nth);
-    if write.parts is not null then ${writeParts}
-    end if;
-    new := write.put;
-    if write.details is not null then
-      new.id := run_id;
-      new.version := new_version;
-      new.details := blobs[write.details];
-      marks := marks || array_remove(array[new.mark,
-        case when new.lane is not null then new.work_mark when not ${isLive('new')} then new.mark + ${endOffset} end,
-        case when new.deadline_ms < coalesce(old.deadline_ms, 'Infinity') then ${deadlineMark} end], null);
-      if old.id is null then
-        inputs := inputs || (run_id, new_version, blobs[write.input])::@.run_inputs;
-      elsif write.input is not null then
-        update @.run_inputs set version = new_version, input = blobs[write.input] where run = run_id;
-        marks := marks || new.mark + ${endOffset};
-      end if;
-      -- A step changes nothing in the run's queue.
-      if new.state = 'running' then
-        if ${standingOf('new')} is not distinct from ${standingOf('old')} then
-          update @.live_runs set ${assignments.join(', ')} where key = write.key;
-          continue;
-        end if;
-      end if;
-    elsif write.removes and old.id is not null then
-      delete from @.run_inputs where run = run_id;
-      delete from @.run_parts where run = run_id;
-      marks := marks || array[old.mark, old.mark + ${endOffset}, old.mark + ${removalOffset}];
-    else
-      continue;
-    end if;
+  if cardinality(failed || lost) > 0 then ${dropRefusedWrites}
+  end if;
+  if accounted is not null then ${accountWrites}
+  end if;
 
-    if ${isLive('old')} then
-      if old.queue is distinct from settings.id then ${findSettings('old.queue')} end if;
-      if settings.is_limited or old.lane is not null then ${leaveQueue}
-      end if;
-      left_keys := left_keys || write.key;
-    elsif old.id is not null then
-      delete from @.ended_runs where key = write.key;
+  if changes.inputs is not null then
+    ${insertInputs}
+  end if;
+  if changes.parts is not null then
+    ${putParts}
+  end if;
+  if changes.deleted_parts is not null then
+    ${deleteParts}
+  end if;
+  if changes.ended is not null then
+    ${endRuns}
+  end if;
+  if coalesce(changes.started, changes.changed) is not null then
+    if changes.started is not null then
+      ${startRuns}
     end if;
-    continue when write.removes;
+    if changes.changed is not null then
+      ${updateRuns}
+    end if;
+    foreach new in array changes.started || changes.changed loop ${enterLine}
+    end loop;
+  end if;
 
-    if new.queue is distinct from settings.id then ${findSettings('new.queue')} end if;
-    if ${isLive('new')} then ${enterQueue}
-      live := live || new;
-    else
-      ended := ended || new;
-      continue when settings.followed_until_ms is null or new.state = old.state;
-      if settings.followed_until_ms > ${clockMsSql} then
-        insert into @.endings values (new.queue, new_version, nth, coalesce(new.long_key, new.key), new.state,
-          case new.state when 'stopped' then ${clockMsSql} else new.at_ms end, ${clockMsSql});
-        marks := marks || ${endingMark};
-      else
-        update @.queues set followed_until_ms = null where id = new.queue returning * into settings;
-      end if;
-    end if;
-  end loop;
-  -- Opening the indexes of a table costs more than writing a row.
-  if left_keys is not null then delete from @.live_runs where key = any(left_keys); end if;
-  if inputs is not null then insert into @.run_inputs select * from unnest(inputs); end if;
-  if live is not null then insert into @.live_runs select * from unnest(live); end if;
-  if ended is not null then insert into @.ended_runs select * from unnest(ended); end if;
-  effects := (case when marks is null then effects.version else new_version end, failed, effects.marks || marks,
+  if accounted is not null then
+    foreach new in array coalesce(slot_seekers, '{}') loop
+      moves := moves || @.review_slot(new, true, new_version);
+    end loop;
+    if ancestors is not null then moves := moves || @.review_descendants(ancestors, new_version); end if;
+    if moves is not null then effects := @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql})); end if;
+  end if;
+  return (case when changes.marks is null then effects.version else new_version end, failed, effects.marks || changes.marks,
     effects.woken || woken, null, effects.claimed)::@.run_effects;
-  if moves is null and ancestors is null then return effects; end if;
-  if ancestors is not null then moves := moves || @.review_descendants(ancestors, new_version); end if;
-  return @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql}));
 end $$;
 
 -- Answers with the number of runs that it has removed.
 create function @.remove_expired(effects @.run_effects, until_ms float8, runs_max bigint) returns @.run_effects language plpgsql as $$
-declare ids bigint[]; marks int[]; removals @.run_write[];
+declare ids bigint[]; marks int[]; unfinished @.run_changes;
 begin
   with removed as (
     delete from @.ended_runs where ctid = any(array(
@@ -195,10 +231,13 @@ begin
     effects.version := effects.version + 1;
     effects.marks := effects.marks || marks;
   end if;
-  removals := array(select (0, key, null, null, null, null, null, null, null, null, true)::@.run_write from @.live_runs
-    where expires_ms <= until_ms and flag is null order by expires_ms limit runs_max - cardinality(ids));
-  effects := @.write_runs(effects, removals, null, null, null);
-  effects.answer := record_send(row(cardinality(ids) + cardinality(removals)));
+  select coalesce(array_agg((0, key, null, null, null, null, null, true)::@.run_write), '{}'),
+      array_agg(mark) || array_agg(mark + ${endOffset}) || array_agg(mark + ${removalOffset})
+    into unfinished.writes, unfinished.marks
+    from (select key, mark from @.live_runs where expires_ms <= until_ms and flag is null
+      order by expires_ms limit runs_max - cardinality(ids)) expired;
+  effects := @.change_runs(effects, unfinished, null, null);
+  effects.answer := record_send(row(cardinality(ids) + cardinality(unfinished.writes)));
   return effects;
 end $$;
 `
