@@ -27,7 +27,10 @@ const outstandingRequestsMax = 65_536
 export const outstandingBytesMax = 256 * 1_048_576
 const closeWaitMsMax = 15_000
 /** The thread keeps nothing beyond one commit or renewal. By default, V8 would let its garbage take over 100 MB. */
-const youngMegabytesMax = { commits: 12, leases: 1 }
+const heapLimits = {
+  commits: { maxYoungGenerationSizeMb: 12 },
+  leases: { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 512 },
+}
 
 /** Only tasks and transactions get an answer. After `close`, the thread exits. */
 export type Request =
@@ -190,7 +193,7 @@ export class EngineThread {
   #isSendDue = false
   #failure: CardumenError | undefined
 
-  constructor(module: URL, data: unknown, work: keyof typeof youngMegabytesMax = 'leases') {
+  constructor(module: URL, data: unknown, work: keyof typeof heapLimits = 'leases') {
     this.opened = this.#opening.promise
     this.#worker = new Worker(module, {
       name: 'cardumen-engine',
@@ -198,7 +201,7 @@ export class EngineThread {
       // Modules that the program preloads are only for its own threads.
       execArgv: [],
       env: compileCache(),
-      resourceLimits: { maxYoungGenerationSizeMb: youngMegabytesMax[work] },
+      resourceLimits: heapLimits[work],
     })
     this.#worker.on('message', (report: Report) => this.#onReport(report))
     this.#worker.on('error', (cause) =>

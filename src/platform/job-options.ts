@@ -7,6 +7,9 @@ import { attempt } from '../base/thrown.ts'
 
 /** A hundred years. */
 const durationMsMax = 3_155_760_000_000
+const initialMsDefault = 100
+const factorDefault = 2
+const maxMsDefault = 60_000
 const priorityMax = 255
 const groupCharactersMax = 200
 export const tagsMax = 10
@@ -134,18 +137,24 @@ export function jobSettingsOf<Queue>(
 }
 
 export function retriesOf(options: JobOptions, invalid: Refusal): Retries {
-  const { attempts = 1, backoff = {} } = options
+  const { attempts = 1, backoff } = options
   checkNumber('attempts', attempts, { kind: 'count', least: 1, allowsInfinity: true }, invalid)
+  if (backoff === undefined)
+    return { attempts, initialMs: initialMsDefault, factor: factorDefault, maxMs: maxMsDefault }
   if (typeof backoff !== 'object' || backoff === null)
     throw invalid('backoff', backoff, 'an object with initialMs, factor, maxMs or jitter')
   checkOptions(backoff, ['initialMs', 'factor', 'maxMs', 'jitter'], invalid)
-  const { initialMs = 100, factor = 2, maxMs = Math.max(initialMs, 60_000), jitter = 0 } = backoff
+  const {
+    initialMs = initialMsDefault,
+    factor = factorDefault,
+    maxMs = Math.max(initialMs, maxMsDefault),
+    jitter = 0,
+  } = backoff
   checkDelay('backoff.initialMs', initialMs, invalid)
   checkDelay('backoff.maxMs', maxMs, invalid)
   checkNumber('backoff.factor', factor, { kind: 'number', least: 1 }, invalid)
   checkNumber('backoff.jitter', jitter, { kind: 'number', most: 1 }, invalid)
-  if (options.backoff !== undefined && options.attempts === undefined)
-    warnOfIneffective('backoff', 'without attempts, whose default is 1')
+  if (options.attempts === undefined) warnOfIneffective('backoff', 'without attempts, whose default is 1')
   if (backoff.factor !== undefined && factor > 1 && (initialMs === 0 || initialMs >= maxMs))
     warnOfIneffective('backoff.factor', `unless initialMs (${initialMs}) is above 0 and below maxMs (${maxMs})`)
   const retries = { attempts, initialMs, factor, maxMs }

@@ -64,6 +64,7 @@ export interface RunStore {
    * Resolves soon after the subject holds, also if it held before the call, and also behind a pooler or after an outage.
    * It may resolve early, though not so often that a caller's loop would spin. It also resolves when the signal aborts
    * or the engine ends. It never rejects, and keeps no process alive. Thousands of calls may be open at once.
+   * A signal may serve many calls, so each removes its listener.
    */
   until(subject: Subject, signal: Signal): Promise<void>
 }

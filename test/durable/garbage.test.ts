@@ -6,7 +6,7 @@ import { runInNewContext } from 'node:vm'
 import { decode, encode } from '../../src/base/codec/codec.ts'
 import { defineWork, join } from '../../src/cardumen.ts'
 import type { ReplayEnd } from '../../src/platform/journal.ts'
-import { Replayer } from '../../src/services/durable/replay/replayer.ts'
+import { executionOf } from '../../src/services/durable/replay/first-call.ts'
 import type { StepContext } from '../../src/services/durable/replay/step.ts'
 import { hostClock } from '../../src/os/clock.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
@@ -16,37 +16,41 @@ setFlagsFromString('--no-allocation-site-pretenuring')
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as (options: { type: 'minor' | 'major' }) => void
 
-/** Executes a function of one step. The execution refers to about 80 KB. */
-async function execute(body: (context: StepContext) => unknown): Promise<unknown> {
+/** Executes a function of one step, or without a body the first call of a job. The execution refers to about 80 KB. */
+async function execute(body?: (context: StepContext) => unknown): Promise<unknown> {
   const ballast = Array.from({ length: 10_000 }, () => 'name')
   const { promise, resolve } = Promise.withResolvers<ReplayEnd>()
   const history = { key: 'k', input: encode([]), journal: [], inbox: [], code: 'same' as const, valueBytesMax: 100 }
-  const replayer = Replayer.of(history, {
-    clock: hostClock,
-    system: undefined as never,
-    exportNameOf: () => ballast[0],
-    exportNamed: () => undefined,
-    send() {},
-    abortJob() {},
-    onEnd: resolve,
-  })
-  replayer.start(() => replayer.step('only', body))
+  const replayer = executionOf(
+    { ...history, untouched: body ? undefined : 'unclaimed' },
+    {
+      clock: hostClock,
+      system: undefined as never,
+      exportNameOf: () => ballast[0],
+      exportNamed: () => undefined,
+      send() {},
+      abortJob() {},
+      onEnd: resolve,
+    },
+  )
+  replayer.start(() => body && replayer.step('only', body))
   const end = await promise
   assert.equal(end.kind, 'done')
   return decode(end.value)
 }
 
 describe('an execution', () => {
-  it('is freed by the first young collection after its end', async () => {
-    const usedAfter = async (count: number): Promise<number> => {
-      for (let done = 0; done < count; done++) await execute(() => 1)
-      collect({ type: 'minor' })
-      return process.memoryUsage().heapUsed
-    }
-    const before = await usedAfter(2)
-    const keptBytes = (await usedAfter(30)) - before
-    assert.ok(keptBytes < 1_200_000, `${keptBytes} bytes were kept`)
-  })
+  for (const [kind, body] of Object.entries({ 'with a step': () => 1, 'without steps': undefined }))
+    it(`${kind} is freed by the first young collection after its end`, async () => {
+      const usedAfter = async (count: number): Promise<number> => {
+        for (let done = 0; done < count; done++) await execute(body)
+        collect({ type: 'minor' })
+        return process.memoryUsage().heapUsed
+      }
+      const before = await usedAfter(2)
+      const keptBytes = (await usedAfter(30)) - before
+      assert.ok(keptBytes < 1_200_000, `${keptBytes} bytes were kept`)
+    })
 
   it('gives a step a context that can be wrapped or extended', async () => {
     const result = await execute((context) =>

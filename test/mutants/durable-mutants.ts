@@ -13,9 +13,9 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-start-overwrites',
     breaks: 'A second start under a key begins the run again.',
     file: 'src/services/durable/runs/start/starts.ts',
-    find: "if (existing === undefined) return { kind: 'create'",
+    find: 'if (existing === undefined) return creationOf(',
     replace:
-      "if (existing !== undefined) await vacate({ ...this.#parts, engine: this.#parts.member.engine }, { ...existing, row: { ...existing.row, state: { kind: 'done', atMs: 0, value: new Uint8Array(0) } } }, {}, 0)\n    return { kind: 'create'",
+      "if (existing !== undefined) await vacate({ ...this.#parts, engine: this.#parts.member.engine }, { ...existing, row: { ...existing.row, state: { kind: 'done', atMs: 0, value: new Uint8Array(0) } } }, {}, 0)\n    return creationOf(",
   },
   {
     name: 'durable-claim-unconditional',

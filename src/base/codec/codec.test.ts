@@ -5,7 +5,7 @@ import { Packr } from '#msgpackr'
 import { isThorough, notQuick, slow } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../cardumen-error.ts'
-import { decode, encode, registerClass } from './codec.ts'
+import { decode, decodeCopy, encode, registerClass } from './codec.ts'
 
 class Ticket {
   readonly seat: number
@@ -297,3 +297,15 @@ function describe(value: unknown): string {
       ? value.constructor.name
       : String(JSON.stringify(value))
 }
+
+describe('a decoded copy', () => {
+  it('shares no memory with its bytes', () => {
+    const arrays = [Uint8Array.of(1), Buffer.of(2), Buffer.alloc(70_000, 3), Float64Array.of(4), Int8Array.of(5)]
+    for (const value of [...arrays, arrays.slice(0, 3), new Set(arrays)]) {
+      const bytes = encode(value).slice()
+      const copy = decodeCopy(bytes)
+      bytes.fill(0)
+      assert.deepEqual(copy, value)
+    }
+  })
+})

@@ -32,7 +32,7 @@ describe('the writer of small values', () => {
       withSparseArray: true,
     })
     fc.assert(
-      fc.property(fc.oneof(fc.constant(0), fc.integer({ min: 950, max: 1_030 })), anything, (size, last) => {
+      fc.property(fc.oneof(fc.constant(0), fc.integer({ min: 4_020, max: 4_100 })), anything, (size, last) => {
         const value = [new Uint8Array(size), last]
         const bytes = writeSmallValue(value)
         if (bytes !== undefined) assert.deepEqual([kindOf(value, 0), bytes], ['plain', packed(value)])

@@ -15,6 +15,7 @@ export const functionsMeteredMax = 64
 export const otherFunctions = '(other)'
 export const meteredNameLengthMax = 100
 const queuesMeteredMax = 256
+const numbers = /\d+/g
 const stepKindsMax = 1_024
 const executionsAskedMax = 256
 const failingRunsMax = 64
@@ -194,7 +195,7 @@ export class RunMeter {
 
 /** Names that differ only in numbers, such as those of a `step.map`, are of one kind. */
 function stepKindOf(functionName: string, name: string): string {
-  return name === '' ? functionName : `${functionName} ${name.replaceAll(/\d+/g, '')}`
+  return name === '' ? functionName : `${functionName} ${name.replace(numbers, '')}`
 }
 
 function emptyHistogram(): Histogram {

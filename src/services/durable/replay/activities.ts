@@ -16,18 +16,23 @@ export type ActivityListener = { readonly [onActivityKey]?: (activity: Activity)
 
 const unprunedMin = 64
 
+interface OwnedActivity<Owner> {
+  readonly activity: Activity
+  readonly owner: Owner
+}
+
 export class Activities<Owner> {
-  readonly #owners = new Map<Activity, Owner>()
-  #pruneAtSize = unprunedMin
+  #all: OwnedActivity<Owner>[] = []
+  #pruneAtLength = unprunedMin
 
   add(activity: Activity, owner: Owner): void {
-    if (this.#owners.size >= this.#pruneAtSize) this.#pruneAtSize = 2 * this.open().size + unprunedMin
-    this.#owners.set(activity, owner)
+    if (this.#all.length >= this.#pruneAtLength) this.#pruneAtLength = 2 * this.open().length + unprunedMin
+    this.#all.push({ activity, owner })
   }
 
   /** Drops the activities that have ended, and returns the rest. */
-  open(): ReadonlyMap<Activity, Owner> {
-    for (const activity of this.#owners.keys()) if (activity.isOver()) this.#owners.delete(activity)
-    return this.#owners
+  open(): readonly OwnedActivity<Owner>[] {
+    if (this.#all.length > 0) this.#all = this.#all.filter(({ activity }) => !activity.isOver())
+    return this.#all
   }
 }

@@ -151,7 +151,7 @@ class FirstCall implements ThreadExecution {
     const replayer = Replayer.of(this.#history, this.#thread)
     this.#replayer = replayer
     if (this.#isEnded) replayer.close()
-    for (const activity of this.#activities?.open().keys() ?? []) this.onActivity(activity)
+    for (const { activity } of this.#activities?.open() ?? []) this.onActivity(activity)
     if (this.#called !== undefined) replayer.onCalled(this.#called, this.#timer)
     if (this.#output !== undefined) replayer.adoptOutput(this.#output)
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)

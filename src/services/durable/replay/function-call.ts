@@ -6,7 +6,6 @@ import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { type AwaitedBodies, entriesMax, type RunHistory, type StepIdentity } from '../../../platform/journal.ts'
-import { type Activity, onActivityKey } from './activities.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
 import { cancellationId, idOf } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
@@ -21,13 +20,13 @@ import {
 } from './live-steps.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { type AwaitClocks, PlainAwaits, subjectOf } from './plain-awaits.ts'
-import { RaceTracker, trackerKey, unwatched, wrapRaces } from './races.ts'
+import { RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
 import type { KnownClasses } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, hasEffect, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
-import { currentRunOf, interceptRejectionsKey, sharedByCopies, type Step, stepOutputKey, withStep } from './step.ts'
+import { currentRunOf, interceptRejectionsKey, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 import { type Undoable, undoDepth, undoNameOf, Undos } from './undos.ts'
 
@@ -176,9 +175,9 @@ export class FunctionCall {
     const caller = this.#caller
     const prefix = branch?.prefix ?? ''
     return stepOver({
-      [onActivityKey]: (activity: Activity) => this.plainAwaits.activities.add(activity, branch),
-      [stepOutputKey]: caller.run,
-      [trackerKey]: this.#races,
+      onActivity: (activity) => this.plainAwaits.activities.add(activity, branch),
+      replayer: caller.run,
+      tracker: this.#races,
       run: this.#run,
       ask: (name, request) => this.#ask(prefix + name, request, site),
       signal: () => {
@@ -213,6 +212,7 @@ export class FunctionCall {
    * cancellations outside it.
    */
   #cancelledAround({ branch, cleanupDepth }: Site): Cancellable[] {
+    if (branch === undefined && this.#root.cancellation === undefined) return []
     const around: Cancellable[] = [...(branch?.lineage ?? []), this.#root]
     if (cleanupDepth !== undefined) around.length -= cleanupDepth + 1
     return around.filter(({ cancellation }) => cancellation !== undefined)

@@ -483,6 +483,7 @@ export class LiveSteps {
   }
 
   #forget(activity: Activity): void {
+    if (activity.step.abortedCount === 0) return
     this.#aborted.get(activity)?.()
     if (!this.#aborted.delete(activity)) return
     activity.step.abortedCount--

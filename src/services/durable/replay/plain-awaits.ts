@@ -123,17 +123,14 @@ export class PlainAwaits {
   #find(): PlainAwait[] {
     const { pending, scopes, returned } = this.#call
     const found: PlainAwait[] = []
-    for (const [{ label, isLasting }, branch] of this.activities.open()) {
+    for (const { activity, owner: branch } of this.activities.open()) {
       const isLive = branch === undefined ? returned === undefined : branch.state === 'running' && !branch.hasEnded
-      if (isLive) found.push({ branch, label, isLasting })
+      if (isLive) found.push({ branch, label: activity.label, isLasting: activity.isLasting })
     }
     // The branches of a `step.all` may wait for each other, as under a limit of concurrency.
-    for (const [branch, kind] of scopes?.stepless(pending.size) ?? []) found.push({ branch, isLasting: kind === 'all' })
-    if (
-      returned === undefined &&
-      pending.size > 0 &&
-      ![...pending.values()].some(({ tracked }) => tracked.input.isUsed)
-    )
+    if (scopes !== undefined)
+      for (const [branch, kind] of scopes.stepless(pending.size)) found.push({ branch, isLasting: kind === 'all' })
+    if (returned === undefined && pending.size > 0 && !isAnyUsed(pending.values()))
       found.push({ branch: undefined, isLasting: false })
     return found
   }
@@ -146,6 +143,11 @@ export class PlainAwaits {
     if (endMs === undefined || branch.steps.size > 0) this.#graceEndsMs.set(branch, this.#waitedMs + graceMs)
     return !this.isOverdue && this.#waitedMs < (endMs ?? Infinity)
   }
+}
+
+function isAnyUsed(steps: Iterable<PendingStep>): boolean {
+  for (const { tracked } of steps) if (tracked.input.isUsed === true) return true
+  return false
 }
 
 /** Begins a sentence about the code of a run. */

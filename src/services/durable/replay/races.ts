@@ -89,7 +89,9 @@ export class RaceTracker {
   #cohort: TrackedStep['cohort'] = {}
 
   onAsked(promise: Input, identity: StepIdentity, map: AllInput | undefined): TrackedStep {
-    const [{ positions }, cohort, input] = [this, this.#cohort, map ?? newInput()]
+    const { positions } = this
+    const cohort = this.#cohort
+    const input = map ?? newInput()
     const step = { tracker: this, promise, identity, positions, use: undefined, isAwaited: false, cohort, input }
     promise[trackedKey] = step
     if (map === undefined) promise[inputKey] = input
@@ -191,7 +193,8 @@ const watched = Object.create(Promise.prototype, {
     get(this: Input): PromiseConstructor {
       if (this[inputKey] !== undefined) this[inputKey].isUsed = true
       if (isOwnUse) return Promise
-      const [branch, step] = [branches.get(this), this[trackedKey]]
+      const branch = branches.get(this)
+      const step = this[trackedKey]
       if (branch !== undefined) branch.isKept = true
       if (step === undefined) return Promise
       if (hasLost(step)) step.positions = nowhere

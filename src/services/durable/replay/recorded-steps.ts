@@ -251,7 +251,7 @@ export function retriedCallsOf(journal: readonly Entry[]): RetriedCalls | undefi
     if (hasEnded && entry.skipsUnasked !== undefined) latest = position
     hasEnded = false
   }
-  const retry = journal[latest]
+  const retry = latest < 0 ? undefined : journal[latest]
   return (
     retry && { entries: new Set(journal.slice(0, latest).filter(({ kind }) => kind === 'child')), atMs: retry.atMs }
   )

@@ -21,9 +21,11 @@ import {
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
+import type { HasOutput } from '../../../platform/run-output.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
 import { workTargetOf } from '../../../platform/work-targets.ts'
 import { checkedRetention, type Retention } from '../../../platform/run-retention.ts'
+import { type Activity, onActivityKey } from './activities.ts'
 import {
   bodySourceKey,
   type ChildOptions,
@@ -32,12 +34,13 @@ import {
   type Step,
   type StepContext,
   type StepOptions,
+  stepOutputKey,
   type TokenOptions,
   type TransactionStepOptions,
   type UndoOption,
   type WithSource,
 } from './step.ts'
-import { type AllInput, newInput, trackMap } from './races.ts'
+import { type AllInput, newInput, type RaceTracker, trackerKey, trackMap } from './races.ts'
 import { type Mapper, mapSteps } from './step-map.ts'
 import { parseToken, type Token } from './token-text.ts'
 
@@ -102,8 +105,10 @@ export interface ScopeRequest {
 }
 
 export interface StepHandler {
-  /** The `step` has these properties too. */
-  readonly [key: symbol]: unknown
+  /** The `step` has these three under symbols. */
+  readonly onActivity: (activity: Activity) => void
+  readonly replayer: HasOutput
+  readonly tracker: RaceTracker
   readonly run: CurrentRun
   ask(name: string, request: StepRequest): Promise<unknown>
   log(this: void, ...values: readonly unknown[]): void
@@ -125,15 +130,32 @@ export interface StepHandler {
 }
 
 export function stepOver(handler: StepHandler): Step {
-  const attempt = (name: string, begin: () => Promise<unknown>): Promise<never> => {
-    try {
-      checkName(name)
-      return begin() as Promise<never>
-    } catch (error) {
-      handler.onRefused()
-      return Promise.reject(error as Error)
-    }
+  const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
+    checkedCall(handler, name, () => handler.ask(name, bodyRequest(name, body, options ?? {})))
+  // Making the methods costs as much as a step does, and most runs use none.
+  let methods: object | undefined
+  const get = (_: unknown, name: string | symbol): unknown => {
+    if (typeof name === 'string') return Reflect.get((methods ??= methodsOf(handler)), name)
+    if (name === onActivityKey) return handler.onActivity
+    if (name === stepOutputKey) return handler.replayer
+    return name === trackerKey ? handler.tracker : undefined
   }
+  return new Proxy(step, { get }) as unknown as Step
+}
+
+/** A call that is not valid rejects instead of throwing. */
+function checkedCall(handler: StepHandler, name: string, begin: () => Promise<unknown>): Promise<never> {
+  try {
+    checkName(name)
+    return begin() as Promise<never>
+  } catch (error) {
+    handler.onRefused()
+    return Promise.reject(error as Error)
+  }
+}
+
+function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
+  const attempt = (name: string, begin: () => Promise<unknown>): Promise<never> => checkedCall(handler, name, begin)
   const ask = (name: string, request: () => StepRequest): Promise<never> =>
     attempt(name, () => handler.ask(name, request()))
   const child =
@@ -146,9 +168,7 @@ export function stepOver(handler: StepHandler): Step {
   // Async, so that the promise is rejected in the run's asynchronous context, and the run can claim the rejection.
   const scope = (kind: ScopeRequest['kind']) => async (name: string, branches: unknown) =>
     await attempt(name, () => handler.openScope(scopeRequest(kind, name, branches)))
-  const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
-    ask(name, () => bodyRequest(name, body, options ?? {}))
-  const methodsOf = (): Pick<Step, keyof Step> => ({
+  return {
     run: handler.run,
     log: handler.log,
     get signal() {
@@ -191,12 +211,7 @@ export function stepOver(handler: StepHandler): Step {
     call: child('call'),
     start: child('start'),
     with: (options) => ({ call: child('call', options ?? {}), start: child('start', options ?? {}) }),
-  })
-  // Making the methods costs as much as a step does, and most runs use none.
-  let methods: object | undefined
-  const get = (_: unknown, name: string | symbol): unknown =>
-    typeof name === 'symbol' ? handler[name] : Reflect.get((methods ??= methodsOf()), name)
-  return new Proxy(step, { get }) as unknown as Step
+  }
 }
 
 /** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */

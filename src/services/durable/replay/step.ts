@@ -336,5 +336,5 @@ export function withStep<Result>(step: Step, work: () => Result): Result {
 /** Lets `jobSystem` and `join` find this system in `work`. There is no scope if the program has imported neither. */
 export function withSystem<Result>(system: System, work: () => Result): Result {
   const scope = sharedByCopies[systemScopeKey]
-  return scope === undefined || scope.getStore() === system ? work() : scope.run(system, work)
+  return scope === undefined ? work() : scope.run(system, work)
 }

@@ -256,8 +256,9 @@ export class RunRecord {
    * done because its inbox has changed. The entries are appended even then.
    */
   write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
-    if (entries.length > 0) return this.#writeInParts(entries, release)
-    return release === undefined ? Promise.resolve(true) : this.#writePart(entries, release)
+    if (release === undefined && entries.length === 0) return Promise.resolve(true)
+    const isIndivisible = entries.length + Number(release !== undefined) === 1
+    return isIndivisible ? this.#writePart(entries, release) : this.#writeInParts(entries, release)
   }
 
   async #writeInParts(entries: readonly Entry[], release: ReleaseFields | undefined): Promise<boolean> {

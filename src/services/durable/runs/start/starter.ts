@@ -7,13 +7,16 @@ import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts
 import type { TransactionResult } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { type Request, request, type WriteGuard } from '../../../../store/request.ts'
+import { inlineBytesMax } from '../../../contents/interface.ts'
 import { cancelRun } from '../cancel-and-retry.ts'
 import { type KnownWorkers, whileWorker } from '../code/workers.ts'
 import { cancellingRun, retryWhileCancelling } from '../state/cancelling.ts'
 import { type RunChange, startOf, together } from '../state/changes.ts'
 import { enforceDeadline } from '../state/deadlines.ts'
-import { readRun, type StoredRun } from '../state/rows.ts'
+import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
+import { StartOrder, type Ticket } from './start-order.ts'
 import {
+  creationOf,
   type Destination,
   type PlannedStart,
   type RunTemplate,
@@ -23,23 +26,22 @@ import {
   templateFor,
 } from './starts.ts'
 
-/** Starts beyond these limits wait, since the engine refuses writes when too many are unanswered. */
-const startsAtOnce = 4_096
-const bytesAtOnce = 32 * 1_048_576
-
 type Parts = StartParts & { readonly workers: KnownWorkers; readonly starts: Starts }
+
+/** One attempt to store a start. */
+interface Attempt {
+  readonly plan: PlannedStart
+  readonly template: RunTemplate
+  readonly startedAtMs: number
+  readonly guard: WriteGuard
+  readonly ticket: Ticket
+}
 
 export class Starter {
   readonly #parts: Parts
-  /** Each queue's promise resolves when its latest start has been sent or has failed. */
-  readonly #sent = new Map<unknown, Promise<void>>()
+  readonly #order = new StartOrder()
   /** By key, the latest start that waits for the end of a cancelled run. */
   readonly #successors = new Map<string, Promise<unknown>>()
-  readonly #waiting = new Map<number, { readonly sizeBytes: number; admit(): void }>()
-  #arrivedCount = 0
-  #admittedCount = 0
-  #openCount = 0
-  #openBytes = 0
   /** The starts of one turn of the event loop share their check of module and queue. */
   #shared: { readonly plan: PlannedStart; readonly destination: Promise<Destination> } | undefined
 
@@ -48,38 +50,30 @@ export class Starter {
   }
 
   async start(plan: PlannedStart, asked: Request): Promise<Started> {
-    const { member } = this.#parts
-    const queue = plan.settings.job?.queue
     // Starts without a queue need an order only if they have the same key.
-    const line = queue ?? plan.key
-    const earlier = this.#sent.get(line)
-    const { promise: sent, resolve: onSent } = Promise.withResolvers<void>()
-    this.#sent.set(line, sent)
-    const admitted = this.#enter(plan.input.length)
+    const ticket = this.#order.enter(plan.settings.job?.queue ?? plan.key, plan.input.length)
     try {
       // The default timeout limits the wait for the engine, so it must not include the wait for admission.
-      if ((asked.signal ?? asked.timeoutMs) === undefined) await admitted
-      return await request(member, asked, async (guard) => {
-        const [destination] = await Promise.all([this.#destinationOf(plan), earlier, admitted])
-        const template = templateFor(plan, destination)
-        const startedAtMs = member.clock.wallMs()
-        try {
-          if (plan.replace === undefined || !this.#successors.has(plan.key))
-            return await this.#store(plan, template, startedAtMs, guard, onSent)
-        } catch (error) {
-          if (!isCardumenError(error, 'run-cancelling')) throw error
-        }
-        // Later jobs of the queue need not wait for this cleanup.
-        onSent()
-        return await this.#afterCleanup(plan.key, guard, () => this.#store(plan, template, startedAtMs, guard, onSent))
-      })
+      if (ticket.admitted !== undefined && (asked.signal ?? asked.timeoutMs) === undefined) await ticket.admitted
+      return await request(this.#parts.member, asked, (guard) => this.#attempt(plan, ticket, guard))
     } finally {
-      void admitted.then(() => this.#leave(plan.input.length))
-      void Promise.resolve(earlier).then(() => {
-        onSent()
-        if (this.#sent.get(line) === sent) this.#sent.delete(line)
-      })
+      this.#order.leave(ticket)
     }
+  }
+
+  async #attempt(plan: PlannedStart, ticket: Ticket, guard: WriteGuard): Promise<Started> {
+    const template = templateFor(plan, await this.#destinationOf(plan))
+    if (ticket.earlier !== undefined) await ticket.earlier
+    if (ticket.admitted !== undefined) await ticket.admitted
+    const attempt = { plan, template, startedAtMs: this.#parts.member.clock.wallMs(), guard, ticket }
+    try {
+      if (plan.replace === undefined || !this.#successors.has(plan.key)) return await this.#store(attempt)
+    } catch (error) {
+      if (!isCardumenError(error, 'run-cancelling')) throw error
+    }
+    // Later jobs of the queue need not wait for this cleanup.
+    this.#order.onSent(ticket)
+    return await this.#afterCleanup(plan.key, guard, () => this.#store(attempt))
   }
 
   /** The starts that wait for one key keep their order. */
@@ -95,45 +89,54 @@ export class Starter {
     }
   }
 
-  /** The first attempt expects the key to be free, which saves a read. */
-  async #store(
-    plan: PlannedStart,
-    template: RunTemplate,
-    startedAtMs: number,
-    guard: WriteGuard,
-    onSent: () => void,
-  ): Promise<Started> {
-    const { member, contents, workers, starts } = this.#parts
-    const { key, startId } = plan
-    const send = (change: RunChange): Promise<TransactionResult> => {
-      const committed = guard.transact(change)
-      // A start with `replace` holds back the next start until it has finished, so that the last start wins.
-      if (plan.replace === undefined) onSent()
-      return committed
-    }
+  /** The first write expects the key to be free, which saves a read. */
+  async #store(attempt: Attempt): Promise<Started> {
+    const { member, contents, starts } = this.#parts
+    const { plan, template, startedAtMs, guard } = attempt
+    const { key, startId, input } = plan
     let existing: StoredRun | undefined
     for (;;) {
-      const spec = starts.specOf(template, await contents.store(plan.input, rowNameOf(key)), startedAtMs, startId)
-      const decision = await starts.decide(existing, spec, plan)
+      const stored = input.length <= inlineBytesMax ? input : await contents.store(input, rowNameOf(key))
+      const spec = starts.specOf(template, stored, startedAtMs, startId)
+      const decision = existing === undefined ? creationOf(spec, plan) : await starts.decide(existing, spec, plan)
       if (decision.kind === 'existing') return decision
       existing = undefined
       if (decision.kind === 'again') continue
-      if (decision.kind === 'end-first') {
-        if (decision.isCancelling)
-          await enforceDeadline({ ...this.#parts, engine: member.engine }, decision.run, member.clock.wallMs())
-        else await cancelRun(this.#parts, key, false, guard).catch(recoverWith(false, 'run-unknown'))
-        throw cancellingRun(key)
-      }
-      const { succeeded } = await workers.withClaims(async (claim) => {
-        if (decision.kind === 'replace') return await send(decision.change)
-        const claimed = decision.row.state.kind === 'ready' ? await claim?.(key, decision.row) : undefined
-        return await send(
-          claimed ? together(whileWorker(member.address), startOf(key, claimed)) : startOf(key, decision.row),
-        )
-      })
-      if (succeeded) return { isNew: true, runId: startId }
+      if (decision.kind === 'end-first') return await this.#endFirst(decision.run, decision.isCancelling, guard)
+      const committed =
+        decision.kind === 'create' ? this.#create(attempt, decision.row) : this.#send(attempt, decision.change)
+      if ((await committed).succeeded) return { isNew: true, runId: startId }
       existing = await readRun(member.engine, key)
     }
+  }
+
+  /** This member may claim a ready run in the same commit. A job has to wait for its turn in its queue. */
+  #create(attempt: Attempt, row: RunRow): Promise<TransactionResult> {
+    const { member, workers } = this.#parts
+    const { key } = attempt.plan
+    if (row.state.kind !== 'ready' || row.job !== undefined) return this.#send(attempt, startOf(key, row))
+    return workers.withClaims(async (claim) => {
+      const claimed = await claim?.(key, row)
+      return await this.#send(
+        attempt,
+        claimed ? together(whileWorker(member.address), startOf(key, claimed)) : startOf(key, row),
+      )
+    })
+  }
+
+  #send({ plan, guard, ticket }: Attempt, change: RunChange): Promise<TransactionResult> {
+    const committed = guard.transact(change)
+    // A start with `replace` holds back the next start until it has finished, so that the last start wins.
+    if (plan.replace === undefined) this.#order.onSent(ticket)
+    return committed
+  }
+
+  /** @throws CardumenError `run-cancelling`, so that the start is repeated until that run has ended. */
+  async #endFirst(run: StoredRun, isCancelling: boolean, guard: WriteGuard): Promise<never> {
+    const { engine, clock } = this.#parts.member
+    if (isCancelling) await enforceDeadline({ ...this.#parts, engine }, run, clock.wallMs())
+    else await cancelRun(this.#parts, run.key, false, guard).catch(recoverWith(false, 'run-unknown'))
+    throw cancellingRun(run.key)
   }
 
   #destinationOf(plan: PlannedStart): Promise<Destination> {
@@ -142,29 +145,6 @@ export class Starter {
     this.#shared = { plan, destination }
     void Promise.resolve().then(() => (this.#shared = undefined))
     return destination
-  }
-
-  #enter(sizeBytes: number): Promise<void> {
-    const admitted = new Promise<void>((admit) => this.#waiting.set(this.#arrivedCount++, { sizeBytes, admit }))
-    this.#admitWaiting()
-    return admitted
-  }
-
-  #leave(sizeBytes: number): void {
-    this.#openCount--
-    this.#openBytes -= sizeBytes
-    this.#admitWaiting()
-  }
-
-  #admitWaiting(): void {
-    while (this.#openCount < startsAtOnce && this.#openBytes < bytesAtOnce) {
-      const next = this.#waiting.get(this.#admittedCount)
-      if (next === undefined) return
-      this.#waiting.delete(this.#admittedCount++)
-      this.#openCount++
-      this.#openBytes += next.sizeBytes
-      next.admit()
-    }
   }
 }
 

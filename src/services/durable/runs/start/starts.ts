@@ -124,6 +124,7 @@ export class Starts {
   #keyParts: { readonly atMs: number; readonly time: string; readonly drawer: string } | undefined
   /** Caches the checked options of the latest start, since the next start usually has the same options. */
   #checked: CheckedOptions | undefined
+  #incarnation: string | undefined
   #keysDrawn = 0
   #jobsAdded = 0
   #startsWithKey = 0
@@ -206,6 +207,7 @@ export class Starts {
   async destinationOf({ url, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
     const { versions, queueIdOf } = this.#parts
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
+    if (workNameOf(url) !== undefined) return { module: url, queueId }
     refuseCopiedModule(url)
     const module = await versions.idOf(url)
     if (workNameOf(module) === undefined) {
@@ -246,7 +248,7 @@ export class Starts {
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
   async decide(existing: StoredRun | undefined, spec: RunSpec, claim: Claim): Promise<StartDecision> {
-    if (existing === undefined) return { kind: 'create', row: firstRow(withInstance(spec, claim)) }
+    if (existing === undefined) return creationOf(spec, claim)
     const { member, contents } = this.#parts
     const { engine, clock } = member
     const { isKeyDrawn, startId, replace } = claim
@@ -288,17 +290,23 @@ export class Starts {
   ): RunSpec {
     const { module, functionName, deadlineMs, retentionMs, job, retries, tags } = template
     const delayMs = delayMsOf(template, startedAtMs)
-    const spec: DraftSpec = { module, functionName, input, startedAtMs, retentionMs }
-    if (startId !== undefined) spec.startId = startId
+    const placed = job && { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
+    const spec: DraftSpec = {
+      module,
+      functionName,
+      input,
+      startedAtMs,
+      retentionMs,
+      startId,
+      job: placed,
+      delayMs,
+      retries,
+      tags,
+    }
     if (deadlineMs !== Infinity) spec.deadlineAtMs = startedAtMs + deadlineMs
-    if (job !== undefined)
-      spec.job = { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
-    if (delayMs !== undefined) spec.delayMs = delayMs
-    if (retries !== undefined) spec.retries = retries
     if (template.attemptTimeoutMs !== undefined) spec.attemptTimeoutMs = template.attemptTimeoutMs
     if (template.crashes !== undefined) spec.crashes = template.crashes
     if (template.retentionByOutcome !== undefined) spec.retentionByOutcome = template.retentionByOutcome
-    if (tags !== undefined) spec.tags = tags
     const traceContext = template.traceContext ?? this.#newTrace(template)
     if (traceContext !== undefined) spec.traceContext = traceContext
     return spec
@@ -312,7 +320,8 @@ export class Starts {
   }
 
   #drawStartId(): string {
-    return `${digits(incarnationOf(this.#parts.member.address), 1)}-${digits(this.#startsWithKey++, 1)}`
+    this.#incarnation ??= digits(incarnationOf(this.#parts.member.address), 1)
+    return `${this.#incarnation}-${(this.#startsWithKey++).toString(36)}`
   }
 
   /**
@@ -328,6 +337,11 @@ export class Starts {
     }
     return `${this.#keyParts.time}${digits(this.#keysDrawn++, 4)}-${this.#keyParts.drawer}`
   }
+}
+
+/** The decision for a key that no run has. */
+export function creationOf(spec: RunSpec, claim: Claim): StartDecision {
+  return { kind: 'create', row: firstRow(withInstance(spec, claim)) }
 }
 
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {

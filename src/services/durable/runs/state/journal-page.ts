@@ -14,18 +14,21 @@ export function encodePage(entries: readonly StoredEntry[]): Uint8Array {
 /** Undefined for an entry that only serves the replay. */
 function summaryOf(entry: StoredEntry): StepSummary | undefined {
   if (!('name' in entry) || entry.kind === 'threw' || 'cancels' in entry || 'isCopy' in entry) return undefined
-  const step = [sqlTextOf(entry.name), entry.occurrence + 1, entry.type] as const
+  const { type } = entry
+  const name = sqlTextOf(entry.name)
+  const number = entry.occurrence + 1
   const atMs = Math.floor(entry.atMs)
-  if (entry.kind === 'began' || entry.kind === 'child') return [...step, 'began', atMs]
+  if (entry.kind === 'began' || entry.kind === 'child') return [name, number, type, 'began', atMs]
   const tookMs = Math.round(entry.tookMs ?? 0)
-  if (entry.kind === 'done') return [...step, 'done', atMs, entry.attempt, tookMs]
-  if ('isPostponed' in entry) return [...step, 'postponed', atMs, entry.attempt + 1, tookMs]
+  if (entry.kind === 'done') return [name, number, type, 'done', atMs, entry.attempt, tookMs]
+  if ('isPostponed' in entry) return [name, number, type, 'postponed', atMs, entry.attempt + 1, tookMs]
   if (entry.kind === 'attempt' && entry.attempt === 0) return undefined
   const state = 'isCancelled' in entry ? 'cancelled' : 'failed'
-  return [...step, state, atMs, entry.attempt, tookMs, sqlTextOf(failureTextOf(entry.value))]
+  return [name, number, type, state, atMs, entry.attempt, tookMs, sqlTextOf(failureTextOf(entry.value))]
 }
 
 /** PostgreSQL refuses JSON with a NUL or half a surrogate pair. */
 function sqlTextOf(text: string): string {
-  return text.slice(0, charactersMax).replaceAll('\0', '?').toWellFormed()
+  const short = text.slice(0, charactersMax).toWellFormed()
+  return short.includes('\0') ? short.replaceAll('\0', '?') : short
 }

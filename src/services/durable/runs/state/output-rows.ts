@@ -107,6 +107,30 @@ export function withItems(
   entries: readonly JournalEntry[],
 ): { readonly head: Head; readonly writes: readonly PartWrite[] } {
   const events = items.filter((item) => item.kind === 'event' || item.kind === 'drop')
+  const lines = items.filter((item) => item.kind === 'line')
+  const noted = withoutFinishedSteps(events.length === 0 ? before : withEventsNoted(before, events), entries)
+  const writes: PartWrite[] = []
+  if (items.length === 0 && noted === before) return { head: before, writes }
+  const extended = (stream: Stream, added: readonly OutputItem[]): Extent => {
+    if (added.length === 0) return noted[stream]
+    const last = noted[stream].last + added.length
+    const value = encodeRow(added)
+    writes.push({ name: chunkPartOf(stream, last), value })
+    return { last, keptBytes: noted[stream].keptBytes + value.length }
+  }
+  const head: Head = {
+    ...noted,
+    events: extended('events', events),
+    log: extended('log', lines),
+    open: noted.open === 'all' || noted.open.length > openStepsMax ? 'all' : noted.open,
+    progress: items.findLast((item) => item.kind === 'progress')?.value ?? before.progress,
+  }
+  writes.push(putHead(head))
+  return { head, writes }
+}
+
+/** Notes the steps of the events, and moves the stream's end past the events that were skipped before them. */
+function withEventsNoted(before: Head, events: readonly Extract<OutputItem, { kind: 'event' | 'drop' }>[]): Head {
   const open = new Set(before.open === 'all' ? [] : before.open)
   const drops = new Map(before.drops)
   const starts = new Map(before.starts)
@@ -123,30 +147,23 @@ export function withItems(
       drops.delete(item.step)
       drops.set(item.step, lastEvent + index + 1)
     }
-  const openCount = open.size
-  for (const entry of entries) {
-    if ('type' in entry) open.delete(startTagOf(before.generation))
-    if (entry.kind === 'done') open.delete(stepTagOf(entry, before.generation))
-  }
-  const writes: PartWrite[] = []
-  if (items.length === 0 && open.size === openCount) return { head: before, writes }
-  const extended = (stream: Stream, after: number, added: readonly OutputItem[]): Extent => {
-    if (added.length === 0) return before[stream]
-    const last = after + added.length
-    const value = encodeRow(added)
-    writes.push({ name: chunkPartOf(stream, last), value })
-    return { last, keptBytes: before[stream].keptBytes + value.length }
-  }
-  const lines = items.filter((item) => item.kind === 'line')
-  const head: Head = {
+  return {
     ...before,
-    events: extended('events', lastEvent, events),
-    log: extended('log', before.log.last, lines),
+    events: { last: lastEvent, keptBytes: before.events.keptBytes },
     ...(starts.size > 0 && { starts: [...starts].slice(-startsRememberedMax) }),
     ...(skipped > 0 && { gapAt: lastEvent }),
-    open: before.open === 'all' || open.size > openStepsMax ? 'all' : [...open],
+    open: before.open === 'all' ? 'all' : [...open],
     drops: [...drops].slice(-dropsRememberedMax),
-    progress: items.findLast((item) => item.kind === 'progress')?.value ?? before.progress,
   }
-  return { head, writes: [...writes, putHead(head)] }
+}
+
+/** Returns the same head if the entries close none of its open steps. */
+function withoutFinishedSteps(head: Head, entries: readonly JournalEntry[]): Head {
+  if (head.open === 'all' || head.open.length === 0) return head
+  const open = new Set(head.open)
+  for (const entry of entries) {
+    if ('type' in entry) open.delete(startTagOf(head.generation))
+    if (entry.kind === 'done') open.delete(stepTagOf(entry, head.generation))
+  }
+  return open.size === head.open.length ? head : { ...head, open: [...open] }
 }

@@ -289,7 +289,7 @@ export function isUntouched(row: Pick<RunRow, 'hasSteps' | 'pages' | 'tail'>): b
 }
 
 export function hasRecords({ pages, tail }: Pick<RunRow, 'pages' | 'tail'>): boolean {
-  return pages > 0 || (tail.length > 0 && tail.some(isRecord))
+  return pages > 0 || tail.some(isRecord)
 }
 
 export function isRecord({ kind }: StoredEntry): boolean {
