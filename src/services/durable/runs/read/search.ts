@@ -1,18 +1,18 @@
-/** Finds runs newest first. A cursor is `TIME/KEY` of the last run that was passed. */
-import { invalidOption } from '../../../../base/cardumen-error.ts'
+/** Finds runs newest first. */
 import type { Engine } from '../../../../platform/engine.ts'
-import type { RunEntry, RunPage } from '../../../../platform/run-store.ts'
+import type { RunEntry } from '../../../../platform/run-store.ts'
 import type { RunSearch, RunSearchPage } from '../../types.ts'
 import { readableRunOf } from '../state/rows.ts'
 import { newestFirst, pagesOfRuns } from './listing.ts'
 import { criteriaOf, readVerdict } from './run-filter.ts'
+import { cursorAfter, positionOf, wasPassedEarlier } from './search-cursor.ts'
 
 /** The last page has no cursor, unless `limit` has ended the search. */
 export async function* searchPages(
   engine: Engine,
   search: RunSearch,
 ): AsyncGenerator<Omit<RunSearchPage, 'runs'> & { readonly entries: readonly RunEntry[] }> {
-  const after = positionOf(search.cursor)
+  const position = positionOf(search.cursor)
   const criteria = await criteriaOf(engine, search)
   let left = search.limit ?? Infinity
   let scanned = 0
@@ -23,25 +23,19 @@ export async function* searchPages(
     reachedMs,
     ...(skipped.large + skipped.unreadable > 0 && { skipped: { ...skipped } }),
   })
-  for await (const page of pagesOfRuns(engine, criteria, { ...newestFirst, after })) {
+  for await (const page of pagesOfRuns(engine, criteria, { ...newestFirst, after: position.after })) {
+    const unseen = page.filter((entry) => !wasPassedEarlier(entry, position))
     const verdicts = await Promise.all(
-      page.map((entry) => readVerdict(engine, criteria, entry.key, readableRunOf(entry))),
+      unseen.map((entry) => readVerdict(engine, criteria, entry.key, readableRunOf(entry))),
     )
     for (const verdict of verdicts) if (verdict === 'large' || verdict === 'unreadable') skipped[verdict]++
-    const entries = page.filter((_, at) => verdicts[at] === 'match').slice(0, left)
+    const entries = unseen.filter((_, at) => verdicts[at] === 'match').slice(0, left)
     left -= entries.length
     scanned += page.length
     const passed = (left === 0 ? entries : page).at(-1) as RunEntry
     reachedMs = passed.facts.atMs
-    yield { entries, ...progress(), cursor: `${reachedMs}/${passed.key}` }
+    yield { entries, ...progress(), cursor: cursorAfter(passed, position) }
     if (left === 0) return
   }
   yield { entries: [], ...progress(), cursor: undefined }
-}
-
-function positionOf(cursor = ''): RunPage['after'] {
-  if (cursor === '') return undefined
-  const [, time, key] = /^(\d{1,16}(?:\.\d+)?)\/(.*)$/s.exec(cursor) ?? []
-  if (key?.isWellFormed() !== true) throw invalidOption('cursor', cursor, 'that of an earlier search')
-  return { key, ms: Number(time) }
 }
