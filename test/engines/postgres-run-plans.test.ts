@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
+import { chunksOf } from '../../src/base/chunks.ts'
 import type { Offer, QueueLimits, RunFacts, RunPage, RunSelector } from '../../src/platform/run-store.ts'
 import { changeOf, done, hourMs, keysOf, scopeOf } from '../conformance/run-store-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
@@ -171,6 +172,32 @@ describe('the plans of the run store', needsPostgres, () => {
     )
     const blocks = await blocksOf(find)
     assert(blocks < 80, `it has read ${blocks} blocks`)
+  })
+
+  it('a search does not walk to matches that are the oldest and have the last keys', async () => {
+    await using bed = await PostgresRunBed.on(server)
+    const retired = { ...done, functionName: 'migrate', queue: 'retired', tags: ['retired'] }
+    const keys = Array.from({ length: 2_500 }, (_, index) => `retired-${1_000 + index}`)
+    for (const chunk of chunksOf([...keys.entries()], 25))
+      await bed.write(...chunk.map(([atMs, key]) => bed.creation(key, { ...retired, atMs })))
+    const filters = [{ functionName: 'migrate' }, { queue: 'retired' }, { tag: 'retired' }, { prefix: 'retired' }]
+    const searches = filters.flatMap((filter) =>
+      (['key', 'atMs'] as const).map((by) => ({ filter, by, blocks: Infinity })),
+    )
+    for (const added of [1_000, crowd]) {
+      await fill(bed, added, () => ({ ...done, atMs: keys.length + keyCount }))
+      await server.sql('vacuum analyze')
+      for (const search of searches) {
+        const { filter, by } = search
+        const find = (runsMax: number) => bed.store.find(filter, { by, isReversed: by === 'atMs', runsMax })
+        // The larger page allows a walk that is long enough.
+        for (const count of [1, 99])
+          assert.deepEqual(keysOf(await find(count)), (by === 'key' ? keys : keys.toReversed()).slice(0, count))
+        const blocks = await blocksOf(() => find(1))
+        assert(blocks < search.blocks + 100, `${JSON.stringify(search)} became ${blocks} blocks`)
+        search.blocks = blocks
+      }
+    }
   })
 
   it('a search for a few runs reads few blocks', async () => {

@@ -21,7 +21,7 @@ import {
   type RunStore,
   type Subject,
 } from '../../../platform/run-store.ts'
-import type { Database } from '../database.ts'
+import { type Database, expanded } from '../database.ts'
 import { type Asked, ReadBatches } from '../read-batches.ts'
 import type { StoredSystem } from '../stored-system.ts'
 import { byteasOrNull } from '../wire.ts'
@@ -29,12 +29,13 @@ import type { WriteQueue } from '../write-queue.ts'
 import type { Answered } from '../write-request.ts'
 import { type Command, queueCommand } from './commands.ts'
 import { type Caller, divide, mayMerge, mayOvertakeClaim, type MergedClaim, merged } from './merged-claims.ts'
-import { allPartsQuery, bound, countQuery, endingsQuery, endOf, findQuery, limitOf, type Query } from './queries.ts'
+import { allPartsQuery, bound, endingsQuery, endOf, limitOf, type Query } from './queries.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
 import { indexedName, jsonBytes, jsonNumber, recordOf, recordsOf } from './records.ts'
 import { entriesOf, entryOf, namedPartsOf, type PackedRun, partsOf } from './rows.ts'
 import type { Commanding } from './run-rounds.ts'
 import type { KnownOffer, RunWaits } from './run-waits.ts'
+import { countQuery, findQuery, searchOf } from './search-sql.ts'
 
 const queuesPerQuery = 1_000
 
@@ -101,16 +102,16 @@ export class PostgresRunStore implements RunStore {
   }
 
   async find(filter: RunSelector, page: RunPage): Promise<readonly RunEntry[]> {
-    const runs = entriesOf((await this.#query(findQuery(filter, page))).packed)
+    const runs = entriesOf(await this.#search(findQuery(filter, page)))
     const lastKey = runs[page.runsMax - 1]?.key
     if (page.by !== 'key' || lastKey === undefined || indexedName(lastKey) === lastKey) return runs
-    const sorted = entriesOf((await this.#query(findQuery(filter, page, lastKey))).packed)
+    const sorted = entriesOf(await this.#search(findQuery(filter, page, lastKey)))
     // Runs may have left between the two statements, and a short page would be taken for the last.
     return sorted.length === page.runsMax ? sorted : await this.find(filter, page)
   }
 
   async count(filter: RunSelector, by: readonly CountedFact[], runsMax = Infinity): Promise<readonly RunCount[]> {
-    const { packed } = await this.#query(countQuery(filter, by, runsMax))
+    const packed = await this.#search(countQuery(filter, by, runsMax))
     return recordsOf<[number, number | undefined, ...(Buffer | string | boolean | undefined)[]]>(packed).map(
       ([count, firstDueMs, ...facts]) => ({
         ...Object.fromEntries(
@@ -241,6 +242,16 @@ export class PostgresRunStore implements RunStore {
   ): Promise<[number, Buffer?, Buffer?, Buffer[]?]> {
     const values = [byteasOrNull(keys), ranges.length > 0 ? JSON.stringify(ranges) : null]
     return this.#engine.system.readRuns(this.#engine.database, 'select @.read_runs($1,$2,$3,$4,$5) answer', values)
+  }
+
+  async #search(query: Query): Promise<Buffer | undefined> {
+    const { system, database, checkOpen } = this.#engine
+    checkOpen()
+    const { sql, texts } = searchOf(query)
+    const values = [expanded(sql, database.address.schema), byteasOrNull(texts)]
+    const call = 'select @.search($1,$2,$3,$4,$5) answer'
+    const [, packed] = await system.readRuns<[number, Buffer?]>(database, call, values, true)
+    return packed
   }
 
   async #query(query: Query): Promise<{ readonly version: number; readonly packed: Buffer | undefined }> {

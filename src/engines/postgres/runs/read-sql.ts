@@ -1,4 +1,4 @@
-/** The reads of runs by their keys. The other reads are plain statements (`queries.ts`). */
+/** The reads of runs by their keys. The other reads are in `search-sql.ts` and `queries.ts`. */
 import { byIndex } from '../settings-sql.ts'
 import { packedPartSql, packedRunSql, shownStateSql } from './rows.ts'
 import { nameBytesMax } from './tables-sql.ts'

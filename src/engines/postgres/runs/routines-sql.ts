@@ -6,6 +6,7 @@ import { laneRoutines } from './lanes-sql.ts'
 import { queueRoutines } from './queues-sql.ts'
 import { readRoutines } from './read-sql.ts'
 import { requestRoutines } from './request-sql.ts'
+import { searchRoutine } from './search-sql.ts'
 import { versionRoutines } from './versions-sql.ts'
 import { waitRoutines } from './waits-sql.ts'
 import { writeRoutines } from './write-sql.ts'
@@ -21,4 +22,5 @@ export const runRoutines: string = [
   waitRoutines,
   requestRoutines,
   readRoutines,
+  searchRoutine,
 ].join('')

@@ -9,7 +9,7 @@ import { vacuumed } from '../settings-sql.ts'
 
 /** An index entry holds a key and a group. A longer text is indexed by this many bytes and its SHA-256. */
 export const nameBytesMax = 1_024
-/** A pin or a function is indexed by this many of its first bytes. */
+/** A pin is indexed by this many of its first bytes, and a function only if its name has no more. */
 export const searchedBytesMax = 256
 
 export const runTableNames: readonly string[] = [
@@ -90,9 +90,10 @@ ${sparseIndexes('@.live_runs')}
 
 -- Finished runs have their own table, so that the table that changes stays small and is quick to vacuum.
 create table @.ended_runs (like @.live_runs, primary key (key)) with (${vacuumed});
-create index on @.ended_runs (state, at_ms);
-create index on @.ended_runs (state, substring(function_name, 1, ${searchedBytesMax}), at_ms);
-create index on @.ended_runs (state, queue, at_ms) include (key);
+-- With the included columns, a count and a page by key read no row. All but the key are nearly always null.
+create index on @.ended_runs (state, at_ms) include (due_ms);
+create index on @.ended_runs (state, function_name, at_ms) include (key, due_ms) where length(function_name) <= ${searchedBytesMax};
+create index on @.ended_runs (state, queue, at_ms) include (key, due_ms, owner, is_exempt);
 ${sparseIndexes('@.ended_runs')}
 
 -- Ids grow, so new inputs and parts share the last pages of their indexes, whatever their keys are.
