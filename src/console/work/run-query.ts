@@ -8,11 +8,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Engine } from '../../platform/engine.ts'
 import {
   type Criteria,
-  foundPages,
   isCountable,
   type ListedRun,
   listedRunOf,
-  newestFirst,
+  newestPages,
   selectorOf,
   totalOf,
 } from '../../services/durable/runs/read/inspect.ts'
@@ -22,6 +21,8 @@ export const runsPerStateMax = 1_000
 /** Failed runs are grouped by their errors, so more of them are read. */
 const failedRunsMax = 5_000
 const countedRunsMax = 100_000
+/** No index has a tag or a key together with the state, so such a count reads each run. */
+const countedRowsMax = 10_000
 /** A query that reads more runs or takes longer is costly, and is repeated only after this many times its duration. */
 const cheapRunsMax = 1_000
 const cheapMsMax = 500
@@ -72,7 +73,7 @@ export class RunQuery {
     const selector = { ...anyState, states: [this.state] }
     const runsMax = this.state === 'failed' ? failedRunsMax : runsPerStateMax
     const before = new Map(known.map((run) => [run.summary.key, run]))
-    for await (const entries of foundPages(engine.runs, selector, newestFirst)) {
+    for await (const entries of newestPages(engine, selector)) {
       const answers = entries.map((entry) => listedRunOf(engine, criteria, entry, before.get(entry.key)))
       for (const answer of await Promise.all(answers)) {
         if (typeof answer === 'object') this.runs.push(answer)
@@ -87,7 +88,8 @@ export class RunQuery {
     this.runs.length = runsMax
     this.older = { count: 0, isCut: true }
     if (!isCountable(criteria)) return
-    const total = totalOf(await engine.runs.count(selector, [], countedRunsMax))
-    this.older = { count: Math.max(0, total - runsMax), isCut: total === countedRunsMax }
+    const countMax = (selector.tag ?? selector.prefix) === undefined ? countedRunsMax : countedRowsMax
+    const total = totalOf(await engine.runs.count(selector, [], countMax))
+    this.older = { count: Math.max(0, total - runsMax), isCut: total === countMax }
   }
 }

@@ -39,14 +39,14 @@ import { enter } from '../state/transitions.ts'
 
 export { Deletion, type DeletionRules } from '../deletion.ts'
 export { criteriaOf, existingRun, unreadOf }
-export { newestFirst, type PageReader, pageOfRuns, pagesOfRuns, readerOf } from './listing.ts'
+export { newestPages, type PageReader, pageOfRuns, pagesOfRuns, readerOf } from './listing.ts'
 export { isCountable, selectorOf } from './run-filter.ts'
 export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { Versions } from '../code/versions.ts'
 export { decideChild, reportOf, retentionOfChild } from '../state/children.ts'
 export { isOver } from '../state/key-reuse.ts'
-export { type EndedState, foundPages, stoppedRun } from '../state/rows.ts'
+export { type EndedState, stoppedRun } from '../state/rows.ts'
 export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../state/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
@@ -248,7 +248,7 @@ export async function listedRunOf(
   const cause = storedProblemOf(run.row) ?? owner
   const members = [...recordersOf(run.row), ...(owner === undefined ? [] : [memberOf(owner)])]
   return {
-    summary: summaryOf(run),
+    summary: summaryOf(run, undefined, facts.failure),
     atMs: facts.atMs,
     version,
     mayRunNow: await mayRunNow(engine, run),
@@ -288,7 +288,8 @@ export const moduleTable = {
   },
 }
 
-function summaryOf({ key, row }: StoredRun, problem?: string): RunSummary {
+/** @param failure - the stored text of a failed run's error, which saves decoding that. */
+function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string): RunSummary {
   const { module, functionName, state, startedAtMs, deadlineAtMs, parent, retries, failures } = row
   const job = row.job ?? row.formerJob
   return {
@@ -311,7 +312,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string): RunSummary {
     ...(job !== undefined && { priority: priorityOf(job.priority), ...(job.group !== '' && { group: job.group }) }),
     ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1 }),
     ...(problem !== undefined && { problem }),
-    ...(state.kind === 'failed' && { failure: failureTextOf(state.value) }),
+    ...(state.kind === 'failed' && { failure: failure ?? failureTextOf(state.value) }),
   }
 }
 
