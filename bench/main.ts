@@ -23,10 +23,10 @@ import { growthSuite } from './growth/suite.ts'
 import { compare } from './harness/losses.ts'
 import { coreToPin, machineLine, thisMachine } from './harness/machine.ts'
 import { helpText, type Options, parseOptions } from './harness/options.ts'
+import { recordFigures } from './harness/record.ts'
 import { printSuite, printSummary } from './harness/report.ts'
 import type { Progress } from './harness/rounds.ts'
 import { type Bounded, type Part, partsOf, type Run, type Suite, type SuiteResult, verdict } from './harness/suite.ts'
-import { withFigures } from './harness/table.ts'
 import { hostsSuite } from './hosts/suite.ts'
 import { jobSuite } from './job/suite.ts'
 import { poolsSuite } from './pools/suite.ts'
@@ -34,6 +34,7 @@ import { postgresSuite } from './postgres/suite.ts'
 import { processesSuite } from './processes/suite.ts'
 import { locksSuite } from './locks/suite.ts'
 import { memorySuite } from './memory/suite.ts'
+import { scaleSuite } from './scale/suite.ts'
 import { servicesSuite } from './services/suite.ts'
 import { simSuite } from './sim/suite.ts'
 import { startSuite } from './start/suite.ts'
@@ -41,6 +42,7 @@ import { tasksSuite } from './tasks/suite.ts'
 
 const SUITES: readonly Suite[] = [
   daySuite,
+  scaleSuite,
   callsSuite,
   bulkSuite,
   tasksSuite,
@@ -65,7 +67,8 @@ const SUITES: readonly Suite[] = [
 ]
 
 const PARTS = SUITES.flatMap(partsOf)
-const DOCUMENT = new URL('../docs/reference/benchmarks.md', import.meta.url)
+const LONG_PARTS = new Set(SUITES.filter(({ isLong }) => isLong).flatMap(partsOf))
+const DOCUMENT = fileURLToPath(new URL('../docs/reference/benchmarks.md', import.meta.url))
 
 /** In a folder that no tool looks into and git ignores. */
 const DISK_FOLDER_PREFIX = fileURLToPath(new URL('../node_modules/.bench-', import.meta.url))
@@ -92,7 +95,7 @@ async function main(): Promise<number> {
 }
 
 function chooseSuites(names: readonly string[]): readonly Part[] {
-  if (names.length === 0) return PARTS
+  if (names.length === 0) return PARTS.filter((part) => !LONG_PARTS.has(part))
   return names.flatMap((name) => {
     const named = PARTS.filter((part) => part.name === name || part.name.startsWith(`${name}/`))
     if (named.length === 0) throw new TypeError(`there is no suite "${name}"`)
@@ -143,7 +146,7 @@ async function runSuites(parts: readonly Part[], options: Options, earlier: Run 
 async function runSuite(suite: Part, options: Options): Promise<SuiteResult> {
   const folder = await mkdtemp(join(tmpdir(), 'bench-'))
   const diskFolder = await mkdtemp(DISK_FOLDER_PREFIX)
-  const progress = progressOf(suite.name)
+  const progress = LONG_PARTS.has(suite) ? loggedProgressOf(suite.name) : progressOf(suite.name)
   try {
     return await suite.run({ effort: options.effort, progress, pinnedCore: coreToPin(), folder, diskFolder })
   } finally {
@@ -155,13 +158,19 @@ async function runSuite(suite: Part, options: Options): Promise<SuiteResult> {
 async function save(run: Run, { jsonFile, record }: Options): Promise<void> {
   if (jsonFile !== undefined) await writeFile(jsonFile, `${JSON.stringify(run, withVerdict, 2)}\n`)
   const names = PARTS.map(({ name }) => name)
-  if (record) await writeFile(DOCUMENT, withFigures(await readFile(DOCUMENT, 'utf8'), run, names))
+  if (record) await recordFigures(DOCUMENT, run, names)
 }
 
 function withVerdict(_key: string, value: unknown): unknown {
   return value instanceof Object && 'bound' in value
     ? { ...(value as Bounded), verdict: verdict(value as Bounded) }
     : value
+}
+
+/** A line on stderr for each report, also in a pipe. */
+function loggedProgressOf(suite: string): Progress & { end(): void } {
+  const say = (what: string): void => console.error(`${new Date().toTimeString().slice(0, 8)} ${suite}: ${what}`)
+  return { say, end: () => say('removing its files') }
 }
 
 /** One line on stderr that rewrites itself on a terminal, and nothing in a pipe. */

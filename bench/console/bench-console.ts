@@ -18,8 +18,8 @@ export interface BenchConsole extends AsyncDisposable {
   ask<Result>(operation: string, input: object): Promise<Result>
 }
 
-export async function startConsole(home: string): Promise<BenchConsole> {
-  const system = await join({ home, tags: { command: 'console' } })
+export async function startConsole(home: string, engine?: string): Promise<BenchConsole> {
+  const system = await join({ home, engine, tags: { command: 'console' } })
   const handler = consoleHandler(system, { capability: system.directory.capability })
   const replaced = new Map<string, () => unknown>()
   const server = createServer((request, response) => {

@@ -8,18 +8,32 @@ import { ATTEMPTS, FUNCTIONS, type Job, type Payload, STEPS } from './job.ts'
 
 type Body = (payload: Payload) => Promise<void>
 
-export async function open({ library, home, url, hasLimits, hasClosedPorts }: Setup): Promise<Contender> {
+const SECOND_LIMITS = { ...LIMITS, ratePerGroup: { calls: 20, perMs: 1_000 } }
+
+export async function open(setup: Setup): Promise<Contender> {
+  const { library, home, url, hasLimits, hasClosedPorts, hasSecondQueue, retentionMs } = setup
   const { defineWork, join, step } = (await import(library)) as typeof import('../../src/cardumen.ts')
   if (hasClosedPorts) closePorts()
   const system = await join({ home, engine: url })
   const queue = system.queue('/queues/day', hasLimits ? LIMITS : {})
   await queue.describe()
+  const second = hasSecondQueue ? system.queue('/queues/limited', SECOND_LIMITS) : queue
   const declared = functionsOf(async () => undefined)
   const work = system.open(defineWork('day', declared))
   return {
     add({ name, payload, tag, priority, group, delayMs }) {
       const tags = tag === undefined ? undefined : [tag]
-      const options = { queue, key: payload.key, attempts: ATTEMPTS, tags, priority, group, delayMs }
+      const chosen = name === 'webhook' || name === 'report' ? second : queue
+      const options = {
+        queue: chosen,
+        key: payload.key,
+        attempts: ATTEMPTS,
+        tags,
+        priority,
+        group,
+        delayMs,
+        retentionMs,
+      }
       return work[name].with(options).start(payload)
     },
     async serve(concurrency, perform) {

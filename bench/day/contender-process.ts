@@ -58,10 +58,10 @@ const methods = {
   },
   openGate: (_: null): void => gate?.resolve(),
   countExecutions: (_: null): number => executions.length,
-  async endSample(_: null): Promise<Execution[]> {
+  async endSample(_: null): Promise<void> {
     await hooks.after?.()
-    return executions.splice(0)
   },
+  takeExecutions: (_: null): Execution[] => executions.splice(0),
 }
 
 /** Cardumen takes part twice, under the names of its engines. */

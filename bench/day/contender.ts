@@ -8,6 +8,9 @@ export interface Variant {
   readonly hasPooler?: boolean
   /** Every job is in one of so many groups. By default, half of the jobs are in one of 50. */
   readonly groups?: number
+  /** Two of the five functions use another queue, which has limits. */
+  readonly hasSecondQueue?: boolean
+  readonly retentionMs?: number
   readonly roundTripMs?: number
   readonly workers?: number
 }

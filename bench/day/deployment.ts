@@ -75,24 +75,24 @@ export class Deployment {
   async sample(jobs: readonly Job[], arrival: Arrival): Promise<Sample> {
     const meanJobMs = sum(jobs.map(({ payload }) => payload.durationMs)) / jobs.length
     const isGated = arrival === 'backlog'
-    // One at a time, because the migrations of two DBOS workers can collide.
-    for (const worker of this.#workers) await worker.request('beginSample', { meanJobMs, isGated })
+    await this.begin(meanJobMs, isGated)
     if (isGated) await postAtFullSpeed(this.#port, jobs)
     await this.#store.analyse?.()
 
     const startLogKb = (await this.#store.logKb?.()) ?? 0
     const startCpuMs = this.#cpuMs()
     const startMs = monotonicMs()
-    await this.#release(jobs, arrival)
+    await this.release(jobs, arrival)
     await this.#untilSettled(jobs, meanJobMs)
     const elapsedMs = monotonicMs() - startMs
     const cpuMs = this.#cpuMs() - startCpuMs
     const endLogKb = await this.#store.logKb?.()
     const workerMb = Math.max(...this.#workers.map(({ pid }) => residentMb(pid)))
 
-    const executions = (await this.#inWorkers((worker) => worker.request('endSample', null))).flat()
+    await this.#inWorkers((worker) => worker.request('endSample', null))
+    const { executions, addedAtMs } = await this.takeRecords()
     checkExecutions(jobs, executions)
-    const waitsMs = sorted(waitsMsOf(jobs, await this.#web.request('takeAddedAtMs', null), executions))
+    const waitsMs = sorted(waitsMsOf(jobs, addedAtMs, executions))
     return {
       perSecond: (1_000 * jobs.length) / elapsedMs,
       idealPerSecond: (1_000 * jobs.length) / idealMs(jobs, SLOTS),
@@ -104,7 +104,18 @@ export class Deployment {
     }
   }
 
-  #release(jobs: readonly Job[], arrival: Arrival): Promise<unknown> {
+  async begin(meanJobMs: number, isGated: boolean): Promise<void> {
+    // One at a time, because the migrations of two DBOS workers can collide.
+    for (const worker of this.#workers) await worker.request('beginSample', { meanJobMs, isGated })
+  }
+
+  /** What has run and what was added since the previous call. No job is reported as run before it is reported as added. */
+  async takeRecords(): Promise<{ executions: Execution[]; addedAtMs: ReadonlyMap<string, number> }> {
+    const executions = (await this.#inWorkers((worker) => worker.request('takeExecutions', null))).flat()
+    return { executions, addedAtMs: await this.#web.request('takeAddedAtMs', null) }
+  }
+
+  release(jobs: readonly Job[], arrival: Arrival): Promise<unknown> {
     switch (arrival) {
       case 'backlog':
         return this.#inWorkers((worker) => worker.request('openGate', null))

@@ -44,9 +44,9 @@ const GRAPHILE = ['Graphile Worker', BATCHING] as const
 const PEERS = [...GRAPHILE, 'BullMQ'] as const
 
 const END_TO_END: Load = { name: 'end-to-end', arrival: 'full-speed', jobs: 1_000, durationsMs: [3, 7] }
-const SHORT: Load = { name: 'short', arrival: 'backlog', jobs: 2_000, durationsMs: [3, 7] }
+export const SHORT: Load = { name: 'short', arrival: 'backlog', jobs: 2_000, durationsMs: [3, 7] }
 const LONG: Load = { name: 'long', arrival: 'backlog', jobs: 600, durationsMs: [50, 150] }
-const STEADY: Load = { name: 'steady', arrival: 'steady', jobs: 300, durationsMs: [20, 300] }
+export const STEADY: Load = { name: 'steady', arrival: 'steady', jobs: 300, durationsMs: [20, 300] }
 
 const MEDIAN_WAIT: RowPlan = { what: 'the wait at 100 jobs a second, median', load: STEADY, field: 'medianWaitMs' }
 
@@ -60,7 +60,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         what: 'end to end',
         load: END_TO_END,
         field: 'perSecond',
-        best: { of: PEERS, bounds: { PostgreSQL: { atLeast: 0.3, goal: 1 }, SQLite: { atLeast: 0.33, goal: 1 } } },
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.3, goal: 1 }, SQLite: { atLeast: 0.33, goal: 1 } } },
       },
       {
         what: 'a backlog of 5 ms jobs',
@@ -68,7 +68,10 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         field: 'perSecond',
         best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.2, goal: 1 }, SQLite: { atLeast: 0.2, goal: 1 } } },
       },
-      longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.95 }, SQLite: { atLeast: 0.7, goal: 0.95 } }),
+      {
+        ...longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.95 }, SQLite: { atLeast: 0.7, goal: 0.95 } }),
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.6, goal: 1 }, SQLite: { atLeast: 0.7, goal: 1 } } },
+      },
       {
         ...MEDIAN_WAIT,
         best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4.5, goal: 1 }, SQLite: { atMost: 3.5, goal: 1 } } },
@@ -85,12 +88,13 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         load: STEADY,
         field: 'logKb',
         bounds: { PostgreSQL: { atMost: 6, goal: 4.5 } },
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 2.4, goal: 1.3 } } },
       },
       {
         what: "a worker's memory",
         load: STEADY,
         field: 'workerMb',
-        best: { of: PEERS, bounds: { PostgreSQL: { atMost: 3, goal: 1 }, SQLite: { atMost: 3, goal: 1 } } },
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atMost: 3, goal: 1 }, SQLite: { atMost: 3, goal: 1 } } },
       },
     ],
   },
@@ -107,7 +111,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
           of: SHORT,
           bounds: { PostgreSQL: { atLeast: 0.11, goal: 0.5 }, SQLite: { atLeast: 0.15, goal: 0.5 } },
         },
-        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1.7 }, SQLite: { atLeast: 2.3 } } },
+        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1.7, goal: 10 }, SQLite: { atLeast: 2.3 } } },
       },
       {
         what: 'a backlog of 100 ms jobs',
@@ -135,9 +139,15 @@ export const PLANS: Readonly<Record<string, Plan>> = {
   },
   'ten-workers': {
     variant: { workers: 10 },
-    contenders: [...ENGINES, FLOOR, 'Graphile Worker', 'BullMQ'],
+    contenders: [...ENGINES, FLOOR, ...PEERS],
     warmUp: { ...END_TO_END, jobs: 3_000 },
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.45 }, SQLite: { atLeast: 0.36 } }), MEDIAN_WAIT],
+    rows: [
+      {
+        ...longBacklog({ PostgreSQL: { atLeast: 0.45 }, SQLite: { atLeast: 0.36 } }),
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.45, goal: 1 } } },
+      },
+      { ...MEDIAN_WAIT, best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4.5, goal: 0.75 } } } },
+    ],
   },
   'many-groups': {
     variant: { hasLimits: true, groups: 500, roundTripMs: 2 },

@@ -18,8 +18,6 @@ export type MemberMethods = ContenderMethods & {
   choose(which: 'silent' | 'printing'): void
   loadModule(argument: null): Promise<void>
   runOne(argument: null): Promise<number>
-  /** The median time for the first runs of a listing. */
-  listMs(argument: null): Promise<number>
   /** Resolves to the keys when all runs are inside a step that never ends here. */
   startStuck(count: number): Promise<string[]>
   startSleepers(count: number): Promise<void>
@@ -31,8 +29,6 @@ export type MemberMethods = ContenderMethods & {
 
 const STARTS_IN_FLIGHT = 50
 const WAKES = 11
-const LISTINGS = 51
-const RUNS_LISTED = 100
 
 const { isByName, ...options } = childArgument<{ home: string; isByName: boolean; engine?: string }>()
 const system = await join(options)
@@ -70,16 +66,6 @@ const methods: MemberMethods = {
     await Promise.all(Array.from({ length: inFlight }, loop))
     if (kind === 'backlog') await queue.resume()
     await Promise.all(started.map((run) => run.result()))
-  },
-  async listMs() {
-    const times: number[] = []
-    while (times.length < LISTINGS) {
-      const startMs = performance.now()
-      let count = 0
-      for await (const _ of system.runs.list()) if (++count === RUNS_LISTED) break
-      times.push(performance.now() - startMs)
-    }
-    return median(times)
   },
   async startStuck(count) {
     const stuck = Promise.withResolvers<void>()

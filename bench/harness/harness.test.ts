@@ -1,10 +1,13 @@
 /** From rounds to rows, and from rows to the document and to losses. Nothing is timed here. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { figure, withBoundOnWorst } from './figure.ts'
 import { compare } from './losses.ts'
 import { parseOptions } from './options.ts'
+import { recordFigures } from './record.ts'
 import { printSummary } from './report.ts'
 import { type Row, type Run, verdict } from './suite.ts'
 import { withFigures } from './table.ts'
@@ -94,6 +97,15 @@ describe('the table', () => {
       '| calls | 30/s [≥ 30] | 0.50 x bare [≥ 0.60, **broken**] | 2 |  |',
       '| puts | 30/s | 2 x peer |  | 0.50 |',
     ])
+  })
+
+  it('keeps the parts of two benches that record at once', async () => {
+    using folder = temporaryFolder()
+    const file = join(folder.path, 'figures.md')
+    const names = ['a', 'b']
+    writeFileSync(file, page())
+    await Promise.all(names.map((name) => recordFigures(file, runOf(name, [calls]), names)))
+    assert.deepEqual(readFileSync(file, 'utf8').match(/^\*\*.\*\*/gm), ['**a**', '**b**'])
   })
 
   it('names a machine that the document does not', () => {

@@ -4,8 +4,8 @@
 import { parseArgs } from 'node:util'
 import type { Effort, Suite } from './suite.ts'
 
-const FULL: Effort = { rounds: 7, warmUpMs: 1500, latencyMs: 700, throughputMs: 1000, idleMs: 10_000, isQuick: false }
-const QUICK: Effort = { rounds: 11, warmUpMs: 1000, latencyMs: 100, throughputMs: 200, idleMs: 3_000, isQuick: true }
+const FULL = { rounds: 7, warmUpMs: 1500, latencyMs: 700, throughputMs: 1000, idleMs: 10_000, isQuick: false }
+const QUICK = { rounds: 11, warmUpMs: 1000, latencyMs: 100, throughputMs: 200, idleMs: 3_000, isQuick: true }
 
 const QUICK_SUITES = ['calls/unix', 'calls/unix-pinned', 'bulk/unix', 'tasks', 'engine', 'start']
 
@@ -28,6 +28,7 @@ export function parseOptions(argv: readonly string[]): Options {
       rounds: { type: 'string' },
       only: { type: 'string' },
       longer: { type: 'string', default: '1' },
+      fraction: { type: 'string', default: '1' },
       quick: { type: 'boolean', default: false },
       json: { type: 'string' },
       compare: { type: 'string' },
@@ -39,12 +40,16 @@ export function parseOptions(argv: readonly string[]): Options {
   if (values.quick && values.record) throw new TypeError('--record needs all rows and peers: leave out --quick')
   const only = values.only?.split(',')
   if (only && values.record) throw new TypeError('--record needs all rows and peers: leave out --only')
+  const fraction = Number(values.fraction)
+  if (!(fraction >= 0.01 && fraction <= 100))
+    throw new TypeError(`--fraction takes a number from 0.01 to 100, not "${values.fraction}"`)
+  if (fraction !== 1 && values.record) throw new TypeError('--record needs the full size: leave out --fraction')
   const base = values.quick ? QUICK : FULL
   const rounds = values.rounds === undefined ? base.rounds : parseCount('--rounds', values.rounds)
   const throughputMs = base.throughputMs * parseCount('--longer', values.longer)
   return {
     suites: values.quick && positionals.length === 0 ? QUICK_SUITES : positionals,
-    effort: { ...base, rounds, throughputMs, ...(only && { only }) },
+    effort: { ...base, rounds, throughputMs, fraction, ...(only && { only }) },
     jsonFile: values.json,
     earlierFile: values.compare,
     record: values.record,
@@ -66,7 +71,7 @@ export function helpText(suites: readonly Suite[]): string {
 Measures Cardumen beside a bare floor and its peers, and compares each figure with its bound and its goal.
 Exit code: 1 if a bound is broken, a ratio got worse or a suite broke off; 2 for a bad argument. A missed goal is only shown.
 
-Suites (all of them if none is named; name a part as suite/part):
+Suites (all but scale if none is named; name a part as suite/part):
 ${suites.map(suiteHelp).join('\n')}
 
 Options:
@@ -74,6 +79,7 @@ Options:
   --quick         short rounds of the main ratios; by default of ${QUICK_SUITES.join(', ')}
   --only WORDS    in the suite day, only these loads and contenders, such as postgres,bullmq,steady
   --longer N      make the timed samples of throughput N times as long
+  --fraction F    in the suite scale, use F times the runs or the duration, such as 0.1
   --json FILE     also write machine, options, rows and every round as JSON
   --compare FILE  report the ratios that got worse since the run that wrote FILE
   --record        rewrite the rows of the suites that ran in docs/reference/benchmarks.md

@@ -56,6 +56,8 @@ export interface Effort {
   readonly latencyMs: number
   readonly throughputMs: number
   readonly idleMs: number
+  /** The share of its runs or its duration that a part of `scale` uses. */
+  readonly fraction: number
   /** True: a suite leaves out long waits, and all contenders but one to compare with. */
   readonly isQuick: boolean
   /** The rows and contenders to measure, in the parts that offer a choice. */
@@ -79,7 +81,11 @@ export interface Part {
   readonly run: (context: Context) => Promise<SuiteResult>
 }
 
-export type Suite = { readonly about: string } & (Part | { readonly name: string; readonly parts: readonly Part[] })
+export type Suite = {
+  readonly about: string
+  /** It runs only if it is named. */
+  readonly isLong?: boolean
+} & (Part | { readonly name: string; readonly parts: readonly Part[] })
 
 export function inParts(name: string, about: string, measures: Readonly<Record<string, Part['run']>>): Suite {
   return { name, about, parts: Object.entries(measures).map(([part, run]) => ({ name: `${name}/${part}`, run })) }

@@ -7,12 +7,11 @@ import { measureIdle } from './idle.ts'
 import { measureIdleQueues } from './idle-queues.ts'
 import { measureJobs } from './jobs.ts'
 import { measureMembers } from './members.ts'
-import { measureStored } from './stored.ts'
 import { measureTrips } from './trips.ts'
 
 export const postgresSuite: Suite = inParts(
   'postgres',
-  'durable functions on PostgreSQL beside DBOS, jobs beside three queues, thirty members, and ten million stored runs',
+  'durable functions on PostgreSQL beside DBOS, jobs beside three queues, and thirty members',
   {
     functions: measureFunctions,
     jobs: measureJobs,
@@ -22,6 +21,5 @@ export const postgresSuite: Suite = inParts(
     crowd: measureCrowd,
     idle: measureIdle,
     'idle-queues': measureIdleQueues,
-    stored: measureStored,
   },
 )
