@@ -64,6 +64,8 @@ export const expiryHoldMs = 1_000
 
 /** Shortest interval between two notifications of other processes about commits. */
 export const ringIntervalMs = 2
+/** How long a new run is left to the worker that was called for it. */
+export const calledWorkerGraceMs = 50
 /** How often a watch polls where the operating system does not report changed files. */
 export const watchPollMs = 10
 

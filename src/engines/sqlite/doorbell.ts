@@ -5,9 +5,11 @@
  * (if the process dies between commit and ring), so the writer thread also checks from time to time. Where the file
  * cannot be watched at all, a listener polls frequently.
  */
-import { closeSync, type FSWatcher, futimesSync, openSync, watch, writeSync } from 'node:fs'
+import { closeSync, type FSWatcher, futimesSync, mkdirSync, openSync, utimesSync, watch, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { attempt } from '../../base/thrown.ts'
 import { monotonicMs } from '../monotonic.ts'
-import { ringIntervalMs } from './bounds.ts'
+import { ringIntervalMs, watchPollMs } from './bounds.ts'
 
 export class Doorbell {
   readonly #handle: number
@@ -46,11 +48,16 @@ export class Doorbell {
 }
 
 /** Returns a function that stops listening. Does not keep the process alive. */
-export function listenToDoorbell(path: string, onRing: () => void, pollMs: number): () => void {
+export function listenToDoorbell(
+  path: string,
+  onRing: () => void,
+  pollMs: number,
+  onPoll: () => void = onRing,
+): () => void {
   let watcher: FSWatcher | undefined
   let poll: NodeJS.Timeout | undefined
   const pollInstead = (): void => {
-    poll ??= setInterval(onRing, pollMs).unref()
+    poll ??= setInterval(onPoll, pollMs).unref()
   }
   try {
     watcher = watch(path, { persistent: false }, onRing).on('error', pollInstead)
@@ -61,4 +68,22 @@ export function listenToDoorbell(path: string, onRing: () => void, pollMs: numbe
     watcher?.close()
     clearInterval(poll)
   }
+}
+
+/** A *named* bell concerns few processes. It is an empty file, which its first listener creates. */
+export function listenToNamedBell(
+  folder: string,
+  name: string,
+  onRing: () => void,
+  onPoll: () => void = onRing,
+): () => void {
+  const path = join(folder, name)
+  attempt(() => mkdirSync(folder, { mode: 0o700 }))
+  attempt(() => closeSync(openSync(path, 'wx', 0o600)))
+  return listenToDoorbell(path, onRing, watchPollMs, onPoll)
+}
+
+export function ringNamedBell(folder: string, name: string): void {
+  const now = new Date()
+  attempt(() => utimesSync(`${folder}/${name}`, now, now))
 }

@@ -12,7 +12,7 @@ import { type CheckedTransaction, checkKey } from '../../platform/checked-transa
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
-import { EngineThread, errorOf } from '../engine-thread.ts'
+import { EngineThread, errorOf, type News } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { openWaitMsDefault } from './bounds.ts'
 import { nodeSqlite } from './node-sqlite.ts'
@@ -68,6 +68,8 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   readonly #reader: Reader
   readonly #runWaits: RunWaits
   readonly #watches: Watches
+  /** One of the transactions that are being answered has operations on keys. */
+  #mayHaveChangedKeys = false
 
   /** Use `openSqliteEngine`. */
   constructor(systemId: string, files: StateFiles, thread: EngineThread) {
@@ -76,7 +78,7 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     super(systemId, thread)
     this.#reader = reader
     this.#watches = new Watches(reader, files.bell)
-    this.#runWaits = new RunWaits(reader, files.bell)
+    this.#runWaits = new RunWaits(reader, files)
     this.runs = new SqliteRunStore(reader, thread, this.#runWaits, () => this.checkOpen())
   }
 
@@ -110,8 +112,12 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     { transaction, sizeBytes }: CheckedTransaction,
     resultOf: (done: Done) => Result,
   ): Promise<Result> {
-    const withVersion = transaction.runs && ((done: Done): Result => resultOf({ ...done, version: done.revision }))
-    return this.thread.ask({ kind: 'transact', transaction, sizeBytes }, sizeBytes, withVersion ?? resultOf)
+    const hasRuns = transaction.runs !== undefined
+    const hasKeys = transaction.then.length > 0 || (transaction.otherwise?.length ?? 0) > 0
+    return this.thread.ask({ kind: 'transact', transaction, sizeBytes }, sizeBytes, (done) => {
+      this.#mayHaveChangedKeys ||= hasKeys
+      return resultOf(hasRuns ? { ...done, version: done.revision } : done)
+    })
   }
 
   protected drawLeaseId(): LeaseId {
@@ -133,8 +139,11 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     this.#reader.close()
   }
 
-  protected override onCommitted(): void {
-    this.#watches.onRing()
-    this.#runWaits.onRing()
+  /** @param news - set at a tick of the thread, which makes up for lost rings. */
+  protected override onCommitted(news?: News): void {
+    if (news !== undefined || this.#mayHaveChangedKeys) this.#watches.onRing()
+    this.#mayHaveChangedKeys = false
+    if (news === undefined) this.#runWaits.onRing()
+    else this.#runWaits.look()
   }
 }

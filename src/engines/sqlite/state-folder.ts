@@ -14,8 +14,12 @@ import { ignoreInGit } from '../../os/git-ignore.ts'
 export interface StateFiles {
   readonly folder: string
   readonly database: string
-  /** Written to after each commit, to notify other processes. */
+  /** Written to after each commit that changes keys, to notify other processes. */
   readonly bell: string
+  /** The same for runs. */
+  readonly runBell: string
+  /** The folder of the named bells (`doorbell.ts`). */
+  readonly bells: string
   /** Written to after a lease was granted or has ended. */
   readonly leaseBell: string
   /** Reserves space, and is deleted when the disk is full. */
@@ -35,6 +39,8 @@ export function stateFiles(folder: string): StateFiles {
     folder: absolute,
     database: at('state.db'),
     bell: at('state.bell'),
+    runBell: at('state.run-bell'),
+    bells: at('state.bells'),
     leaseBell: at('state.lease-bell'),
     ballast: at('state.ballast'),
     writerPriority: at('state.turn'),
@@ -50,7 +56,7 @@ export function makeStateFolder(files: StateFiles): void {
     if (firstMade !== undefined) syncFoldersUpTo(files.folder, dirname(firstMade))
     // A system must also open on a full disk.
     attempt(() => ignoreInGit(files.folder))
-    for (const path of [files.bell, files.leaseBell, files.writerPriority, files.alarm])
+    for (const path of [files.bell, files.runBell, files.leaseBell, files.writerPriority, files.alarm])
       closeSync(openSync(path, 'a', 0o600))
   } catch (cause) {
     throw new CardumenError('state-unwritable', `the state folder ${files.folder} cannot be created or written`, {

@@ -4,8 +4,8 @@
  * It is a hash table of fixed size in the row of `counters`, whose page every commit writes anyway; an index on the log
  * would add a page for each topic to each commit. Topics that share a slot cost a needless search.
  *
- * Earlier releases neither create the column nor update it. So the table begins with the revision that it describes, and
- * at any other revision every topic counts as changed.
+ * Earlier releases neither create the column nor update it. So the table begins with the last change that it describes,
+ * and if the log ends elsewhere, every topic counts as changed.
  */
 import { hashOf, segmentsLength } from '../key-hash.ts'
 import type { Connection } from './connection.ts'
@@ -16,7 +16,6 @@ const numberBytes = 8
 const tableBytes = (1 + slots) * numberBytes
 
 interface CountersRow {
-  readonly revision: number
   readonly sequence: number
   readonly compacted_sequence: number
   readonly topics?: Uint8Array | null
@@ -41,7 +40,7 @@ export class TopicTable {
     this.#hasColumn = topics !== undefined
     if (topics?.length !== tableBytes) return
     const numbers = new DataView(topics.buffer, topics.byteOffset, tableBytes)
-    if (numbers.getFloat64(0, true) === row.revision) this.#numbers = numbers
+    if (numbers.getFloat64(0, true) === row.sequence) this.#numbers = numbers
   }
 
   /** False only if no change from this sequence number on is in the slot. The empty topic covers all keys. */
@@ -59,11 +58,11 @@ export class TopicTable {
   }
 
   /** The value for the column, which this adds if it is missing. Call it within the transaction. */
-  toStore(connection: Connection, revision: number): Uint8Array {
+  toStore(connection: Connection, sequence: number): Uint8Array {
     if (!this.#hasColumn && connection.statement(selectColumn).get() === undefined)
       connection.database.exec('ALTER TABLE counters ADD COLUMN topics BLOB')
     const numbers = this.#numbers ?? this.#allChanged()
-    numbers.setFloat64(0, revision, true)
+    numbers.setFloat64(0, sequence, true)
     return new Uint8Array(numbers.buffer, numbers.byteOffset, tableBytes)
   }
 

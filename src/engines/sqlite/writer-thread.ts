@@ -24,6 +24,7 @@ import { monotonicMs } from '../monotonic.ts'
 import { unpackTransactions } from '../packed-transactions.ts'
 import { StandingWrites } from '../standing-writes.ts'
 import { fileCheckMs, groupBytesMax, groupRequestsMax, pollingTickMs, writerNiceness } from './bounds.ts'
+import { CommitBells } from './commit-bells.ts'
 import { type Connection, openState, type OpenState } from './connection.ts'
 import { Doorbell, listenToDoorbell } from './doorbell.ts'
 import { closeWithoutCopying, isFailedSyncMarked, markFailedSync, syncFailure } from './failed-sync.ts'
@@ -51,7 +52,7 @@ class WriterThread {
   readonly #leases: Leases
   readonly #leaseWatch: LeaseWatch
   readonly #priority: WriterPriority
-  readonly #bell: Doorbell
+  readonly #bells: CommitBells
   readonly #leaseBell: Doorbell
   readonly #stopListening: () => void
   readonly #lifeHandle: number
@@ -67,6 +68,8 @@ class WriterThread {
   #requested: RequestedTask[] = []
   /** The thread's own tasks; limited by the number of leases. */
   #own: Task[] = []
+  /** This thread has committed since its last tick. */
+  #hasOwnNews = false
   #isGroupDue = false
   #isClosing = false
   #isClosed = false
@@ -76,12 +79,12 @@ class WriterThread {
     this.#connection = connection
     this.#files = files
     this.#priority = new WriterPriority(files.writerPriority)
-    this.#bell = new Doorbell(files.bell)
+    this.#bells = new CommitBells(connection)
     this.#leaseBell = new Doorbell(files.leaseBell)
     this.#lifeHandle = openLifeFile(files.folder)
     const own = { ...ownIdentity(), lifeHandle: this.#lifeHandle }
     this.#leases = new Leases(connection, own, (id) => this.#report({ kind: 'lease-ended', id }))
-    this.#writer = new Writer(connection, this.#leases, this.#priority)
+    this.#writer = new Writer(connection, this.#leases, this.#priority, this.#bells)
     this.#leaseWatch = new LeaseWatch(connection, this.#leases, () => this.#tick())
     this.#stopListening = listenToDoorbell(files.leaseBell, () => this.#tick(), pollingTickMs)
     port.on('message', (requests: readonly Request[]) => this.#onRequests(requests))
@@ -110,7 +113,8 @@ class WriterThread {
     if (isFailedSyncMarked(this.#files)) return this.#onFailedSync()
     const unreachable = this.#writer.catchUp()
     if (unreachable !== undefined) return this.#giveUp(unreachable)
-    if (this.#leaseWatch.hasNews()) this.#report({ kind: 'news' })
+    if (this.#leaseWatch.hasNews() || this.#hasOwnNews) this.#report({ kind: 'news' })
+    this.#hasOwnNews = false
     const due = this.#leases.takeDue(monotonicMs())
     if (due.length > 0) this.#writer.renew(due)
     if (checksFile) this.#maintainFile()
@@ -165,8 +169,7 @@ class WriterThread {
   #commitOwn(): void {
     const tasks = this.#own
     this.#own = []
-    const { answers, changed } = this.#writer.commit(tasks, () => [])
-    if (changed) this.#bell.ring()
+    const { answers } = this.#writer.commit(tasks, () => [])
     this.#onLeasesChanged()
     // If one process died, another may have too: check immediately, but do not retry the same one in a loop.
     if (answers.every((answer) => answer.kind === 'done')) this.#tick()
@@ -176,10 +179,7 @@ class WriterThread {
   #write(transaction: Transaction): void {
     if (this.#isClosed) return
     const { answers, changed } = this.#writer.commit([{ kind: 'transact', transaction, sizeBytes: 0 }], () => [])
-    if (changed) {
-      this.#bell.ring()
-      this.#report({ kind: 'news' })
-    }
+    if (changed) this.#report({ kind: 'news' })
     if (!this.#hasFailed() && answers[0]?.kind === 'failed') throw errorOf(answers[0].failure)
   }
 
@@ -192,7 +192,7 @@ class WriterThread {
       return more
     })
     this.#report({ kind: 'answers', answers: answers.map(packAnswer) })
-    if (changed) this.#bell.ring()
+    this.#hasOwnNews ||= changed
     if (taken.some((task) => task.kind === 'grant-lease' || task.kind === 'revoke-lease')) this.#onLeasesChanged()
   }
 
@@ -230,7 +230,7 @@ class WriterThread {
 
   #close(): void {
     const revocations = this.#leases.heldIds.map((id): Task => ({ kind: 'revoke-lease', id }))
-    if (revocations.length > 0 && this.#writer.commit(revocations, () => []).changed) this.#bell.ring()
+    if (revocations.length > 0) this.#writer.commit(revocations, () => [])
     // After a purge, no other process may be left to compact the file.
     if (!this.#connection.isLost()) this.#maintainFile()
     if (this.#hasFailed()) return
@@ -262,7 +262,7 @@ class WriterThread {
     this.#leaseWatch.close()
     this.#stopListening()
     this.#leaseBell.close()
-    this.#bell.close()
+    this.#bells.close()
     this.#priority.close()
     closeLifeFile(this.#lifeHandle)
     this.#connection.close()

@@ -13,6 +13,7 @@ import { isSameProcess, type ProcessIdentity } from '../../os/process-life.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { type Answer, errorOf, type Failure, reportFromThread, type RequestedTask } from '../engine-thread.ts'
 import { compactionSliceMs, lockWaitMsMax, logFileWaitMsMax, stalledMs, switchHoldMs } from './bounds.ts'
+import type { CommitBells } from './commit-bells.ts'
 import { Compaction, spaceOf } from './compaction.ts'
 import type { Connection } from './connection.ts'
 import { syncFailure } from './failed-sync.ts'
@@ -52,6 +53,7 @@ export class Writer {
   readonly #runs: RunWriter
   readonly #leases: Leases
   readonly #priority: WriterPriority
+  readonly #bells: CommitBells | undefined
   readonly #room: Room
   readonly #logFile: LogFile
   readonly #rescue: Rescue
@@ -62,7 +64,8 @@ export class Writer {
   #hasWritten = false
   #failure: Failure | undefined
 
-  constructor(connection: Connection, leases: Leases, priority: WriterPriority) {
+  constructor(connection: Connection, leases: Leases, priority: WriterPriority, bells?: CommitBells) {
+    this.#bells = bells
     this.#connection = connection
     this.#store = new Store(connection)
     this.#runs = new RunWriter(connection, this.#store)
@@ -233,7 +236,7 @@ export class Writer {
     this.#runs.begin()
     const answers = tasks.map((task) => this.#applyTransaction(task, nowMs, hasRoom))
     const changed = this.#store.finish()
-    this.#runs.finish()
+    const notices = this.#runs.finish()
     try {
       this.#connection.statement('COMMIT').run()
       this.#unlock()
@@ -246,6 +249,7 @@ export class Writer {
       return { ...failureOf(error, 'unknown'), code: 'engine-failed', executed: 'unknown' }
     }
     if (this.#connection.isLost()) return this.#connection.loss
+    this.#bells?.ring(this.#store.hasChangedKeys, notices)
     this.#failure = undefined
     this.#hasWritten ||= changed
     tasks.forEach((task, index) => this.#onCommitted(task, answers[index], nowMs))

@@ -12,7 +12,9 @@ import {
 import type { Wake } from '../../../platform/claims/source.ts'
 import type { RunFacts } from '../../../platform/run-store.ts'
 import type { Queries } from './queries.ts'
+import { hasLimits } from './queue-rows.ts'
 
+export const laneSql = "json_object('queue', queue, 'module', module, 'route', route)"
 export const ofLaneSql = 'queue = ? AND module = ? AND route = ?'
 /** Takes `lineValuesOf`. */
 export const runsOfLineSql = `runs INDEXED BY runs_by_line
@@ -42,16 +44,42 @@ const sql = {
   wakeForSlot: `${wakeLinesSql} WHERE queue = ? AND group_name = ? AND parked_for = 'slot'`,
   wakeGroup: `${wakeLinesSql} WHERE queue = ? AND group_name = ? AND parked_for IN ('slot', 'rate')`,
   wakeGroups: `${wakeLinesSql} WHERE queue = ? AND parked_for IN ('slot', 'rate')`,
-  wakeQueue: `${wakeLanesSql} WHERE queue = ? AND is_parked`,
+  isAwake: `SELECT NOT is_parked FROM run_lanes WHERE ${ofLaneSql}`,
+  wakeQueue: `${wakeLanesSql} WHERE queue = ? AND is_parked RETURNING ${laneSql}`,
 }
 
 export function lineValuesOf({ queue, group, priority, module, route, state }: LineName): SQLInputValue[] {
   return [queue, group, priority, module, route, state]
 }
 
+export function laneIdOf({ queue, module, route }: Lane): string {
+  return JSON.stringify([queue, module, route])
+}
+
+export function isAwake(queries: Queries, { queue, module, route }: Lane): boolean {
+  return queries.value(sql.isAwake, queue, module, route) === 1
+}
+
+export interface WokenLane {
+  readonly lane: Lane
+  /** How many ready runs it has gained. */
+  readonly newRuns: number
+}
+
+interface LineChange {
+  readonly line: LineName
+  addedRuns: number
+  /** One of the runs may have a slot, with which it need not wait for the head. */
+  mayOvertake: boolean
+}
+
 export class LineTable {
+  /** The lanes that may have more to give, and that no claim has emptied or parked since. */
+  readonly woken = new Map<string, WokenLane>()
+  /** Whether the facts of a run or the settings of a queue have changed. */
+  hasChanges = false
   readonly #queries: Queries
-  readonly #changedLines = new Map<string, LineName>()
+  readonly #changedLines = new Map<string, LineChange>()
   readonly #turns = new Map<string, { readonly line: LineName; readonly turn: Turn }>()
   /** By queue, the groups in which a run may have given up a slot, or given one to its descendants. */
   readonly #freedGroups = new Map<string, Set<string>>()
@@ -60,10 +88,15 @@ export class LineTable {
     this.#queries = queries
   }
 
-  onRunChanged(before: RunFacts | undefined, after: RunFacts | undefined): void {
+  onRunChanged(key: string, before: RunFacts | undefined, after: RunFacts | undefined): void {
+    this.hasChanges = true
     for (const facts of [before, after]) {
       if (facts === undefined) continue
-      if (isInLine(facts)) this.#changedLines.set(lineIdOf(lineOf(facts)), lineOf(facts))
+      if (isInLine(facts)) {
+        const change = this.#changeOf(lineOf(facts))
+        change.addedRuns += facts === after ? 1 : -1
+        change.mayOvertake ||= isHolder(facts) || key.includes('/')
+      }
       if (facts.queue !== '' && (facts === before ? isHolder(facts) : facts.keepsSlot))
         this.#freedGroups.set(facts.queue, (this.#freedGroups.get(facts.queue) ?? new Set<string>()).add(facts.group))
     }
@@ -73,7 +106,8 @@ export class LineTable {
   onQueueChanged(queue: string, group: string | undefined): void {
     if (group === undefined) this.#queries.run(sql.wakeGroups, queue)
     else this.#queries.run(sql.wakeGroup, queue, group)
-    this.#queries.run(sql.wakeQueue, queue)
+    this.#wakeQueue(queue)
+    this.hasChanges = true
   }
 
   setTurn(line: LineName, turn: Turn): void {
@@ -85,13 +119,14 @@ export class LineTable {
     const queries = this.#queries
     // Empty lines go last, since a new line takes the turn of its group from the others.
     const empty: LineName[] = []
-    for (const line of this.#changedLines.values()) if (!this.#putHead(line)) empty.push(line)
+    for (const change of this.#changedLines.values()) if (!this.#putHead(change)) empty.push(change.line)
     for (const line of empty) this.#delete(line)
     for (const { line, turn } of this.#turns.values())
       queries.run(sql.setTurn, turn.atMs, turn.sequence, line.queue, line.group, line.priority)
     for (const [queue, groups] of this.#freedGroups) {
+      if (!hasLimits(queries, queue)) continue
       for (const group of groups) if (group !== '') queries.run(sql.wakeForSlot, queue, group)
-      queries.run(sql.wakeQueue, queue)
+      this.#wakeQueue(queue)
     }
     this.#changedLines.clear()
     this.#turns.clear()
@@ -102,28 +137,57 @@ export class LineTable {
     this.#queries.run(sql.parkLine, ...parkingOf(wake), ...lineValuesOf(line))
   }
 
-  parkLane({ queue, module, route }: Lane, { dueMs, rateMs }: Wake): void {
+  parkLane(lane: Lane, { dueMs, rateMs }: Wake): void {
     const times = [dueMs, rateMs].map((ms) => (ms === Infinity ? null : ms))
-    this.#queries.run(sql.parkLane, ...times, queue, module, route)
+    this.#queries.run(sql.parkLane, ...times, lane.queue, lane.module, lane.route)
+    this.woken.delete(laneIdOf(lane))
+  }
+
+  #changeOf(line: LineName): LineChange {
+    const id = lineIdOf(line)
+    const change = this.#changedLines.get(id) ?? { line, addedRuns: 0, mayOvertake: false }
+    this.#changedLines.set(id, change)
+    return change
+  }
+
+  #wakeQueue(queue: string): void {
+    for (const lane of this.#queries.parsed<Lane>(sql.wakeQueue, queue)) this.#onWoken(lane, 0)
+  }
+
+  #onWoken(lane: Lane, newRuns: number): void {
+    const id = laneIdOf(lane)
+    this.woken.set(id, { lane, newRuns: newRuns + (this.woken.get(id)?.newRuns ?? 0) })
   }
 
   /** False if the line is empty. */
-  #putHead(line: LineName): boolean {
+  #putHead({ line, addedRuns, mayOvertake }: LineChange): boolean {
     const queries = this.#queries
     const head = queries.row<[number, number, string]>(sql.head, ...lineValuesOf(line))
     if (head === undefined) return false
     const [dueMs, position, key] = head
     const turn = queries.row<SQLInputValue[]>(sql.turn, line.queue, line.group, line.priority) ?? [null, null]
     const parking = line.state === 'waiting' ? ['due', dueMs] : ['', 0]
-    queries.run(sql.putLine, ...lineValuesOf(line), dueMs, position, JSON.parse(key) as string, ...turn, ...parking)
+    const isNewHead = queries.change(
+      sql.putLine,
+      ...lineValuesOf(line),
+      dueMs,
+      position,
+      JSON.parse(key) as string,
+      ...turn,
+      ...parking,
+    )
+    if (!isNewHead && !mayOvertake) return true
     queries.run(sql.putLane, line.queue, line.module, line.route)
+    this.#onWoken(line, line.state === 'ready' ? addedRuns : 0)
     return true
   }
 
   #delete(line: LineName): void {
     const lane = [line.queue, line.module, line.route]
     this.#queries.run(sql.deleteLine, ...lineValuesOf(line))
-    if (this.#queries.row(sql.anyLine, ...lane) === undefined) this.#queries.run(sql.deleteLane, ...lane)
+    if (this.#queries.row(sql.anyLine, ...lane) !== undefined) return
+    this.#queries.run(sql.deleteLane, ...lane)
+    this.woken.delete(laneIdOf(line))
   }
 }
 

@@ -16,6 +16,10 @@ const sql = {
   after: 'SELECT sequence, topics FROM run_news WHERE sequence > ? ORDER BY sequence',
 }
 
+/** Workers always wait for deadlines, and must not wake for other news. */
+export const deadlineBell = 'deadlines'
+export const deadlineTopic: number = topicOf('deadline')
+
 export function topicOf(kind: Subject['kind'] | 'removal', name = '', part = ''): number {
   return hashOf(`${kind} ${name} ${part}`)
 }

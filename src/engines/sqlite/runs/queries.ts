@@ -43,6 +43,11 @@ export class Queries {
     this.#statementOf(sql).run(...values)
   }
 
+  /** Like `run`. False if no row has changed. */
+  change(sql: string, ...values: SQLInputValue[]): boolean {
+    return this.#statementOf(sql).run(...values).changes > 0
+  }
+
   /** Returns the id of the new row. */
   insert(sql: string, ...values: SQLInputValue[]): number {
     return Number(this.#statementOf(sql).run(...values).lastInsertRowid)

@@ -11,6 +11,7 @@ import { readRateClock, storeRateClock } from './rate-clock.ts'
 const sql = {
   state: 'SELECT limits, paused_until_ms, held_until_ms FROM run_queues WHERE queue = ?',
   putState: 'REPLACE INTO run_queues VALUES (?, ?, ?, ?)',
+  anyLimit: `SELECT 1 FROM run_queues WHERE queue = ? AND limits <> '{}' UNION ALL SELECT 1 FROM run_group_limits WHERE queue = ?`,
   anyGroup: 'SELECT 1 FROM run_group_limits WHERE queue = ?',
   group: 'SELECT limits FROM run_group_limits WHERE queue = ? AND group_name = ?',
   groups: 'SELECT json_array(group_name, limits) FROM run_group_limits WHERE queue = ? ORDER BY group_name',
@@ -29,6 +30,10 @@ export function readQueueState(queries: Queries, queue: string): QueueState {
   const [json, pausedUntilMs, heldUntilMs] = row
   const limits = limitsIn(json)
   return { limits: limits ?? {}, pausedUntilMs, heldUntilMs, ...(limits === undefined && { flaw: 'state-damaged' }) }
+}
+
+export function hasLimits(queries: Queries, queue: string): boolean {
+  return queries.row(sql.anyLimit, queue, queue) !== undefined
 }
 
 export function hasGroupLimits(queries: Queries, queue: string): boolean {

@@ -11,7 +11,7 @@ import {
   wholeQueue,
 } from '../../../platform/claims/source.ts'
 import type { GroupLimits, Offer, RecentStarts, RunState } from '../../../platform/run-store.ts'
-import { lineValuesOf, ofLaneSql, runsOfLineSql, wakeLinesSql } from './line-table.ts'
+import { laneSql, lineValuesOf, ofLaneSql, runsOfLineSql, wakeLinesSql } from './line-table.ts'
 import { paged, type Queries } from './queries.ts'
 import { hasGroupLimits, readGroupLimits, readQueueState, readStarts } from './queue-rows.ts'
 import { keepsSlotIn, runColumns, runOf, type RunRow, type StoredRun } from './run-rows.ts'
@@ -21,8 +21,6 @@ export interface Look {
   readonly queries: Queries
   readonly offer: Offer
   readonly clockMs: number
-  /** A claim wakes what is parked until a time that has come. A preview cannot write, and reports that time instead. */
-  readonly canWake: boolean
 }
 
 const lineColumns =
@@ -51,7 +49,7 @@ const sql = {
     ORDER BY due_ms LIMIT 1`,
   descendants: `SELECT ${runColumns} FROM runs INDEXED BY runs_by_key
     WHERE key >= ? AND key < ? AND line_queue = ? AND line_due_ms IS NOT NULL`,
-  lanes: "SELECT json_object('queue', queue, 'module', module, 'route', route) FROM run_lanes WHERE queue = ?",
+  lanes: `SELECT ${laneSql} FROM run_lanes WHERE queue = ?`,
   firstWakes: `SELECT ${firstWake('due')}, ${firstWake('rate')} FROM run_lanes AS lane WHERE ${ofLaneSql}`,
   wakeLines: `${wakeLinesSql} WHERE ${ofLaneSql} AND parked_for = ? AND wake_ms <= ?`,
   lines: `SELECT ${lineColumns} FROM run_lines INDEXED BY run_lines_in_order
@@ -172,8 +170,8 @@ export function wakeOf(row: readonly [dueMs: number | null, rateMs: number | nul
   return { dueMs: row?.[0] ?? Infinity, rateMs: row?.[1] ?? Infinity }
 }
 
-export function mustWake({ canWake, offer, clockMs }: Look, { dueMs, rateMs }: Wake): boolean {
-  return canWake && (dueMs <= offer.nowMs || rateMs <= clockMs)
+export function mustWake({ offer, clockMs }: Look, { dueMs, rateMs }: Wake): boolean {
+  return dueMs <= offer.nowMs || rateMs <= clockMs
 }
 
 function* runsIn(rows: Iterable<RunRow>): Generator<StoredRun, void> {

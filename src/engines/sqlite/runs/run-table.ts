@@ -5,10 +5,11 @@ import type { PartWrite, RunEntry, RunFacts, RunPut, RunWrite } from '../../../p
 import type { Store } from '../store.ts'
 import { recordEnding } from './endings.ts'
 import { LineTable } from './line-table.ts'
-import { appendNews, topicOf } from './news.ts'
+import { appendNews, deadlineTopic, topicOf } from './news.ts'
 import { bytesParameter, type Queries } from './queries.ts'
 import { descendantRangeOf } from './queue-source.ts'
 import { columnOf, keepsSlotIn, readRun, readVersion, type StoredRun, valuesOf } from './run-rows.ts'
+import { WaitingWorkers } from './waiting-workers.ts'
 
 const factColumns = Object.values(columnOf)
 // With OR FAIL, SQLite needs no journal to undo half a statement. After any error the whole commit is undone.
@@ -38,10 +39,9 @@ const sql = {
   setKeptAncestor: 'UPDATE OR FAIL runs SET has_kept_ancestor = ? WHERE key = ?',
 }
 
-const workTopic = topicOf('work')
-
 export class RunTable implements RunTransactionTable {
   readonly lines: LineTable
+  readonly workers: WaitingWorkers
   readonly topics = new Set<number>()
   readonly #queries: Queries
   readonly #store: Store
@@ -50,6 +50,7 @@ export class RunTable implements RunTransactionTable {
 
   constructor(queries: Queries, store: Store) {
     this.lines = new LineTable(queries)
+    this.workers = new WaitingWorkers(queries)
     this.#queries = queries
     this.#store = store
   }
@@ -96,6 +97,7 @@ export class RunTable implements RunTransactionTable {
   /** Call it before COMMIT. */
   finish(): void {
     this.lines.flush()
+    if (this.lines.hasChanges) this.workers.call(this.lines.woken.values(), this.#store.revision)
     if (this.topics.size > 0) appendNews(this.#queries, this.topics)
   }
 
@@ -144,14 +146,13 @@ export class RunTable implements RunTransactionTable {
 
   #onFactsChanged(key: string, before: RunFacts | undefined, after: RunFacts | undefined): void {
     const queries = this.#queries
-    this.lines.onRunChanged(before, after)
-    this.topics.add(workTopic)
+    this.lines.onRunChanged(key, before, after)
     for (const tag of before?.tags ?? []) if (!after?.tags?.includes(tag)) queries.run(sql.deleteTag, tag, key)
     for (const tag of after?.tags ?? []) if (!before?.tags?.includes(tag)) queries.run(sql.putTag, tag, key)
     if ((before?.keepsSlot && before.queue) !== (after?.keepsSlot && after.queue)) this.#markDescendants(key)
     if (after === undefined) return
     const { state, queue, atMs, deadlineMs } = after
-    if (deadlineMs !== undefined) this.topics.add(topicOf('deadline'))
+    if (deadlineMs !== undefined) this.topics.add(deadlineTopic)
     if (state === before?.state || !isFinished(state)) return
     if (recordEnding(queries, queue, { key, state, atMs }, this.version, Date.now()))
       this.topics.add(topicOf('ending', queue))

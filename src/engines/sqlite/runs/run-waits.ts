@@ -1,27 +1,19 @@
 /** The calls of `until`. After a commit, it reads the news once, and checks only the waits whose topics have changed. */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
-import { hostClock } from '../../../os/clock.ts'
-import { never } from '../../../platform/claims/source.ts'
-import { type Prospects, WorkWaits } from '../../../platform/claims/work-waits.ts'
-import type { Offer, Subject } from '../../../platform/run-store.ts'
+import type { Subject } from '../../../platform/run-store.ts'
 import { watchPollMs } from '../bounds.ts'
-import { listenToDoorbell } from '../doorbell.ts'
+import { listenToDoorbell, listenToNamedBell } from '../doorbell.ts'
 import type { Reader } from '../reader.ts'
+import type { StateFiles } from '../state-folder.ts'
 import { hasEndingAfter } from './endings.ts'
-import { lastNews, newsAfter, topicOf } from './news.ts'
+import { deadlineBell, lastNews, newsAfter, topicOf } from './news.ts'
 import type { Queries } from './queries.ts'
-import { readRateClock } from './rate-clock.ts'
 import { readVersion } from './run-rows.ts'
-import { chooseInTables } from './table-choice.ts'
-import { rivalsOf } from './waiting-workers.ts'
+import { WorkerWaits } from './worker-waits.ts'
 
-/** A preview that passes more blocked lines and lanes than this asks for a claim, which parks them. */
-const unparkedMax = 16
 /** After a failed read, all waits end this much later. Their callers then get the error from a read of their own. */
 const failedWaitMs = 250
-/** The turns within a preview are behind all stored ones. */
-const previewVersion = 2 ** 40
 
 const sql = {
   continues: `SELECT 1 FROM runs LEFT JOIN run_inputs ON run = id
@@ -37,53 +29,73 @@ interface Wait {
 }
 
 export class RunWaits {
-  readonly work: WorkWaits
+  readonly work: WorkerWaits
   readonly #reader: Reader
-  readonly #bellPath: string
+  readonly #files: StateFiles
+  readonly #forDeadlines = new Set<Wait>()
   readonly #byTopic = new Map<number, Set<Wait>>()
   /** The last news that was handed out. Undefined if some may have passed while nothing waited. */
   #sequence: number | undefined
   #stopListening: (() => void) | undefined
+  #stopListeningForDeadlines: (() => void) | undefined
   #failureTimer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(reader: Reader, bellPath: string) {
+  constructor(reader: Reader, files: StateFiles) {
     this.#reader = reader
-    this.#bellPath = bellPath
-    this.work = new WorkWaits(hostClock, {
-      preview: (offer, runsMax) => this.#preview(offer, runsMax),
-      rivalsOf: (offer) => this.#read((queries) => rivalsOf(queries, offer)) ?? [],
-    })
+    this.#files = files
+    this.work = new WorkerWaits(files.bells, (read) => this.#read(read))
   }
 
   until(subject: Subject, signal: Signal): Promise<void> {
     if (this.#isClosed || signal.aborted) return Promise.resolve()
-    this.#stopListening ??= listenToDoorbell(this.#bellPath, () => this.onRing(), watchPollMs)
-    this.#sequence ??= this.#read(lastNews)
     if (subject.kind === 'work') return this.work.until(subject.offer, signal)
+    if (subject.kind === 'deadline')
+      this.#stopListeningForDeadlines ??= listenToNamedBell(this.#files.bells, deadlineBell, () =>
+        this.#checkDeadlines(),
+      )
+    else {
+      this.#stopListening ??= listenToDoorbell(this.#files.runBell, () => this.onRing(), watchPollMs)
+      this.#sequence ??= this.#read(lastNews)
+    }
     return this.#read((queries) => holds(queries, subject)) ? Promise.resolve() : this.#wait(subject, signal)
   }
 
   /** Call it when something may have been committed. */
   onRing(): void {
-    if (this.#byTopic.size === 0 && this.work.isEmpty) this.#sequence = undefined
+    if (this.#byTopic.size === 0) this.#sequence = undefined
     const after = this.#sequence
     if (after === undefined) return
     const news = this.#read((queries) => {
       const { last, topics } = newsAfter(queries, after)
       const ended = this.#waitsFor(topics ?? this.#byTopic.keys()).filter(({ subject }) => holds(queries, subject))
-      return { last, ended, concernsWork: topics?.has(topicOf('work')) ?? true }
+      return { last, ended }
     })
     if (news === undefined) return
     this.#sequence = news.last
     for (const { end } of news.ended) end()
-    if (news.concernsWork) this.work.onChanged()
+  }
+
+  /** Checks all waits, since a ring may be lost. A process that waits for no run stops listening to their news. */
+  look(): void {
+    this.onRing()
+    this.#checkDeadlines()
+    this.work.look()
+    if (this.#byTopic.size > 0) return
+    this.#stopListening?.()
+    this.#stopListening = undefined
   }
 
   close(): void {
     this.#isClosed = true
     this.#stopListening?.()
+    this.#stopListeningForDeadlines?.()
+    this.work.stopListening()
     this.#endAll()
+  }
+
+  #checkDeadlines(): void {
+    for (const { subject, end } of this.#forDeadlines) if (this.#read((queries) => holds(queries, subject))) end()
   }
 
   #wait(subject: RunSubject, signal: Signal): Promise<void> {
@@ -95,11 +107,13 @@ export class RunWaits {
           waits?.delete(wait)
           if (waits?.size === 0) this.#byTopic.delete(topic)
         }
+        this.#forDeadlines.delete(wait)
         signal.removeEventListener('abort', end)
         resolve()
       }
       const wait: Wait = { subject, end }
       for (const topic of topics) this.#byTopic.set(topic, (this.#byTopic.get(topic) ?? new Set<Wait>()).add(wait))
+      if (subject.kind === 'deadline') this.#forDeadlines.add(wait)
       signal.addEventListener('abort', end)
     })
   }
@@ -108,18 +122,6 @@ export class RunWaits {
     const waits = new Set<Wait>()
     for (const topic of topics) for (const wait of this.#byTopic.get(topic) ?? []) waits.add(wait)
     return [...waits]
-  }
-
-  #preview(offer: Offer, runsMax: number): ReturnType<Prospects['preview']> {
-    const choice = this.#read((queries) =>
-      chooseInTables(
-        { queries, offer, clockMs: readRateClock(queries).clockMs, canWake: false },
-        previewVersion,
-        runsMax,
-      ),
-    )
-    if (choice === undefined) return { runs: [], wake: never }
-    return choice.blockedLines.length + choice.blockedLanes.length > unparkedMax ? undefined : choice
   }
 
   #read<Result>(read: (queries: Queries) => Result): Result | undefined {
@@ -135,7 +137,7 @@ export class RunWaits {
   #endAll(): void {
     clearTimeout(this.#failureTimer)
     this.#failureTimer = undefined
-    for (const { end } of this.#waitsFor(this.#byTopic.keys())) end()
+    for (const { end } of [...this.#waitsFor(this.#byTopic.keys()), ...this.#forDeadlines]) end()
     this.work.endAll()
   }
 }
@@ -147,7 +149,7 @@ function topicsOf(subject: RunSubject): readonly number[] {
     case 'change':
       return [topicOf('change', subject.key, subject.part), topicOf('removal', subject.key)]
     case 'deadline':
-      return [topicOf('deadline')]
+      return []
     case 'ending':
       return [topicOf('ending', subject.queue)]
   }

@@ -6,8 +6,8 @@
  */
 import { holds } from '../../../platform/apply-transaction.ts'
 import { countedStartsOf, retryInMsOf } from '../../../platform/claims/choice.ts'
+import type { Lane } from '../../../platform/claims/lines.ts'
 import type { Chosen } from '../../../platform/claims/queue-choice.ts'
-import type { LastClaim } from '../../../platform/claims/work-waits.ts'
 import {
   type Claimed,
   claimedPartBytesMax,
@@ -21,14 +21,15 @@ import { monotonicMs } from '../../monotonic.ts'
 import type { Connection } from '../connection.ts'
 import type { Store } from '../store.ts'
 import { follow, removeOldEndings } from './endings.ts'
-import { topicOf } from './news.ts'
+import { deadlineBell, deadlineTopic } from './news.ts'
 import { limited, limitOf, Queries } from './queries.ts'
 import { changeQueue, countStarts, removeOldStarts } from './queue-rows.ts'
 import { readRateClock, storeRateClock } from './rate-clock.ts'
 import { readBytes, readParts, runColumns, runOf, type RunRow, type StoredRun } from './run-rows.ts'
 import { RunTable } from './run-table.ts'
 import { chooseInTables } from './table-choice.ts'
-import { noteClaim, removeAbsentWorkers } from './waiting-workers.ts'
+import { removeAbsentWorkers } from './waiting-workers.ts'
+import type { ClaimEnd } from './worker-waits.ts'
 
 const sweepEveryMs = 10_000
 const sweptRowsMax = 1_024
@@ -41,7 +42,15 @@ const sql = {
 }
 
 /** Undefined if no choice was made. */
-export type ClaimResult = (Claimed & LastClaim) | undefined
+export type ClaimResult = (Claimed & ClaimEnd) | undefined
+
+/** Whom to notify of a commit. */
+export interface RunNotices {
+  readonly hasNews: boolean
+  readonly bells: ReadonlySet<string>
+  /** The lanes for which workers were called. */
+  readonly calledLanes: readonly Lane[]
+}
 
 export function needsRoom(request: RunRequest): boolean {
   if (request.kind === 'claim') return request.offer.runsMax > 0
@@ -71,10 +80,14 @@ export class RunWriter {
   }
 
   /** Call it before COMMIT, after the keys are written. */
-  finish(): void {
-    if (this.#table === undefined) return
+  finish(): RunNotices | undefined {
+    if (this.#table === undefined) return undefined
     this.#table.finish()
     if (monotonicMs() - this.#sweptMs >= sweepEveryMs) this.#sweep()
+    const { topics, workers } = this.#table
+    const { bells, calledLanes } = workers
+    if (topics.has(deadlineTopic)) bells.add(deadlineBell)
+    return { hasNews: topics.size > 0, bells, calledLanes }
   }
 
   execute(request: RunRequest): unknown {
@@ -96,11 +109,11 @@ export class RunWriter {
   #claim(offer: Offer): ClaimResult {
     if (offer.runsMax === 0 || this.#store.revisionOf(offer.whilePresent) === undefined) return undefined
     const queries = this.#queries
-    const { lines, version } = this.table
+    const { lines, workers, version } = this.table
     const reading = readRateClock(queries)
     const { clockMs } = reading
     lines.flush()
-    const choice = chooseInTables({ queries, offer, clockMs, canWake: true }, version, offer.runsMax)
+    const choice = chooseInTables({ queries, offer, clockMs }, version)
     const runs = choice.runs.map((chosen) => this.#take(offer, chosen))
     const counted = countedStartsOf(choice.runs)
     for (const starts of counted) countStarts(queries, starts, clockMs)
@@ -108,11 +121,12 @@ export class RunWriter {
     lines.flush()
     for (const { line, wake } of choice.blockedLines) lines.parkLine(line, wake)
     for (const { lane, wake } of choice.blockedLanes) lines.parkLane(lane, wake)
-    noteClaim(queries, offer, runs.length, version)
     if (runs.length > 0) this.#store.advance()
+    workers.onClaimed(offer, runs.length, this.#store.revision, choice.isDependent)
     return {
       runs,
-      clockMs,
+      version: this.#store.revision,
+      wake: choice.wake,
       retryInMs: runs.length < offer.runsMax ? retryInMsOf(choice.wake, offer, clockMs) : undefined,
       ...(!choice.hasMetLimits && { isUnlimited: true }),
     }
@@ -143,7 +157,6 @@ export class RunWriter {
   #changeQueue(queue: string, change: QueueChange): void {
     changeQueue(this.#queries, queue, change)
     this.table.lines.onQueueChanged(queue, 'group' in change ? change.group : undefined)
-    this.table.topics.add(topicOf('work'))
     this.#store.advance()
   }
 

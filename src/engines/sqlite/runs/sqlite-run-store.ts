@@ -43,9 +43,10 @@ export class SqliteRunStore implements RunStore {
   }
 
   async claim(offer: Offer): Promise<Claimed> {
+    this.#checkOpen()
+    const claim = this.#waits.work.onClaiming(offer)
     const result = await this.#ask<ClaimResult>({ kind: 'claim', offer })
-    if ((result?.runs.length ?? 0) < offer.runsMax)
-      this.#waits.work.onClaimed(offer, result && { retryInMs: result.retryInMs, clockMs: result.clockMs })
+    claim.end = result && { version: result.version, wake: result.wake }
     return { runs: result?.runs ?? [], retryInMs: result?.retryInMs, ...(result?.isUnlimited && { isUnlimited: true }) }
   }
 

@@ -5,9 +5,9 @@ import type { Lane, Line } from '../../../platform/claims/lines.ts'
 import type { Chosen } from '../../../platform/claims/queue-choice.ts'
 import { isLimited } from '../../../platform/claims/queue-choice.ts'
 import { type ClaimSource, earlierOf, type LaneCount, type Wake } from '../../../platform/claims/source.ts'
-import type { Among } from '../../../platform/run-store.ts'
-import { wakeLanesSql } from './line-table.ts'
-import { paged } from './queries.ts'
+import type { Among, Scope } from '../../../platform/run-store.ts'
+import { laneSql, wakeLanesSql } from './line-table.ts'
+import { paged, type Queries } from './queries.ts'
 import { type Look, mustWake, TableQueue, wakeOf } from './queue-source.ts'
 import type { StoredRun } from './run-rows.ts'
 
@@ -16,16 +16,23 @@ export interface TableChoice {
   readonly wake: Wake
   /** One of the queues that were looked at has a limit. */
   readonly hasMetLimits: boolean
+  /** The runs of other workers hold some back. Valid only if there are fewer runs than were asked for. */
+  readonly isDependent: boolean
   readonly blockedLines: readonly { readonly line: Line; readonly wake: Wake }[]
   readonly blockedLanes: readonly { readonly lane: Lane; readonly wake: Wake }[]
 }
 
+const promisingLanesMax = 8
+
 const listed = '(SELECT value FROM json_each(?))'
 const ofRoutes = `module = ? AND (route IN ${listed}) = ?`
-const firstWake = (
+const ofScope = `${ofRoutes} AND (queue IN ${listed}) = ?`
+const firstToWake = (
   kind: 'due' | 'rate',
-): string => `(SELECT ${kind}_wake_ms FROM run_lanes INDEXED BY run_lanes_by_${kind}_wake
-  WHERE ${kind}_wake_ms IS NOT NULL AND ${ofRoutes} AND (queue IN ${listed}) = ? ORDER BY ${kind}_wake_ms LIMIT 1)`
+  column = `${kind}_wake_ms`,
+): string => `(SELECT ${column} FROM run_lanes INDEXED BY run_lanes_by_${kind}_wake
+  WHERE ${kind}_wake_ms IS NOT NULL AND ${ofScope} ORDER BY ${kind}_wake_ms LIMIT 1)`
+const awakeLanes = `SELECT ${laneSql} FROM run_lanes INDEXED BY run_lanes_awake WHERE NOT is_parked AND ${ofScope}`
 /** The queues after the offer's last one, and then the others. */
 const awakeQueues = (among: 'IN' | 'NOT IN'): string[] =>
   ['>', '<='].map(
@@ -35,7 +42,9 @@ const awakeQueues = (among: 'IN' | 'NOT IN'): string[] =>
   )
 
 const sql = {
-  firstWakes: `SELECT ${firstWake('due')}, ${firstWake('rate')}`,
+  firstWakes: `SELECT ${firstToWake('due')}, ${firstToWake('rate')}`,
+  promising: `SELECT * FROM ${firstToWake('due', laneSql)} UNION ALL SELECT * FROM ${firstToWake('rate', laneSql)}
+    UNION ALL ${awakeLanes} LIMIT ${promisingLanesMax}`,
   wakeDue: `${wakeLanesSql} WHERE module = ? AND due_wake_ms <= ?`,
   wakeRate: `${wakeLanesSql} WHERE module = ? AND rate_wake_ms <= ?`,
   onlyQueues: awakeQueues('IN'),
@@ -44,7 +53,7 @@ const sql = {
     FROM runs INDEXED BY runs_by_state WHERE state = 'running' AND module = ? GROUP BY line_queue, route, owner`,
 }
 
-export function chooseInTables(look: Look, version: number, runsMax: number): TableChoice {
+export function chooseInTables(look: Look, version: number): TableChoice {
   let wake = wakeLanes(look)
   const running = new Map<string, readonly LaneCount[]>()
   const source: ClaimSource<StoredRun> = {
@@ -57,7 +66,7 @@ export function chooseInTables(look: Look, version: number, runsMax: number): Ta
       return lanes
     },
   }
-  const { runs, queues } = choose(look.offer, source, runsMax)
+  const { runs, queues } = choose(look.offer, source, look.offer.runsMax)
   const blockedLanes: TableChoice['blockedLanes'][number][] = []
   for (const choice of queues) {
     const { parkedUntil, ownLanes } = choice.queue as TableQueue
@@ -69,21 +78,37 @@ export function chooseInTables(look: Look, version: number, runsMax: number): Ta
     runs,
     wake,
     hasMetLimits: queues.some(({ queue }) => isLimited(queue)),
+    isDependent: queues.some(({ isBlocked }) => !isBlocked),
     blockedLanes,
     blockedLines: queues.flatMap(({ blockedLines }) => blockedLines),
   }
 }
 
+/** Some lanes of the scope that are awake, and those that wake first. */
+export function promisingLanes(queries: Queries, scope: Scope): Lane[] {
+  const values = scopeValuesOf(scope)
+  return queries.parsed<Lane>(sql.promising, ...values, ...values, ...values)
+}
+
+/** False if a claim would get neither a run nor an earlier time. */
+export function mayGetMore(queries: Queries, scope: Scope, known: Wake): boolean {
+  const { dueMs, rateMs } = firstWakeOf(queries, scope)
+  return dueMs < known.dueMs || rateMs < known.rateMs || queries.row(awakeLanes, ...scopeValuesOf(scope)) !== undefined
+}
+
+function firstWakeOf(queries: Queries, scope: Scope): Wake {
+  const values = scopeValuesOf(scope)
+  return wakeOf(queries.row(sql.firstWakes, ...values, ...values))
+}
+
 /** Returns when the next of the offer's other lanes wakes. */
 function wakeLanes(look: Look): Wake {
   const { queries, offer, clockMs } = look
-  const scope = [offer.module, ...valuesOf(offer.routes), ...valuesOf(offer.queues)]
-  const firstWakes = (): Wake => wakeOf(queries.row(sql.firstWakes, ...scope, ...scope))
-  const wake = firstWakes()
+  const wake = firstWakeOf(queries, offer)
   if (!mustWake(look, wake)) return wake
   queries.run(sql.wakeDue, offer.module, offer.nowMs)
   queries.run(sql.wakeRate, offer.module, clockMs)
-  return firstWakes()
+  return firstWakeOf(queries, offer)
 }
 
 function* queuesInTurn(look: Look): Generator<TableQueue, void> {
@@ -92,6 +117,10 @@ function* queuesInTurn(look: Look): Generator<TableQueue, void> {
   for (const query of 'only' in queues ? sql.onlyQueues : sql.otherQueues)
     for (const [id] of look.queries.lazily<[string]>(query, module, ...valuesOf(routes), names, afterQueue))
       yield new TableQueue(look, JSON.parse(id) as string)
+}
+
+function scopeValuesOf({ module, routes, queues }: Scope): SQLInputValue[] {
+  return [module, ...valuesOf(routes), ...valuesOf(queues)]
 }
 
 function valuesOf(among: Among): readonly [names: string, isListed: SQLInputValue] {

@@ -145,10 +145,11 @@ export const runTables: string = `
   );
   CREATE INDEX IF NOT EXISTS run_endings_by_queue ON run_endings (queue, version);
 
-  -- The workers with a free slot. The lowest position has waited longest.
+  -- The workers with a free slot. The lowest version has waited longest.
   CREATE TABLE IF NOT EXISTS run_workers (
-    module TEXT NOT NULL, worker TEXT NOT NULL, position INTEGER NOT NULL, while_present TEXT NOT NULL, scope TEXT NOT NULL,
-    PRIMARY KEY (module, worker)
+    module TEXT NOT NULL, worker TEXT NOT NULL, scope TEXT NOT NULL, version INTEGER NOT NULL, while_present TEXT NOT NULL,
+    is_dependent INTEGER NOT NULL, PRIMARY KEY (module, worker, scope)
   ) WITHOUT ROWID;
+  CREATE INDEX IF NOT EXISTS run_workers_dependent ON run_workers (scope) WHERE is_dependent;
   CREATE TABLE IF NOT EXISTS run_news (sequence INTEGER PRIMARY KEY, topics TEXT NOT NULL);
   ${runViews}`
