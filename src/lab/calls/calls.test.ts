@@ -20,6 +20,12 @@ describe('remote calls', () => {
     assert.equal(failure?.report.violations[0], undefined)
   })
 
+  it('end if they go to a life of the server that the client never saw running', notQuick, async () => {
+    const scenario = scenarioOf(variantOf(remoteCall, {}))
+    const { failure } = await runSeeds(scenario, { first: 2_721_241_408, count: 1 }, surroundings)
+    assert.equal(failure?.report.violations[0], undefined)
+  })
+
   for (const semantics of ['at-least-once', 'maybe'])
     for (const [bug, { breaks }] of Object.entries(remoteCall.bugs ?? {})) {
       if (semantics === 'maybe' && breaks === 'progress') continue // It promises no answer.

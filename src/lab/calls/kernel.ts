@@ -85,6 +85,8 @@ export class Kernel<Timer> {
   }
 
   request(token: number, member: string, at: Port, value: number, timeoutMs: number): void {
+    // A life may end before the detector has seen it run, and then no notice names it.
+    if (!this.context.isUp(member)) this.onPeer(member)
     const terms = { semantics: this.context.settings.semantics, priority: 1, window: 0, selector: new Uint8Array(0) }
     this.rpc({
       kind: 'call',
