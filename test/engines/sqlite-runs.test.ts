@@ -1,17 +1,19 @@
 /** What the run store costs on SQLite, in pages read from a cold cache, and what it leaves in the file. */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { chunksOf } from '../../src/base/chunks.ts'
 import type { RunRequest } from '../../src/engines/engine-thread.ts'
 import { noLifeHandle } from '../../src/engines/life-file.ts'
 import { backUpState } from '../../src/engines/sqlite/backup.ts'
+import type { CommitBells } from '../../src/engines/sqlite/commit-bells.ts'
 import { Connection } from '../../src/engines/sqlite/connection.ts'
 import { Leases } from '../../src/engines/sqlite/leases.ts'
 import { Queries } from '../../src/engines/sqlite/runs/queries.ts'
 import { countRuns, findIds } from '../../src/engines/sqlite/runs/search.ts'
+import { bellOf } from '../../src/engines/sqlite/runs/waiting-workers.ts'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
 import { makeStateFolder, stateFiles } from '../../src/engines/sqlite/state-folder.ts'
 import { WriterPriority } from '../../src/engines/sqlite/writer-priority.ts'
@@ -19,6 +21,7 @@ import { type Task, Writer } from '../../src/engines/sqlite/writer.ts'
 import { ownIdentity } from '../../src/os/process-life.ts'
 import type { Transaction } from '../../src/platform/engine.ts'
 import type { Claimed, Offer, QueueLimits, RunFacts, RunPage, RunSelector } from '../../src/platform/run-store.ts'
+import { within } from '../conformance/engine-assertions.ts'
 import { changeOf, done, hourMs, keysOf, RunBed, scopeOf, workerKey } from '../conformance/run-store-bed.ts'
 import { firstCaseOnly, onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -45,6 +48,8 @@ class StateFile implements Disposable {
   readonly #folder = temporaryFolder()
   readonly bed = bedIn(this.#folder.path)
   readonly queries = new Queries((sql) => this.#connection.columns(sql))
+  /** The bells that the last commit has rung. */
+  rung: readonly string[] = []
   readonly #connection: Connection
   readonly #priority: WriterPriority
   readonly #writer: Writer
@@ -55,7 +60,10 @@ class StateFile implements Disposable {
     this.#connection = new Connection(files, 'write')
     this.#priority = new WriterPriority(files.writerPriority)
     const leases = new Leases(this.#connection, { ...ownIdentity(), lifeHandle: noLifeHandle }, () => undefined)
-    this.#writer = new Writer(this.#connection, leases, this.#priority)
+    const ring: CommitBells['ring'] = (hasChangedKeys, runs) => {
+      this.rung = [...(hasChangedKeys ? ['keys'] : []), ...(runs?.bells ?? [])]
+    }
+    this.#writer = new Writer(this.#connection, leases, this.#priority, { ring })
     this.transact({ then: [{ kind: 'put', key: workerKey, value: new Uint8Array(1) }] })
   }
 
@@ -128,6 +136,7 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
     'delayed jobs in as many groups': (file) => file.start('late', many, (group) => ({ ...later, group })),
     'ready jobs': (file) => file.start('ready', many, () => ({ priority: 9 })),
     'ready groups': (file) => file.start('ready', many, (group) => ({ priority: 9, group })),
+    'ready queues': (file) => file.start('ready', many, (name) => ({ queue: `ready-${name}` })),
     'jobs of another route': (file) => file.start('pinned', many, (group) => ({ route: 'old', group })),
     'groups of another work': (file) => {
       file.limit({ concurrency: 50, perGroup: 1 })
@@ -260,6 +269,68 @@ describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath),
       }
     },
   )
+})
+
+describe('waiting workers on SQLite', () => {
+  const workers = ['w1', 'w2', 'w3']
+  const calledIn = (file: StateFile): string[] =>
+    file.rung.map((bell) => workers.find((worker) => bellOf(file.bed.offer({ worker })) === bell) ?? bell)
+  const letWait = (file: StateFile, offer: Partial<Offer> = {}): void => {
+    for (const worker of workers) assert.deepEqual(file.claim({ ...offer, worker }), [])
+  }
+
+  it('each new job calls one of them, and its claim and its end wake no process', () => {
+    using file = new StateFile()
+    file.start('late', 1, () => ({ state: 'waiting', dueMs: Date.now() + hourMs }))
+    letWait(file)
+    file.start('job', 1, () => ({}))
+    assert.deepEqual(calledIn(file), ['w1'])
+    const runs = file.claim({ worker: 'w1' })
+    assert.deepEqual(calledIn(file), [])
+    file.transact({ then: [], runs: runs.map((run) => changeOf(run, done)) })
+    assert.deepEqual(calledIn(file), [])
+    file.start('pair', 2, () => ({}))
+    assert.deepEqual(calledIn(file), ['w2', 'w3'])
+  })
+
+  it('one that fills its last slot hands over the time that it waited for', () => {
+    using file = new StateFile()
+    letWait(file)
+    file.start('late', 1, () => ({ queue: 'other', state: 'waiting', dueMs: Date.now() + hourMs }))
+    assert.deepEqual(file.claim({ worker: 'w1' }), [])
+    file.start('job', 1, () => ({}))
+    assert.deepEqual(calledIn(file), ['w2'])
+    file.claim({ worker: 'w1', runsMax: 1 })
+    assert.deepEqual(calledIn(file), ['w3'])
+  })
+
+  for (const state of ['running', 'ready'] as const)
+    it(`behind a ${state} job of another work, only its end calls one`, () => {
+      using file = new StateFile()
+      const theirs = file.bed.creation('theirs', { module: 'video', state })
+      file.limit({ concurrency: 1 })
+      file.transact({ then: [], runs: [theirs, file.bed.creation('own')] })
+      letWait(file, { others: [{ ...scopeOf('video'), slots: 1 }] })
+      assert.deepEqual(calledIn(file), [])
+      const ifVersion = file.queries.value<number>('SELECT revision FROM counters')
+      file.transact({ then: [], runs: [{ key: 'theirs', ifVersion, removes: true }] })
+      assert.deepEqual(calledIn(file), ['w1'])
+    })
+
+  it('one finds a job although its bell was removed', slow, async () => {
+    using folder = temporaryFolder()
+    const bed = bedIn(folder.path)
+    await using engines = bed.engines
+    await bed.open(engines)
+    await bed.claim()
+    rmSync(stateFiles(folder.path).bells, { recursive: true })
+    await bed.claim()
+    const offer = bed.offer()
+    await bed.other.runs.claim(offer)
+    const waiting = bed.other.runs.until({ kind: 'work', offer }, bed.signal)
+    await bed.start({ job: {} })
+    await within(waiting, 'the wait', 15_000)
+  })
 })
 
 describe('a rate on SQLite', () => {

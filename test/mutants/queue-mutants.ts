@@ -64,7 +64,7 @@ const workerBugs: typeof bugs = [
   {
     name: 'workers-wait-for-the-lost',
     breaks: 'A job is left to a worker that is frozen or full.',
-    file: 'src/platform/claims/work-waits.ts',
+    file: 'src/platform/keyed-runs/work-waits.ts',
     find: 'if (wait.leftKey !== undefined) return',
     replace: 'return',
     survives: 'The wait ends with the next job or with the lease of the other worker. The conformance suite finds it.',

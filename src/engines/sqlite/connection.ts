@@ -33,6 +33,7 @@ export class Connection implements Disposable {
   #file: OpenFile
   readonly #statements = new Map<string, StatementSync>()
   readonly #alarm: number
+  readonly #alarmIdentity: string | undefined
   /** The length of the alarm file when no switch was last pending. */
   #settledBytes = 0
   readonly #byte = new Uint8Array(1)
@@ -47,6 +48,7 @@ export class Connection implements Disposable {
     this.#file = openCurrent(files, access)
     try {
       this.#alarm = openSync(files.alarm, 'a+', 0o600)
+      this.#alarmIdentity = identityOf(this.#alarm)
     } catch (error) {
       closeFile(this.#file, access)
       throw error
@@ -78,8 +80,12 @@ export class Connection implements Disposable {
 
   /** Like `statement`, but each row is a list of its columns, which costs much less than an object. */
   columns(sql: string): StatementSync {
-    if (!this.#statements.has(sql)) this.statement(sql).setReturnArrays(true)
-    return this.statement(sql)
+    let statement = this.#statements.get(sql)
+    if (statement === undefined) {
+      statement = this.statement(sql)
+      statement.setReturnArrays(true)
+    }
+    return statement
   }
 
   /** Changes whenever another connection has committed, and with the generation. */
@@ -196,7 +202,7 @@ export class Connection implements Disposable {
 
   /** A state that was created again or restored has a new alarm file. */
   #isAlarmInPlace(): boolean {
-    return identityOf(this.files.alarm) === identityOf(this.#alarm)
+    return identityOf(this.files.alarm) === this.#alarmIdentity
   }
 }
 

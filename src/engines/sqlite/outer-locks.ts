@@ -18,6 +18,7 @@ import {
   unlinkSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type { StatementSync } from 'node:sqlite'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
@@ -34,6 +35,8 @@ const pathLink = 'path'
 export class OuterLocks implements Disposable {
   readonly #stateIdentity: string | undefined
   readonly #locks = new Map<LockName, DatabaseSync>()
+  /** By the lock's name and the text. Parsing would cost more than locking. */
+  readonly #statements = new Map<string, StatementSync>()
   #stem = ''
   #identity: string | undefined
 
@@ -63,8 +66,7 @@ export class OuterLocks implements Disposable {
   }
 
   release(name: LockName): void {
-    const lock = this.#locks.get(name)
-    if (lock?.isTransaction === true) lock.exec('ROLLBACK')
+    if (this.#locks.get(name)?.isTransaction === true) this.#run(name, 'ROLLBACK')
   }
 
   /** Undefined if another connection has one of the locks. */
@@ -131,6 +133,7 @@ export class OuterLocks implements Disposable {
   #closeFiles(): void {
     for (const lock of this.#locks.values()) lock.close()
     this.#locks.clear()
+    this.#statements.clear()
     this.#identity = undefined
   }
 
@@ -138,9 +141,17 @@ export class OuterLocks implements Disposable {
     return this.#identity !== undefined && attempt(() => identityOf(`${this.#stem}presence`)) === this.#identity
   }
 
+  #run(name: LockName, sql: string): void {
+    const id = name + sql
+    const statement = this.#statements.get(id) ?? this.#locks.get(name)?.prepare(sql)
+    if (statement === undefined) return
+    this.#statements.set(id, statement)
+    statement.run()
+  }
+
   #tryBegin(name: LockName, sql: string): boolean {
     try {
-      this.#locks.get(name)?.exec(sql)
+      this.#run(name, sql)
       return true
     } catch (error) {
       return !isBusy(error)

@@ -186,12 +186,14 @@ class WriterThread {
   #commitRequested(): void {
     const first = this.#takeGroup(groupRequestsMax, groupBytesMax)
     let taken: readonly RequestedTask[] = first
-    const { answers, changed } = this.#writer.commit(first, () => {
+    const takeMore = (): readonly RequestedTask[] => {
       const more = this.#takeLate(first)
       taken = [...first, ...more]
       return more
-    })
-    this.#report({ kind: 'answers', answers: answers.map(packAnswer) })
+    }
+    const { changed } = this.#writer.commit(first, takeMore, (answers) =>
+      this.#report({ kind: 'answers', answers: answers.map(packAnswer) }),
+    )
     this.#hasOwnNews ||= changed
     if (taken.some((task) => task.kind === 'grant-lease' || task.kind === 'revoke-lease')) this.#onLeasesChanged()
   }

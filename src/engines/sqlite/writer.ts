@@ -44,6 +44,8 @@ export interface Committed {
   readonly changed: boolean
 }
 
+type AnswerListener = (answers: readonly Answer[]) => void
+
 const tooManyLeases = refusal('try-again', 'the system has too many leases')
 const leaseLost = refusal('lease-lost', 'the lease has ended')
 
@@ -53,7 +55,7 @@ export class Writer {
   readonly #runs: RunWriter
   readonly #leases: Leases
   readonly #priority: WriterPriority
-  readonly #bells: CommitBells | undefined
+  readonly #bells: Pick<CommitBells, 'ring'> | undefined
   readonly #room: Room
   readonly #logFile: LogFile
   readonly #rescue: Rescue
@@ -64,7 +66,7 @@ export class Writer {
   #hasWritten = false
   #failure: Failure | undefined
 
-  constructor(connection: Connection, leases: Leases, priority: WriterPriority, bells?: CommitBells) {
+  constructor(connection: Connection, leases: Leases, priority: WriterPriority, bells?: Pick<CommitBells, 'ring'>) {
     this.#bells = bells
     this.#connection = connection
     this.#store = new Store(connection)
@@ -87,9 +89,13 @@ export class Writer {
     return this.#hasFailedSync
   }
 
-  /** Blocks until the commit is on disk. Never throws. `more` returns tasks that arrived while waiting for the lock. */
-  commit(first: readonly Task[], more: () => readonly Task[]): Committed {
-    return this.#commit(first, more, 'FULL')
+  /**
+   * Blocks until the commit is on disk. Never throws.
+   * @param more - returns the tasks that arrived while waiting for the lock.
+   * @param onAnswers - gets the answers before the log file is copied, which they need not wait for.
+   */
+  commit(first: readonly Task[], more: () => readonly Task[], onAnswers?: AnswerListener): Committed {
+    return this.#commit(first, more, 'FULL', onAnswers)
   }
 
   /**
@@ -133,7 +139,12 @@ export class Writer {
     }
   }
 
-  #commit(first: readonly Task[], more: () => readonly Task[], synchronous: Synchronous): Committed {
+  #commit(
+    first: readonly Task[],
+    more: () => readonly Task[],
+    synchronous: Synchronous,
+    onAnswers?: AnswerListener,
+  ): Committed {
     const startedMs = monotonicMs()
     const tasks = [...first]
     let outcome = this.#attempt(tasks, more, synchronous)
@@ -141,12 +152,15 @@ export class Writer {
     if (isDiskFull(outcome) && (this.#room.dropBallast() || tasks.some(removesRuns)))
       outcome = this.#attempt(tasks, () => [], synchronous)
     if (isDiskFull(outcome) && tasks.some(removesRuns)) outcome = this.#commitLess(tasks) ?? outcome
-    const endedMs = monotonicMs()
-    if (endedMs - startedMs > stalledMs) this.#leases.onStalled(endedMs)
     if ('code' in outcome) this.#warn(outcome)
     else if (outcome.answers.some((answer) => answer.kind === 'failed' && answer.failure === diskFull))
       this.#warn(diskFull)
-    return 'code' in outcome ? this.#fail(tasks, outcome) : outcome
+    const committed = 'code' in outcome ? this.#fail(tasks, outcome) : outcome
+    onAnswers?.(committed.answers)
+    if (committed === outcome && !this.#hasFailedSync) this.#shortenLogFile()
+    const endedMs = monotonicMs()
+    if (endedMs - startedMs > stalledMs) this.#leases.onStalled(endedMs)
+    return committed
   }
 
   /** Each run has pages in several indexes, so the reserve of a full disk holds the removal of only a few hundred. */
@@ -253,7 +267,6 @@ export class Writer {
     this.#failure = undefined
     this.#hasWritten ||= changed
     tasks.forEach((task, index) => this.#onCommitted(task, answers[index], nowMs))
-    this.#shortenLogFile()
     return { answers, changed }
   }
 

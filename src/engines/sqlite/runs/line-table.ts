@@ -116,6 +116,7 @@ export class LineTable {
 
   /** Call it before the tables are read, and before anything is parked. */
   flush(): void {
+    if (this.#changedLines.size + this.#turns.size + this.#freedGroups.size === 0) return
     const queries = this.#queries
     // Empty lines go last, since a new line takes the turn of its group from the others.
     const empty: LineName[] = []

@@ -85,12 +85,21 @@ export function valuesOf(facts: RunFacts): SQLInputValue[] {
   return values
 }
 
-export function runOf([json, ...times]: RunRow): StoredRun {
-  const [id, version, key, tags, ...values] = JSON.parse(json) as [number, number, string, string | null, ...unknown[]]
+export function runOf(row: RunRow): StoredRun {
+  const values = JSON.parse(row[0]) as [id: number, version: number, key: string, tags: string | null, ...unknown[]]
+  const [id, version, key, tags] = values
   const facts: Partial<Record<keyof RunFacts, unknown>> = {}
-  for (const [index, name] of exactFacts.entries()) if (values[index] !== null) facts[name] = values[index]
-  for (const [index, name] of timeFacts.entries()) if (times[index] !== null) facts[name] = times[index]
-  for (const [index, name] of switchFacts.entries()) if (values[exactFacts.length + index] === 1) facts[name] = true
+  let index = 4
+  for (const name of exactFacts) {
+    const value = values[index++]
+    if (value !== null) facts[name] = value
+  }
+  for (const name of switchFacts) if (values[index++] === 1) facts[name] = true
+  let column = 1
+  for (const name of timeFacts) {
+    const ms = row[column++]
+    if (ms !== null) facts[name] = ms
+  }
   if (tags !== null) facts.tags = attempt(() => (JSON.parse(tags) as unknown[]).map(String))
   return { id, version, key, facts: facts as RunFacts }
 }

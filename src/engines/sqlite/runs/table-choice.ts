@@ -25,7 +25,8 @@ export interface TableChoice {
 const promisingLanesMax = 8
 
 const listed = '(SELECT value FROM json_each(?))'
-const ofRoutes = `module = ? AND (route IN ${listed}) = ?`
+/** A scope has few routes, and IN would build a temporary table. */
+const ofRoutes = 'module = ? AND EXISTS (SELECT 1 FROM json_each(?) WHERE value = route) = ?'
 const ofScope = `${ofRoutes} AND (queue IN ${listed}) = ?`
 const firstToWake = (
   kind: 'due' | 'rate',

@@ -8,10 +8,10 @@ import { evictOldest } from '../../base/bounded-map.ts'
 import { type Signal, whenAborted } from '../../base/signal.ts'
 import type { Cancel, Clock } from '../clock.ts'
 import type { Offer, Scope } from '../run-store.ts'
-import { retryInMsOf } from './choice.ts'
-import { type Candidate, isInScope } from './lines.ts'
-import type { Chosen } from './queue-choice.ts'
-import type { Wake } from './source.ts'
+import { retryInMsOf } from '../claims/choice.ts'
+import { type Candidate, isInScope } from '../claims/lines.ts'
+import type { Chosen } from '../claims/queue-choice.ts'
+import type { Wake } from '../claims/source.ts'
 
 /** How long a run is left to each worker that has waited longer. */
 const graceMs = 50
@@ -60,10 +60,6 @@ export class WorkWaits {
   constructor(clock: Pick<Clock, 'after'>, prospects: Prospects) {
     this.#clock = clock
     this.#prospects = prospects
-  }
-
-  get isEmpty(): boolean {
-    return this.#waits.size === 0
   }
 
   onClaimed(offer: Offer, claim: LastClaim | undefined): void {
