@@ -9,7 +9,13 @@ import type pg from 'pg'
 
 /** A message begins with its kind and its length. The length counts itself, but not the kind. */
 export const messageHeadBytes = 5
-export const messageKinds = { parseComplete: 0x31, bindComplete: 0x32, commandComplete: 0x43, dataRow: 0x44 } as const
+export const messageKinds = {
+  parseComplete: 0x31,
+  bindComplete: 0x32,
+  commandComplete: 0x43,
+  dataRow: 0x44,
+  readyForQuery: 0x5a,
+} as const
 
 /** Gets a message between these positions, and returns whether it has dealt with it. */
 type OnMessage = (bytes: Buffer, start: number, end: number) => boolean

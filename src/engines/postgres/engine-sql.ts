@@ -245,7 +245,7 @@ const answerRepetition = `${findAnswer('(wt is not null or run_rounds is null)')
 const runRound = `
         run_round := run_rounds[round / 3 + 1];
         if wlease is not null then lost := ${lostSql}; end if; ${executeRound}
-        answer := ${part('runs')} || @.sized(${roundAnswerSql});`
+        answer := ${part('runs')} || ${roundAnswerSql};`
 
 const writing = `
 -- A request has rounds, each with one revision; no transaction of a round touches what an earlier one of it writes.

@@ -22,6 +22,7 @@ export class RoutineCall implements pg.Submittable {
   readonly #name: string
   readonly #values: readonly CallValue[]
   readonly #prepared: Set<string>
+  #connection: pg.Connection | undefined
   readonly #rows: { readonly answer: Buffer }[] = []
 
   /**
@@ -39,7 +40,9 @@ export class RoutineCall implements pg.Submittable {
     return this.#answered.promise
   }
 
-  submit({ stream }: pg.Connection): void {
+  submit(connection: pg.Connection): void {
+    const { stream } = connection
+    this.#connection = connection
     const messages = sharedPacker.packed((packer) => {
       if (!this.#prepared.has(this.#name)) packer.message('P', `${this.#name}\0${this.#text}\0`, packParse)
       packer.message('B', { name: this.#name, values: this.#values }, packBind)
@@ -51,6 +54,8 @@ export class RoutineCall implements pg.Submittable {
 
   /** Returns false for a message that is left to `pg`. */
   onMessage(bytes: Buffer, start: number, end: number): boolean {
+    // An earlier statement that has failed may still be ending.
+    if (this.#connection === undefined) return false
     switch (bytes[start] as number) {
       case messageKinds.parseComplete:
         if (this.#name !== '') this.#prepared.add(this.#name)
@@ -60,6 +65,9 @@ export class RoutineCall implements pg.Submittable {
         return true
       case messageKinds.bindComplete:
       case messageKinds.commandComplete:
+        return true
+      case messageKinds.readyForQuery:
+        this.#connection.emit('readyForQuery', { status: String.fromCharCode(bytes[end - 1] as number) })
         return true
       default:
         return false

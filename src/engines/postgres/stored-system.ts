@@ -25,6 +25,7 @@ const searchTimeoutMs = 90_000
 /** After this time, later reads no longer wait for a search, and take another connection. */
 const searchTurnMs = 250
 const probeMsMax = 1_000
+const inBinary = { isBinary: true }
 
 const notReplayed = new Obstacle(
   'is a standby that has not replayed the system or its procedures yet',
@@ -129,10 +130,13 @@ export class StoredSystem {
 
   /** @param sql - its first two parameters are filled in here. */
   async call(database: Database, sql: string, values: Values, options?: QueryOptions): Promise<Row> {
-    const own = [this.id, String(Atomics.load(this.seen, 0))]
-    const all: Values = (isRepeat) => [...own, ...(typeof values === 'function' ? values(isRepeat) : values)]
+    const own: unknown[] = [this.id, Number(Atomics.load(this.seen, 0))]
+    const all: Values = (isRepeat) => own.concat(typeof values === 'function' ? values(isRepeat) : values)
     try {
-      return (await database.query<Row>(sql, all, { ...options, isBinary: true })).rows[0] ?? {}
+      return (
+        (await database.query<Row>(sql, all, options === undefined ? inBinary : { ...options, ...inBinary })).rows[0] ??
+        {}
+      )
     } catch (error) {
       if (!isCardumenError(error)) throw error
       const isRemoved = ['3F000', '42P01', '42883'].includes(sqlStateOf(error) ?? '')

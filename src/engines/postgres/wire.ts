@@ -11,6 +11,7 @@ import { indexedBytesMax, topicBytesMax } from './engine-sql.ts'
 import type { Bytes } from './packer.ts'
 
 const arrayHeadBytes = 20
+const noInts: ReadonlySet<number> = new Set()
 const typeIds = { bytea: 17, int8: 20, int4: 23 }
 
 /** The form in which a key is indexed. */
@@ -144,10 +145,19 @@ export class Answer {
 
   /** The result of `array_send` for an array of integers. */
   intSet(): ReadonlySet<number> {
-    const array = this.#take(this.int())
+    const array = this.bytes()
+    if (array === undefined) return noInts
     const found = new Set<number>()
     for (let at = arrayHeadBytes + 4; at < array.length; at += 8) found.add(array.readInt32BE(at))
     return found
+  }
+
+  /** The result of `array_send` for an array of `bytea` that is not empty. */
+  byteas(): Buffer[] {
+    const count = this.#bytes.readInt32BE(this.#skip(arrayHeadBytes) + 12)
+    const items: Buffer[] = []
+    while (items.length < count) items.push(this.#take(this.int()))
+    return items
   }
 
   entries(): Entry[] {

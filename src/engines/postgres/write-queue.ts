@@ -17,18 +17,19 @@ import { type Waiting, WaitingWrites } from '../waiting-writes.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
-import { recordOf, recordsOf } from './runs/records.ts'
-import type { PackedRun } from './runs/rows.ts'
+import { Fields } from './runs/records.ts'
+import { type ClaimedRun, claimedRunOf } from './runs/rows.ts'
 import { type Commanding, concernsRuns, packRounds, type Round, SharedVersion } from './runs/run-rounds.ts'
 import { answersKeptMs } from './runs/versions-sql.ts'
 import type { Row, StoredSystem } from './stored-system.ts'
 import { Answer, indexed } from './wire.ts'
-import { type Answered, type RoundAnswer, type RoundResult, WriteRequest, writeSql } from './write-request.ts'
+import { type Answered, type RoundResult, WriteRequest, writeSql } from './write-request.ts'
 
 export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,null)'
 
 /** In the result of a transaction of runs alone, the revision has no meaning. */
 const noRevision = revision(1)
+const refused: Answered = { kind: 'done', succeeded: false, wrote: false, revision: noRevision }
 
 /** These bound how long a request keeps its locks. */
 const roundsMax = 64
@@ -50,8 +51,6 @@ type OnWritten = (news: News, isUnconfirmed: boolean, rounds: readonly RoundResu
 /** @param offers - those of this engine object that the commit wakes. */
 type OnRunsWritten = (version: number, marks: readonly number[], offers: readonly number[], hasStandby: boolean) => void
 
-type RunEffects = [version?: number, marks?: number[], offers?: number[], wakeTurn?: number, claimed?: Buffer[]]
-
 /** @returns a positive number that a float8 holds exactly. */
 export function drawId(): number {
   return randomInt(1, 2 ** 48 - 1)
@@ -67,6 +66,8 @@ export class WriteQueue {
   /** Counts the workers that this writer has woken, so that they take turns. */
   #wakeTurn = randomInt(2 ** 16)
   #requestCount = 0
+  /** A worker requires the same key in each request. */
+  #required: { readonly key: string; readonly bytes: Buffer } | undefined
   #lastWritten = Infinity
   /**
    * Writers that were answered by one flush send their next requests together. Until this time a request commits
@@ -120,22 +121,25 @@ export class WriteQueue {
     try {
       if (requiredKey === undefined) await this.#write(rounds, taken)
       else {
-        const row = await this.#call(writeRunsSql, [packRounds(rounds), requiredKey])
+        const row = await this.#call(writeRunsSql, [packRounds(rounds), this.#bytesOf(requiredKey)])
         this.#onRunsAnswer(row, rounds, taken)
       }
+      this.#isEarlierOpen = false
     } catch (error) {
       this.#onFailed(taken, error)
     }
   }
 
   #nextRounds(): Transaction[][] {
+    const { all } = this.#waiting
+    if (all.length === 1) return [[(all[0] as Waiting<Write>).write.transaction]]
     const rounds: Transaction[][] = []
     let shared: SharedRevision | undefined
     let sharedVersion = new SharedVersion()
     let items = 0
     let bytes = 0
     let lastBorrower: object | undefined
-    for (const { write } of this.#waiting.all) {
+    for (const { write } of all) {
       const { transaction, sizeBytes, endsRound, borrower } = write
       if (borrower !== lastBorrower) shared = undefined
       lastBorrower = borrower
@@ -157,6 +161,12 @@ export class WriteQueue {
     return rounds
   }
 
+  #bytesOf(key: string | null): Buffer | null {
+    if (key === null) return null
+    if (this.#required?.key !== key) this.#required = { key, bytes: Buffer.from(indexed(key)) }
+    return this.#required.bytes
+  }
+
   /** @param parameters - from `run_rounds` on. */
   #call(sql: string, parameters: readonly unknown[]): Promise<Row> {
     const number = ++this.#requestCount
@@ -167,43 +177,41 @@ export class WriteQueue {
       // See "attempt" in `engine-sql.ts`.
       let attempt = this.#isEarlierOpen ? 1 : 0
       if (isRepeat) attempt = Math.max(monotonicMs() - sentMs, Date.now() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
-      return [this.writer, number, attempt, seenVersion, this.#wakeTurn, ...parameters]
+      const own: unknown[] = [this.writer, number, attempt, seenVersion, this.#wakeTurn]
+      return own.concat(parameters)
     })
   }
 
   #onRunsAnswer(row: Row, rounds: readonly Round[], taken: readonly Waiting<Write>[]): void {
-    const [packed, hasStandby, ...effects] = recordOf<[Buffer, boolean, ...RunEffects]>(row.answer)
-    const claimed = this.#onEffects(effects, hasStandby)
-    const answers = recordsOf<RoundAnswer>(packed)
+    const fields = new Fields(row.answer)
+    fields.next()
+    const claimed = this.#onEffects(fields.value(), fields)
+    const answers = new Answer(fields.value())
     let index = 0
     for (const round of rounds) {
-      const [version, failed, answer] = answers.shift() as RoundAnswer
+      const failed = answers.intSet()
+      const version = answers.number()
+      const answer = answers.bytes()
+      const done: Answered = { kind: 'done', succeeded: true, wrote: false, revision: noRevision, version }
       for (let number = 1; number <= round.length; number++) {
-        const succeeded = failed?.includes(number) !== true
         const { write, onDone } = taken[index++] as Waiting<Write>
-        const done: Answered = {
-          kind: 'done',
-          succeeded,
-          wrote: false,
-          revision: noRevision,
-          version: succeeded ? version : undefined,
-        }
-        onDone(write.endsRound && succeeded ? Object.assign(done, { answer, claimed }) : done)
+        if (failed.has(number)) onDone(refused)
+        else if (write.endsRound)
+          onDone({ kind: 'done', succeeded: true, wrote: false, revision: noRevision, answer, claimed } as Answered)
+        else onDone(done)
       }
     }
   }
 
-  /** Returns the runs that the request has claimed, unless it was repeated. */
-  #onEffects(
-    [version, marks = [], offers = [], wakeTurn = 0, claimed]: RunEffects,
-    hasStandby: boolean,
-  ): PackedRun[] | undefined {
-    this.#isEarlierOpen = false
-    if (version === undefined) return undefined
+  /** Reads the fields of `effectsSql`. Returns the runs that the request has claimed, unless it was repeated. */
+  #onEffects(hasStandby: boolean, fields: Fields): ClaimedRun[] | undefined {
+    const version = fields.value<number>()
+    const marks = fields.value<number[] | undefined>() ?? []
+    const offers = fields.value<number[] | undefined>() ?? []
+    this.#wakeTurn = fields.value()
     this.#system.seeVersion(version)
-    this.#wakeTurn = wakeTurn
     this.#onRunsWritten?.(version, marks, offers, hasStandby)
-    return claimed?.map((run) => recordOf<PackedRun>(run))
+    return fields.value<Buffer[] | undefined>()?.map(claimedRunOf)
   }
 
   async #write(rounds: readonly Round[], taken: readonly Waiting<Write>[]): Promise<void> {
@@ -221,7 +229,8 @@ export class WriteQueue {
     const first = answer.number()
     const hasStandby = answer.int() === 1
     const written = request.resultsOf(answer)
-    const claimed = this.#onEffects(recordsOf<RunEffects>(answer.rest())[0] ?? [], hasStandby)
+    const effects = new Fields(answer.rest())
+    const claimed = runRounds !== null && effects.next() > 0 ? this.#onEffects(hasStandby, effects) : undefined
     const topics = new Set(written.flatMap((round) => [...round.topics]))
     let index = 0
     let span: Span | undefined
@@ -258,7 +267,7 @@ export class WriteQueue {
  * The parameter `required_key`, which is null if there are no conditions. Undefined unless these are transactions of runs
  * alone, which need nothing of the keys but that this one is present.
  */
-function requiredKeyOf(taken: readonly Waiting<Write>[]): Buffer | null | undefined {
+function requiredKeyOf(taken: readonly Waiting<Write>[]): string | null | undefined {
   let required: string | undefined
   for (const { write } of taken) {
     const { conditions = [], then, otherwise } = write.transaction
@@ -268,5 +277,5 @@ function requiredKeyOf(taken: readonly Waiting<Write>[]): Buffer | null | undefi
       if (kind !== 'present' || key !== required) return undefined
     }
   }
-  return required === undefined ? null : Buffer.from(indexed(required))
+  return required ?? null
 }

@@ -5,8 +5,7 @@ import type { Condition, Entry, LeaseId, Operation, Transaction } from '../../pl
 import { topicOf } from '../key-hash.ts'
 import { partKinds } from './engine-sql.ts'
 import type { Bytes } from './packer.ts'
-import { recordOf } from './runs/records.ts'
-import type { PackedRun } from './runs/rows.ts'
+import type { ClaimedRun } from './runs/rows.ts'
 import { type Answer, byteas, byteasOrNull, cut, indexed, ints, intsOrNull } from './wire.ts'
 
 export const writeSql = `call @.write(${Array.from({ length: 25 }, (_, index) => `$${index + 1}`).join()},null)`
@@ -19,11 +18,8 @@ export interface Answered extends Done {
   /** The answer of the transaction's command, if that was executed. */
   readonly answer?: Buffer | undefined
   /** The runs that all claims of the request have taken. Unset if the request was repeated. */
-  readonly claimed?: readonly PackedRun[] | undefined
+  readonly claimed?: readonly ClaimedRun[] | undefined
 }
-
-/** What a round has done to runs. */
-export type RoundAnswer = [version?: number, failed?: number[], command?: Buffer]
 
 export interface RoundResult {
   readonly revision: Revision
@@ -229,8 +225,10 @@ function partsOf(answer: Answer): Parts {
     if (kind === partKinds.failed) failed = answer.intSet()
     else if (kind === partKinds.lost) lost = answer.intSet()
     else if (kind === partKinds.absent) absent = answer.intSet()
-    else if (kind === partKinds.runs) [version, , command] = recordOf<RoundAnswer>(answer.bytes())
-    else for (const entry of answer.entries()) before.set(entry.key, entry)
+    else if (kind === partKinds.runs) {
+      version = answer.number()
+      command = answer.bytes()
+    } else for (const entry of answer.entries()) before.set(entry.key, entry)
   }
 }
 

@@ -29,18 +29,18 @@ const claimedPartsSql = `case when exists (select from @.run_parts p where p.run
 const ownLanesSql = `select l from @.lanes l where queue = of_queue and ${isOwn}`
 
 const takeRuns = `
-    for taken_mark, taken_run in
+    for nth, taken_mark, taken_run in
       update @.live_runs run set state = 'running', owner = offer.worker, lane = null, line = null, age = null,
           is_interrupted = null, deadline_ms = null, version = new_version,
           keeps_slot = case when is_exempt then keeps_slot when key = any(keepers) then true end,
           claim_label = offer.label, is_marked = function_name = any(offer.marked)
         where key = any(keys)
-        returning mark, ${packedRunSql('run.state', claimedPartsSql)}
+        returning array_position(keys, key), mark, ${packedRunSql('run.state', claimedPartsSql)}
     loop
       marks := marks || taken_mark;
-      claimed := claimed || taken_run;
+      claimed[nth] := taken_run;
     end loop;
-    effects := (new_version, effects.failed, effects.marks || marks, effects.woken, effects.answer || record_send(row(new_version, keys)),
+    effects := (new_version, effects.failed, effects.marks || marks, effects.woken, effects.answer || float8send(new_version) || array_send(keys),
       effects.claimed || claimed)::@.run_effects;`
 
 /** Raises the floors of the own lanes, and deletes those that are unused. */
@@ -100,7 +100,7 @@ declare first @.candidate; others bytea[] := array(select id from unnest(served)
 begin
   foreach first in array overtakers loop
     update @.heads set wake_ms = ${behindOthersMs}
-      where ctid = (select ctid from @.heads where queue = of_queue and group_id = first.line and lane = first.lane order by version desc limit 1);
+      where ctid = (select ctid from @.heads where group_id = first.line and lane = first.lane order by version desc limit 1);
     update @.lanes set blockers = others where queue = of_queue and id = first.lane and blockers is distinct from others;
   end loop;
 end $$;
@@ -112,7 +112,7 @@ declare
   new_version bigint := effects.version + 1;
   ${choiceVariables}
   settings @.queues; first @.candidate; own @.lanes[]; is_parked bool; ignored text;
-  taken_mark int; taken_run bytea; marks int[]; claimed bytea[];
+  nth int; taken_mark int; taken_run bytea; marks int[]; claimed bytea[];
 begin
   ${findSettings('of_queue')}
   if greatest(settings.paused_until_ms, settings.held_until_ms) > offer.now_ms then
@@ -139,7 +139,7 @@ begin
     settings.is_limited)::@.visit;
 end $$;
 
--- Answers with the version, the time at which to retry, what each visit of a queue has taken, and whether one has limits.
+-- Answers with the version, the time at which to retry, whether a queue has limits, and what each visit of one has taken.
 create function @.claim(effects @.run_effects, offer @.offer) returns @.run_effects language plpgsql as $$
 declare
   scope @.scope := offer.scope;
@@ -212,7 +212,8 @@ begin
     -- No other worker would get a run of these lanes either.
     effects.woken := (select array_agg(l) from unnest(effects.woken) l where not ${isOwn});
   end if;
-  effects.answer := record_send(row(effects.version, least(retry_ms, parked_until_ms), effects.answer, has_limits));
+  effects.answer := float8send(effects.version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
+    || int4send((has_limits is true)::int) || effects.answer;
   return effects;
 end $$;
 

@@ -52,7 +52,7 @@ export function laneHashSql(id: string): string {
 /** The current row of a head, with its `ctid`. */
 export function headSql(lane: string, group: string): string {
   return `select ctid, lane, group_id, age, turn, due_ms from @.heads
-    where queue = ${lane}.queue and group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
+    where group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
 }
 
 /** The bytes of an age before its key. A floor has only these, so that it keeps no key of a run that was erased. */
@@ -127,7 +127,7 @@ begin
   update @.heads set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
     where ctid = row_id;
   if not found then
-    insert into @.heads values (new_version, run.due_ms, null, entered.queue, run.line, entered.id, run.age, latest_turn, new_place);
+    insert into @.heads values (new_version, run.due_ms, null, run.line, entered.id, run.age, latest_turn, new_place);
   end if;
   if new_place < entered.floor then perform @.lower_floor(entered.queue, entered.id, new_place); end if;
   return true;
@@ -297,8 +297,10 @@ begin
   with reset as (
     update @.tallies set running = 0, interrupted = 0, kept = 0 where queue = settings.id and running + interrupted + kept > 0 returning *)
   select array_agg((queue, group_id, 0, 0, 0, true)::@.move) into moves from reset;
-  moves := moves || array(select (queue, group_id, ${countsSql('run')}, true)::@.move from @.live_runs run
-    where state in ('ready', 'running', 'waiting') and queue = settings.id and (state = 'running' or is_interrupted or keeps_slot) is true);
+  moves := moves || array(select (queue, group_id, ${countsSql('run')}, true)::@.move from (
+    select * from @.live_runs where state = 'running' and queue = settings.id
+    union all
+    select * from @.live_runs where state in ('ready', 'waiting') and queue = settings.id and (is_interrupted or keeps_slot) is true) run);
   if reviews_slots then
     moves := moves || array(select unnest(@.review_slot(run, settings.keep_slot, new_version)) from @.live_runs run
       where state in ('ready', 'waiting') and queue = settings.id and (keeps_slot or position('/' in coalesce(long_key, key)) > 0));

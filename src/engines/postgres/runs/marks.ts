@@ -14,18 +14,24 @@ export const deadlineMark = 3
 /** Some queue has recorded an ending. */
 export const endingMark = 7
 
+const firstHash = 0x81_1c_9d_c5 | 0
+
 /** The upper 30 bits of FNV-1a over the UTF-16 units. */
 export function markOf(text: string): number {
-  let hash = 0x81_1c_9d_c5
-  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01_00_01_93)
-  return hash & ~3
+  return hashed(firstHash, text) & ~3
 }
 
 export function partMarkOf(key: string, name: string): number {
-  return markOf(`${key}\0${name}`)
+  return hashed(hashed(hashed(firstHash, key), '\0'), name) & ~3
 }
 
 /** A worker of the module may get a run. */
 export function workMarkOf(module: string): number {
-  return markOf(`\0${module}`)
+  return hashed(hashed(firstHash, '\0'), module) & ~3
+}
+
+function hashed(before: number, text: string): number {
+  let hash = before
+  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01_00_01_93)
+  return hash
 }

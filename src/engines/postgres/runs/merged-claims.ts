@@ -44,11 +44,8 @@ export function divide(callers: readonly Caller[], all: Claimed['runs'], retryMs
   for (const { offer, resolve } of callers) {
     const runs = all.slice(first, first + offer.runsMax)
     const isFinal = runs.length === offer.runsMax || retryMs === Infinity
-    resolve({
-      runs,
-      retryInMs: isFinal ? undefined : Math.max(0, retryMs - offer.nowMs),
-      ...(isUnlimited && { isUnlimited }),
-    })
+    const retryInMs = isFinal ? undefined : Math.max(0, retryMs - offer.nowMs)
+    resolve(isUnlimited ? { runs, retryInMs, isUnlimited } : { runs, retryInMs })
     first += offer.runsMax
   }
 }

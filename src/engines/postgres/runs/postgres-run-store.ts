@@ -24,17 +24,18 @@ import {
 import { type Database, expanded } from '../database.ts'
 import { type Asked, ReadBatches } from '../read-batches.ts'
 import type { StoredSystem } from '../stored-system.ts'
-import { byteasOrNull } from '../wire.ts'
+import { Answer, byteasOrNull } from '../wire.ts'
 import type { WriteQueue } from '../write-queue.ts'
 import type { Answered } from '../write-request.ts'
 import { type Command, queueCommand } from './commands.ts'
-import { type Caller, divide, mayMerge, mayOvertakeClaim, type MergedClaim, merged } from './merged-claims.ts'
+import type { KnownOffer } from './known-offers.ts'
+import { type Caller, divide, mayMerge, mayOvertakeClaim, merged } from './merged-claims.ts'
 import { allPartsQuery, bound, endingsQuery, endOf, limitOf, type Query } from './queries.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
-import { indexedName, jsonBytes, jsonNumber, recordOf, recordsOf } from './records.ts'
-import { entriesOf, entryOf, namedPartsOf, type PackedRun, partsOf } from './rows.ts'
+import { Fields, indexedName, jsonBytes, jsonNumber, recordsOf } from './records.ts'
+import { type ClaimedRun, entriesOf, namedPartsOf, partsOf } from './rows.ts'
 import type { Commanding } from './run-rounds.ts'
-import type { KnownOffer, RunWaits } from './run-waits.ts'
+import type { RunWaits } from './run-waits.ts'
 import { countQuery, findQuery, searchOf } from './search-sql.ts'
 
 const queuesPerQuery = 1_000
@@ -56,29 +57,29 @@ export interface RunStoreParts {
 
 export class PostgresRunStore implements RunStore {
   readonly #engine: RunStoreParts
-  readonly #latestClaims = new Map<KnownOffer, MergedClaim>()
   readonly #batches = new ReadBatches<object, Found>((asked) => this.#read(asked))
 
   constructor(engine: RunStoreParts) {
     this.#engine = engine
   }
 
-  async claim(offer: Offer): Promise<Claimed> {
-    if (offer.runsMax === 0) {
-      await this.#execute(undefined)
-      return { runs: [], retryInMs: undefined }
-    }
-    this.#engine.checkOpen()
-    const { promise, ...settlers } = Promise.withResolvers<Claimed>()
-    const known = this.#engine.waits.knownOffer(offer)
-    const earlier = this.#latestClaims.get(known)
-    const isMerged =
-      earlier !== undefined &&
-      mayMerge(earlier.offer, offer) &&
-      this.#engine.writes.withdraw(earlier.transaction, mayOvertakeClaim)
-    const callers = [...(isMerged ? earlier.callers : []), { offer, ...settlers }]
-    void this.#claimFor(callers, isMerged ? merged(earlier.offer, offer) : offer, known)
-    return await promise
+  claim(offer: Offer): Promise<Claimed> {
+    if (offer.runsMax === 0)
+      return Promise.try(() => this.#execute(undefined)).then(() => ({ runs: [], retryInMs: undefined }))
+    return new Promise((resolve, reject) => {
+      const { waits, writes, checkOpen } = this.#engine
+      checkOpen()
+      const caller = { offer, resolve, reject }
+      const known = waits.offers.of(offer)
+      const earlier = known.latestClaim
+      if (
+        earlier !== undefined &&
+        mayMerge(earlier.offer, offer) &&
+        writes.withdraw(earlier.transaction, mayOvertakeClaim)
+      )
+        void this.#claimFor([...earlier.callers, caller], merged(earlier.offer, offer), known)
+      else void this.#claimFor([caller], offer, known)
+    })
   }
 
   async read(keys: readonly string[]): Promise<readonly RunEntry[]> {
@@ -94,7 +95,7 @@ export class PostgresRunStore implements RunStore {
     this.#engine.checkOpen()
     const batch = this.#batches.open()
     const index = batch.ranges.push({ key: jsonBytes(indexedName(key)), ...packedRange(range) }) - 1
-    return partsOf((await batch.promise).pages[index])
+    return partsOf(new Fields((await batch.promise).pages[index]))
   }
 
   async allParts(after: PartName | undefined, partsMax: number): Promise<readonly (RunPart & PartName)[]> {
@@ -129,7 +130,7 @@ export class PostgresRunStore implements RunStore {
       until_ms: jsonNumber(untilMs),
       runs_max: limitOf(runsMax),
     })
-    return recordOf<[number]>(answer)[0]
+    return new Answer(answer).int()
   }
 
   async latestVersion(): Promise<number> {
@@ -188,27 +189,20 @@ export class PostgresRunStore implements RunStore {
       then: [],
       claim: { offer, id: known.id, listener: waits.listener },
     }
-    this.#latestClaims.set(known, { offer, callers, transaction })
+    known.latestClaim = { offer, callers, transaction }
     known.wokenVersion = 0
     try {
       const { answer, claimed } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
-      const [version = system.seenVersion, retryMs = Infinity, visits, hasLimits] =
-        recordsOf<[number, number?, Buffer?, boolean?]>(answer)[0] ?? []
-      known.claimedVersion = version
-      const chosen = recordsOf<[number, Buffer[]]>(visits).flatMap(([version, keys]) =>
-        keys.map((key) => ({ version, key })),
-      )
-      const runs = inTurns(matching(chosen, claimed ?? (await this.#readClaimed(chosen))))
-      divide(
-        callers,
-        runs,
-        runs.length < chosen.length ? -Infinity : retryMs,
-        hasLimits !== true && waits.listener !== undefined,
-      )
+      const { version, retryMs, visits, hasLimits } = claimAnswerOf(answer)
+      known.claimedVersion = version ?? system.seenVersion
+      const found = claimed ?? (await this.#readClaimed(visits))
+      const runs = inTurns(visits, found)
+      const isWhole = runs.length === visits.reduce((count, { keys }) => count + keys.length, 0)
+      divide(callers, runs, isWhole ? retryMs : -Infinity, !hasLimits && waits.listener !== undefined)
     } catch (error) {
       for (const { reject } of callers) reject(error)
     }
-    if (this.#latestClaims.get(known)?.transaction === transaction) this.#latestClaims.delete(known)
+    if (known.latestClaim?.transaction === transaction) known.latestClaim = undefined
   }
 
   #execute(command: Command | undefined, conditions: readonly Condition[] = []): Promise<Answered> {
@@ -218,14 +212,16 @@ export class PostgresRunStore implements RunStore {
   }
 
   /** The stored answer of a repeated claim has only keys. */
-  async #readClaimed(chosen: readonly Chosen[]): Promise<PackedRun[]> {
-    if (chosen.length === 0) return []
+  async #readClaimed(visits: readonly Visit[]): Promise<ClaimedRun[]> {
+    const keys = visits.flatMap((visit) => visit.keys)
+    if (keys.length === 0) return []
     try {
-      const [, live] = await this.#readRuns(
-        chosen.map(({ key }) => key),
-        [],
-      )
-      return recordsOf<PackedRun>(live)
+      const [, live] = await this.#readRuns(keys, [])
+      const positionOf = (run: RunEntry): number =>
+        keys.findIndex((key) => key.equals(Buffer.from(indexedName(run.key))))
+      return entriesOf(live)
+        .sort((left, right) => positionOf(left) - positionOf(right))
+        .map((run) => ({ ...run, parts: undefined }))
     } catch (error) {
       throw isCardumenError(error) ? restated(error, { executed: 'unknown' }) : error
     }
@@ -264,26 +260,38 @@ export class PostgresRunStore implements RunStore {
   }
 }
 
-/** A run as the answer of a claim names it. */
-interface Chosen {
+/** The runs that a claim has taken from one queue at once. No other write has their version. */
+interface Visit {
   readonly version: number
-  readonly key: Buffer
+  readonly keys: readonly Buffer[]
 }
 
-type ClaimedRun = Claimed['runs'][number]
-
-/** Leaves out a run that has changed since its claim. */
-function matching(chosen: readonly Chosen[], found: readonly PackedRun[]): ClaimedRun[] {
-  const nameOf = (version: number, key: string | Buffer): string => `${version} ${Buffer.from(key).toString('latin1')}`
-  const byName = new Map(found.map((run) => [nameOf(run[1], indexedName(run[0].toString())), run]))
-  return chosen.flatMap(({ version, key }) => {
-    const run = byName.get(nameOf(version, key))
-    return run === undefined ? [] : { ...entryOf(run), parts: run[2] && partsOf(run[2]) }
-  })
+interface ClaimAnswer {
+  readonly version: number | undefined
+  readonly retryMs: number
+  readonly visits: readonly Visit[]
+  readonly hasLimits: boolean
 }
 
-/** The server takes several turns of a queue at once. This restores the order of one run from each. */
-function inTurns(runs: readonly ClaimedRun[]): ClaimedRun[] {
+/** A claim whose worker is gone has no answer. */
+function claimAnswerOf(packed: Buffer | undefined): ClaimAnswer {
+  if (packed === undefined) return { version: undefined, retryMs: Infinity, visits: [], hasLimits: false }
+  const answer = new Answer(packed)
+  const version = answer.number()
+  const retryMs = answer.number()
+  const hasLimits = answer.int() === 1
+  const visits: Visit[] = []
+  while (answer.hasMore) visits.push({ version: answer.number(), keys: answer.byteas() })
+  return { version, retryMs, visits, hasLimits }
+}
+
+/**
+ * Leaves out a run that has changed since its claim. The server takes several turns of a queue at once, so this restores the
+ * order of one run from each.
+ */
+function inTurns(visits: readonly Visit[], found: readonly ClaimedRun[]): ClaimedRun[] {
+  const runs = found.filter((run) => visits.some(({ version }) => version === run.version))
+  if (visits.length <= 1) return runs
   const queues = Map.groupBy(runs, ({ facts }) => (facts.isExempt ? '' : facts.queue))
   const turns = [...queues.values()].flatMap((ofQueue) => ofQueue.map((run, turn) => ({ run, turn })))
   return turns.sort((left, right) => left.turn - right.turn).map(({ run }) => run)

@@ -53,7 +53,7 @@ export const executeRound = `
       effects := case when run_round.command is null then @.claim(effects, run_round.offer)
         else @.run_command(effects, run_round.command::jsonb) end;
     end if;`
-export const roundAnswerSql = 'record_send(row(written_version, failed, effects.answer))'
+export const roundAnswerSql = '@.num(written_version) || @.sized(effects.answer)'
 
 /** No lock is held while a commit waits for the standby. */
 export const recordRuns: string = `${notifyListeners}
@@ -71,6 +71,12 @@ const parameters = `system_id text, seen bigint, me bigint, number bigint, attem
   run_rounds @.run_round[], required_key bytea`
 
 export const requestRoutines: string = `
+-- The planner evaluates this, which is sound in a statement that reads "system": a plan does not outlive the server, or that table's file.
+create function @.planned_incarnation() returns text language plpgsql immutable as $$
+begin
+  return @.incarnation();
+end $$;
+
 -- Each condition of the request is that "required_key" is present. "apply" explains the other parameters.
 -- It turns "synchronous_commit" off if the request must wait for the disk after its commit.
 create function @.apply_runs(${parameters}) returns bytea language plpgsql ${byIndex} as $$
@@ -83,7 +89,7 @@ begin
   if attempt > 0 then ignored := pg_advisory_xact_lock(${turnLock}); end if;
   ignored := pg_advisory_xact_lock_shared(${turnLock})::text || pg_advisory_xact_lock_shared(${keyLock('required_key')})::text;
   select c.version, coalesce(c.calm_since, c.version), c.is_async and c.version > seen_version,
-      (select id = system_id and closed is null and incarnation = @.incarnation() from @.system limit 1),
+      (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
       required_key is not null and not exists (select from @.kv where k = required_key)
     into last_version, calm_version, is_unflushed, is_plain, is_absent from @.run_commits c order by c.version desc limit 1;
   if (is_plain and attempt = 0 and seen_version between calm_version and last_version) is not true then
@@ -95,14 +101,14 @@ begin
     if answer is not null then
       if not has_restarted then set local synchronous_commit = off; end if;
       effects.version := last_version;
-      return record_send(row(answer, ${hasStandbySql}, ${effectsSql}));
+      return record_send(row(${hasStandbySql}, ${effectsSql}, answer));
     end if;
   end if;
 
   effects := (last_version, null, null, null, null, '{}')::@.run_effects;
   foreach run_round in array run_rounds loop
     failed := case when is_absent then run_round.guarded end; ${executeRound}
-    answer := coalesce(answer, '') || ${roundAnswerSql};
+    answer := coalesce(answer, '') || @.sized(array_send(failed)) || ${roundAnswerSql};
   end loop;
   if effects.version > last_version then
     is_async := is_met; ${recordRuns}
@@ -116,7 +122,7 @@ begin
   end if;
   -- New revisions after a restart are not marked as pending, so they must not be visible before they are durable.
   if is_async and has_restarted is not true then ignored := set_config('synchronous_commit', 'off', true); end if;
-  return record_send(row(answer, ${hasStandbySql}, ${effectsSql}));
+  return record_send(row(${hasStandbySql}, ${effectsSql}, answer));
 end $$;
 
 create procedure @.write_runs(${parameters}, inout answer bytea) language plpgsql as $$

@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { compareCodePoints } from '../../../base/text.ts'
-import type { PartName, RunEntry, RunFacts, RunPart, RunPut } from '../../../platform/run-store.ts'
+import type { Claimed, PartName, RunEntry, RunFacts, RunPart, RunPut } from '../../../platform/run-store.ts'
 import { packBytes, type Packer, packInt } from '../packer.ts'
 import { markOf, workMarkOf } from './marks.ts'
-import { indexedName, recordsOf } from './records.ts'
+import { Fields, indexedName, recordsOf } from './records.ts'
 import { putColumns } from './tables-sql.ts'
 
 const laneHashBytes = 12
@@ -36,7 +36,6 @@ export const factColumns = {
   attempt: 'run.attempt',
   failure: 'run.failure',
 } as const
-const factNames = ['state', ...Object.keys(factColumns)]
 
 export const wholeKeySql = 'coalesce(run.long_key, run.key)'
 export const readClockMsSql = `date_part('epoch', statement_timestamp()) * 1000`
@@ -44,57 +43,84 @@ export const shownStateSql: string = `case when run.state = 'waiting' and run.du
 /** Packs the row `part`. */
 export const packedPartSql = 'record_send(row(coalesce(part.long_name, part.name), part.version, part.value))'
 
-/** Packs the row `run` as a `PackedRun`. */
+/** Packs the row `run` for `entryOf`. A claim adds its parts. */
 export function packedRunSql(state: string, parts = 'null::bytea'): string {
-  return `record_send(row(${wholeKeySql}, run.version, ${parts}, (select input from @.run_inputs i where i.run = run.id), run.details,
-    run.claim_label, run.is_marked, ${state}, ${Object.values(factColumns).join(', ')}))`
+  return `record_send(row(${wholeKeySql}, run.version, (select input from @.run_inputs i where i.run = run.id), run.details,
+    run.claim_label, run.is_marked, ${state}, ${Object.values(factColumns).join(', ')}, ${parts}))`
 }
 
-export type PackedRun = readonly [
-  key: Buffer,
-  version: number,
-  parts: Buffer | undefined,
-  input: Buffer | undefined,
-  details: Buffer,
-  label: Buffer | undefined,
-  isMarked: boolean,
-  ...facts: unknown[],
-]
+export type ClaimedRun = Claimed['runs'][number]
 
-/** Bytes are copied, so that they do not keep the whole answer alive. */
-export function entryOf([key, version, , input, details, label, isMarked, ...values]: PackedRun): RunEntry {
-  const facts: Record<string, unknown> = {}
-  for (const [index, name] of factNames.entries()) {
-    const value = values[index]
-    if (value instanceof Buffer) facts[name] = value.toString()
-    else if (Array.isArray(value)) facts[name] = value.map(String)
-    else if (value !== undefined) facts[name] = value
-  }
+/** Reads all fields of a packed run but the last, which has its parts. */
+function entryOf(fields: Fields): RunEntry {
+  const key = fields.text() as string
+  const version = fields.value<number>()
+  const input = fields.bytes()
+  const details = fields.bytes()
+  const label = fields.text()
+  const isMarked = fields.value<boolean>()
+  const facts = factsOf(fields)
+  return { key, version, facts, input, details, claim: label === undefined ? undefined : { label, isMarked } }
+}
+
+/** In the order of `factColumns`. */
+function factsOf(fields: Fields): RunFacts {
   return {
-    key: key.toString(),
-    version,
-    facts: facts as unknown as RunFacts,
-    input: new Uint8Array(input ?? []),
-    details: new Uint8Array(details),
-    ...(label !== undefined && { claim: { label: label.toString(), isMarked } }),
+    state: fields.value(),
+    module: fields.text() as string,
+    functionName: fields.text() as string,
+    route: fields.text() as string,
+    queue: fields.text() as string,
+    group: fields.text() as string,
+    priority: fields.value(),
+    order: fields.value(),
+    startedAtMs: fields.value(),
+    atMs: fields.value(),
+    dueMs: fields.value(),
+    owner: fields.text(),
+    isInterrupted: fields.value(),
+    keepsSlot: fields.value(),
+    isExempt: fields.value(),
+    deadlineMs: fields.value(),
+    expiresMs: fields.value(),
+    pin: fields.text(),
+    tags: fields.value<Buffer[] | undefined>()?.map(String),
+    flag: fields.value(),
+    attempt: fields.value(),
+    failure: fields.text(),
   }
+}
+
+export function claimedRunOf(packed: Buffer): ClaimedRun {
+  const fields = new Fields(packed)
+  fields.next()
+  const { key, version, facts, input, details, claim } = entryOf(fields)
+  const parts = fields.records()
+  return { key, version, facts, input, details, claim, parts: parts && partsOf(parts) }
 }
 
 export function entriesOf(packed: Buffer | undefined): RunEntry[] {
-  return recordsOf<PackedRun>(packed).map(entryOf)
+  const entries: RunEntry[] = []
+  const fields = new Fields(packed)
+  while (fields.next() > 0) {
+    entries.push(entryOf(fields))
+    fields.value()
+  }
+  return entries
 }
 
 /** In the order of their names. */
-export function partsOf(packed: Buffer | undefined): RunPart[] {
-  return recordsOf<[Buffer, number, Buffer]>(packed)
-    .map(([name, version, value]) => ({ name: name.toString(), version, value: new Uint8Array(value) }))
-    .sort((left, right) => compareCodePoints(left.name, right.name))
+export function partsOf(fields: Fields): RunPart[] {
+  const parts: RunPart[] = []
+  while (fields.next() > 0)
+    parts.push({ name: fields.text() as string, version: fields.value(), value: fields.bytes() })
+  return parts.length > 1 ? parts.sort((left, right) => compareCodePoints(left.name, right.name)) : parts
 }
 
 /** Reads records of a run's key and one packed part. */
 export function namedPartsOf(packed: Buffer | undefined): (RunPart & PartName)[] {
   return recordsOf<[Buffer, Buffer]>(packed).flatMap(([key, part]) =>
-    partsOf(part).map((each) => ({ key: key.toString(), ...each })),
+    partsOf(new Fields(part)).map((each) => ({ key: key.toString(), ...each })),
   )
 }
 

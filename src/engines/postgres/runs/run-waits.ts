@@ -4,16 +4,15 @@
  * A new subject is checked once. From then on, its wait ends when a later commit has one of its marks. This process learns
  * the marks from its own requests, from notifications, and from a poll.
  */
-import { randomInt } from 'node:crypto'
-import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Signal } from '../../../base/signal.ts'
-import type { Offer, Subject } from '../../../platform/run-store.ts'
+import type { Subject } from '../../../platform/run-store.ts'
 import { monotonicMs } from '../../monotonic.ts'
 import type { Database } from '../database.ts'
 import { nextPollMs, pollMsMin, quietPollMs } from '../poll-pauses.ts'
 import type { StoredSystem } from '../stored-system.ts'
 import { intsOrNull } from '../wire.ts'
-import { deadlineMark, endingMark, endOffset, markOf, partMarkOf, removalOffset, workMarkOf } from './marks.ts'
+import { type KnownOffer, KnownOffers, offerIdMin } from './known-offers.ts'
+import { deadlineMark, endingMark, endOffset, markOf, partMarkOf, removalOffset } from './marks.ts'
 import { indexedName, jsonBytes, jsonNumber } from './records.ts'
 import { waitsRenewedMs } from './versions-sql.ts'
 
@@ -24,21 +23,20 @@ const shortPollsMax = 16
 const subjectsPerCheckMax = 1_024
 /** With more marks, a poll reads those of all commits. */
 const polledMarksMax = 64
-const offersMax = 4_096
 
-/** All offers of one worker and scope. */
-export interface KnownOffer {
-  /** Above all marks, so that a notification can list both. */
-  readonly id: number
-  readonly mark: number
-  claimedVersion: number
-  wokenVersion: number
+/** Work is never checked, since its claim has done that. */
+type CheckedSubject = Exclude<Subject, { kind: 'work' }>
+
+interface WorkWait {
+  readonly offer: KnownOffer
+  /** The offer would get no run at this version. */
+  since: number
+  readonly end: () => void
 }
 
 interface Wait {
-  readonly subject: Subject
+  readonly subject: CheckedSubject
   readonly marks: readonly number[]
-  readonly offer: KnownOffer | undefined
   /** The subject did not hold at this version. Unset until it is checked. */
   since: number | undefined
   /** The latest version that is known to have one of the marks. */
@@ -47,6 +45,7 @@ interface Wait {
 }
 
 export class RunWaits {
+  readonly offers: KnownOffers = new KnownOffers()
   readonly #system: StoredSystem
   readonly #database: Database
   readonly #writer: number
@@ -54,7 +53,8 @@ export class RunWaits {
   readonly #waits = new Set<Wait>()
   readonly #byMark = new Map<number, Set<Wait>>()
   readonly #unchecked = new Set<Wait>()
-  readonly #offers = new BoundedMap<string, KnownOffer>(offersMax)
+  /** They are few, and begin and end with each job. */
+  #workWaits: readonly WorkWait[] = []
   /** The marks that this process has in `run_waits`, and those of them that it no longer needs. */
   readonly #registered = new Set<number>()
   readonly #dropped = new Set<number>()
@@ -80,43 +80,38 @@ export class RunWaits {
     return this.#isListening ? this.#writer : undefined
   }
 
-  knownOffer({ worker, whilePresent, module, queues, routes }: Offer): KnownOffer {
-    const name = JSON.stringify([worker, whilePresent, module, queues, routes])
-    const known = this.#offers.get(name) ?? {
-      id: randomInt(2 ** 32, 2 ** 48),
-      mark: workMarkOf(module),
-      claimedVersion: 0,
-      wokenVersion: 0,
-    }
-    this.#offers.set(name, known)
-    return known
-  }
-
   until(subject: Subject, signal: Signal): Promise<void> {
-    const offer = subject.kind === 'work' ? this.knownOffer(subject.offer) : undefined
-    const isWoken = offer !== undefined && offer.wokenVersion > offer.claimedVersion
-    if (this.#isClosed || signal.aborted || isWoken) return Promise.resolve()
+    if (this.#isClosed || signal.aborted) return Promise.resolve()
     return new Promise((resolve) => {
-      const end = (): void => {
-        signal.removeEventListener('abort', end)
-        this.#remove(wait)
-        resolve()
-      }
-      const wait: Wait = {
-        subject,
-        marks: marksOf(subject),
-        offer,
-        since: offer?.claimedVersion,
-        markedVersion: 0,
-        end,
-      }
-      signal.addEventListener('abort', end)
-      this.#waits.add(wait)
-      for (const mark of wait.marks) this.#byMark.set(mark, (this.#byMark.get(mark) ?? new Set()).add(wait))
-      if (offer === undefined) this.#checkSoon(wait)
+      if (subject.kind === 'work') this.#awaitWork(this.offers.of(subject.offer), signal, resolve)
+      else this.#awaitSubject(subject, signal, resolve)
       this.#pollMs = Math.min(this.#pollMs, quietPollMs)
       this.#pollLater()
     })
+  }
+
+  #awaitWork(offer: KnownOffer, signal: Signal, resolve: () => void): void {
+    if (offer.wokenVersion > offer.claimedVersion) return resolve()
+    const end = (): void => {
+      signal.removeEventListener('abort', end)
+      this.#workWaits = this.#workWaits.filter((wait) => wait.end !== end)
+      resolve()
+    }
+    signal.addEventListener('abort', end)
+    this.#workWaits = this.#workWaits.concat([{ offer, since: offer.claimedVersion, end }])
+  }
+
+  #awaitSubject(subject: CheckedSubject, signal: Signal, resolve: () => void): void {
+    const end = (): void => {
+      signal.removeEventListener('abort', end)
+      this.#remove(wait)
+      resolve()
+    }
+    const wait: Wait = { subject, marks: marksOf(subject), since: undefined, markedVersion: 0, end }
+    signal.addEventListener('abort', end)
+    this.#waits.add(wait)
+    for (const mark of wait.marks) this.#byMark.set(mark, (this.#byMark.get(mark) ?? new Set()).add(wait))
+    this.#checkSoon(wait)
   }
 
   /** Call this after a commit of this engine object. Other members are likely to respond, so polling speeds up. */
@@ -129,10 +124,12 @@ export class RunWaits {
 
   /** Any role may send a notification. A false one only ends waits early. */
   onNotified(payload: string): void {
-    const [version = 0, ...items] = payload.split(',').map(Number)
-    if (items.length === 0) this.#pollLater(0)
-    for (const item of items) {
-      if (item >= 2 ** 32) this.#wake(item, version)
+    const items = payload.split(',')
+    const version = Number(items[0])
+    if (items.length === 1) this.#pollLater(0)
+    for (let index = 1; index < items.length; index++) {
+      const item = Number(items[index])
+      if (item >= offerIdMin) this.#wake(item, version)
       else this.#onMark(item, version, false)
     }
   }
@@ -142,14 +139,14 @@ export class RunWaits {
     if (isListening === this.#isListening) return
     this.#isListening = isListening
     this.#renew()
-    for (const { id } of this.#offers.values()) this.#wake(id, Infinity)
+    for (const id of this.offers.byId.keys()) this.#wake(id, Infinity)
     this.#pollLater()
   }
 
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#timer)
-    for (const wait of this.#waits) wait.end()
+    for (const wait of [...this.#waits, ...this.#workWaits]) wait.end()
   }
 
   #remove(wait: Wait): void {
@@ -164,18 +161,21 @@ export class RunWaits {
   }
 
   #wake(id: number, version: number): void {
-    const offer = this.#offers.values().find((known) => known.id === id)
+    const offer = this.offers.byId.get(id)
     if (offer === undefined || version <= offer.claimedVersion) return
     offer.wokenVersion = Math.max(offer.wokenVersion, version)
-    const waits = [...(this.#byMark.get(offer.mark) ?? [])]
+    const waits = this.#workWaits
     // The server does not know when a worker has changed its scope, so another offer of the module stands in.
-    const woken = waits.find((wait) => wait.offer === offer) ?? waits[0]
+    const woken = waits.find((wait) => wait.offer === offer) ?? waits.find((wait) => wait.offer.mark === offer.mark)
     woken?.end()
   }
 
   /** @param isPolled - workers and deadlines do not react to each commit while notifications arrive. */
   #onMark(mark: number, version: number, isPolled: boolean): void {
-    for (const wait of this.#byMark.get(mark) ?? []) {
+    if (isPolled) for (const wait of this.#workWaits) if (wait.offer.mark === mark && version > wait.since) wait.end()
+    const waits = this.#byMark.get(mark)
+    if (waits === undefined) return
+    for (const wait of waits) {
       const { kind } = wait.subject
       if (!isPolled && !isNotified(wait)) continue
       wait.markedVersion = Math.max(wait.markedVersion, version)
@@ -244,15 +244,21 @@ export class RunWaits {
 
   /** Schedules the next poll, unless one comes sooner. */
   #pollLater(pauseMs: number = this.#pauseMs): void {
+    if (this.#waitCount === 0 || this.#isPolling) return
+    if (pauseMs === slowPollMs && this.#pollAtMs < Infinity) return
     const atMs = monotonicMs() + pauseMs
-    if (this.#waits.size === 0 || this.#isPolling || this.#pollAtMs <= atMs) return
+    if (this.#pollAtMs <= atMs) return
     clearTimeout(this.#timer)
     this.#pollAtMs = atMs
     this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref()
   }
 
+  get #waitCount(): number {
+    return this.#waits.size + this.#workWaits.length
+  }
+
   get #pauseMs(): number {
-    return this.#isListening || this.#waits.size === this.#byMark.get(deadlineMark)?.size ? slowPollMs : this.#pollMs
+    return this.#isListening || this.#waitCount === this.#byMark.get(deadlineMark)?.size ? slowPollMs : this.#pollMs
   }
 
   async #poll(): Promise<void> {
@@ -268,9 +274,10 @@ export class RunWaits {
 
   async #readMarks(): Promise<void> {
     const polled = [...this.#waits].filter(({ since }) => since !== undefined)
-    const since = polled.reduce((least, wait) => Math.min(least, wait.since ?? least), Infinity)
-    if (polled.length === 0 || (await this.#isStillAt(since))) return
-    const marks = new Set(polled.flatMap((wait) => wait.marks))
+    const workers = this.#workWaits
+    const since = [...polled, ...workers].reduce((least, wait) => Math.min(least, wait.since ?? least), Infinity)
+    if (since === Infinity || (await this.#isStillAt(since))) return
+    const marks = new Set([...polled.flatMap((wait) => wait.marks), ...workers.map(({ offer }) => offer.mark)])
     const wanted = marks.size > polledMarksMax ? null : intsOrNull([...marks])
     const [version, isComplete, found = [], versions = []] = await this.#system.readRuns<
       [number, boolean, number[]?, number[]?]
@@ -281,7 +288,10 @@ export class RunWaits {
     for (const wait of polled) {
       if (wait.since === undefined || !this.#waits.has(wait)) continue
       if (isComplete) wait.since = Math.max(wait.since, version)
-      else if (wait.offer === undefined) this.#checkSoon(wait)
+      else this.#checkSoon(wait)
+    }
+    for (const wait of workers) {
+      if (isComplete) wait.since = Math.max(wait.since, version)
       else wait.end()
     }
   }
@@ -299,13 +309,11 @@ export class RunWaits {
 }
 
 function isNotified({ subject }: Wait): boolean {
-  return subject.kind !== 'work' && subject.kind !== 'deadline'
+  return subject.kind !== 'deadline'
 }
 
-function marksOf(subject: Subject): number[] {
+function marksOf(subject: CheckedSubject): number[] {
   switch (subject.kind) {
-    case 'work':
-      return [workMarkOf(subject.offer.module)]
     case 'end':
       return [markOf(subject.key) + endOffset]
     case 'change':
@@ -318,12 +326,10 @@ function marksOf(subject: Subject): number[] {
   }
 }
 
-/** For `check_subjects`. Work is never checked, since its claim has done that. */
-function packedSubject(subject: Subject): object {
+/** For `check_subjects`. */
+function packedSubject(subject: CheckedSubject): object {
   const { kind } = subject
   switch (kind) {
-    case 'work':
-      return { kind }
     case 'end':
       return { kind, name: jsonBytes(indexedName(subject.key)), number: jsonNumber(subject.version) }
     case 'change': {

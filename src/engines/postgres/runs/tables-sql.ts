@@ -82,8 +82,8 @@ const runs = `
 create table @.live_runs (id bigint not null, mark int not null, key bytea primary key, long_key bytea, ${runColumns.join(', ')})
   with (fillfactor = 70, ${vacuumed});
 create index on @.live_runs (lane, line, age) where lane is not null;
-create index on @.live_runs (state, at_ms) where state <> 'running';
-create index on @.live_runs (state, queue, at_ms);
+create index on @.live_runs (state, at_ms);
+create index on @.live_runs (state, queue, at_ms) where state <> 'running';
 -- Most ready runs are due since their start, so the indexes above also have them in this order.
 create index on @.live_runs (state, due_ms) where state = 'waiting' or state = 'ready' and due_ms <> at_ms;
 ${sparseIndexes('@.live_runs')}
@@ -127,8 +127,8 @@ create index on @.lanes (work_mark, queue) where wake_ms is null;
 create index on @.lanes (work_mark, wake_ms) where wake_ms is not null;
 
 -- "due_ms" is that of the first run, or the time at which the line became empty.
-create table @.heads (version bigint, due_ms float8, wake_ms float8, queue bytea, group_id bytea, lane bytea, age bytea, turn bytea,
-  place bytea, primary key (queue, group_id, lane, version)) with (${vacuumed});
+create table @.heads (version bigint, due_ms float8, wake_ms float8, group_id bytea, lane bytea, age bytea, turn bytea,
+  place bytea, primary key (group_id, lane, version)) with (${vacuumed});
 create index on @.heads (lane, place) where wake_ms is null and place is not null;
 create index on @.heads (lane, wake_ms) where wake_ms is not null;
 

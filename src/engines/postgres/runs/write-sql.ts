@@ -237,7 +237,7 @@ begin
     from (select key, mark from @.live_runs where expires_ms <= until_ms and flag is null
       order by expires_ms limit runs_max - cardinality(ids)) expired;
   effects := @.change_runs(effects, unfinished, null, null);
-  effects.answer := record_send(row(cardinality(ids) + cardinality(unfinished.writes)));
+  effects.answer := int4send(cardinality(ids) + cardinality(unfinished.writes));
   return effects;
 end $$;
 `

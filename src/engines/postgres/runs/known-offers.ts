@@ -1,0 +1,52 @@
+/** What an engine object remembers about the offers of each worker and scope. */
+import { randomInt } from 'node:crypto'
+import { BoundedMap } from '../../../base/bounded-map.ts'
+import type { Offer } from '../../../platform/run-store.ts'
+import { workMarkOf } from './marks.ts'
+import type { MergedClaim } from './merged-claims.ts'
+
+const offersMax = 4_096
+/** Ids are above all marks, so that a notification can list both. */
+export const offerIdMin: number = 2 ** 32
+
+export interface KnownOffer {
+  readonly id: number
+  readonly mark: number
+  claimedVersion: number
+  wokenVersion: number
+  /** Set until it is answered. */
+  latestClaim: MergedClaim | undefined
+}
+
+export class KnownOffers {
+  readonly byId: Map<number, KnownOffer> = new BoundedMap(offersMax)
+  readonly #byName = new BoundedMap<string, KnownOffer>(offersMax)
+  #latest: { readonly offer: Offer; readonly known: KnownOffer } | undefined
+
+  of(offer: Offer): KnownOffer {
+    if (this.#latest !== undefined && isSame(this.#latest.offer, offer)) return this.#latest.known
+    const { worker, whilePresent, module, queues, routes } = offer
+    const name = JSON.stringify([worker, whilePresent, module, queues, routes])
+    const known = this.#byName.get(name) ?? {
+      id: randomInt(offerIdMin, 2 ** 48),
+      mark: workMarkOf(module),
+      claimedVersion: 0,
+      wokenVersion: 0,
+      latestClaim: undefined,
+    }
+    this.#byName.set(name, known)
+    this.byId.set(known.id, known)
+    this.#latest = { offer, known }
+    return known
+  }
+}
+
+function isSame(left: Offer, right: Offer): boolean {
+  return (
+    left.queues === right.queues &&
+    left.routes === right.routes &&
+    left.module === right.module &&
+    left.worker === right.worker &&
+    left.whilePresent === right.whilePresent
+  )
+}
