@@ -71,6 +71,10 @@ export class Deployment {
     return new Deployment(store, web, port, workers)
   }
 
+  get pids(): number[] {
+    return [this.#store, this.#web, ...this.#workers].flatMap(({ pid }) => pid ?? [])
+  }
+
   /** Runs the jobs. Throws unless each ran exactly once, and its outcome is stored. */
   async sample(jobs: readonly Job[], arrival: Arrival): Promise<Sample> {
     const meanJobMs = sum(jobs.map(({ payload }) => payload.durationMs)) / jobs.length
@@ -148,8 +152,7 @@ export class Deployment {
   }
 
   #cpuMs(): number {
-    const pids = [this.#store, this.#web, ...this.#workers].flatMap(({ pid }) => pid ?? [])
-    return sum(pids.map(treeCpuMs))
+    return sum(this.pids.map(treeCpuMs))
   }
 }
 

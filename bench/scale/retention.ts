@@ -9,6 +9,7 @@ import { stageForTests } from '../../scripts/test-staging.ts'
 import { Deployment } from '../day/deployment.ts'
 import { drawJobs } from '../day/job.ts'
 import { STEADY } from '../day/plans.ts'
+import { halvesOfCores, pinWithChildren } from '../harness/cores.ts'
 import { ratio } from '../harness/figure.ts'
 import { format } from '../harness/report.ts'
 import { percentile, sorted } from '../harness/statistics.ts'
@@ -28,6 +29,7 @@ const READINGS_PER_REPORT = 10
 
 interface Phase {
   readonly readings: readonly Reading[]
+  /** The most rows that all tables had together. */
   readonly rowCount: number
 }
 
@@ -41,12 +43,17 @@ export async function measureRetention(context: Context): Promise<SuiteResult> {
     retentionMs: 1_000 * upkeepSeconds,
   }
   await using stack = new AsyncDisposableStack()
+  const halves = halvesOfCores()
+  if (halves.length === 0) return { rows: [], skipped: ['retention: it needs Linux, taskset and two cores'], raw: null }
   const works: SteadyWork[] = []
   for (const name of ['PostgreSQL', PEER] as const) {
     const server = stack.use(await startServer(context, { jit: 'off', autovacuum_naptime: upkeepSeconds }))
     if (server === undefined) return skipped
     const url = `${server.url}?sslmode=disable`
-    const deployment = await Deployment.start(stack, name, { url }, { ...setup, url })
+    const deployment = await Deployment.start(stack, name, { url, pid: server.pid }, { ...setup, url })
+    context.progress.say(`warming up ${name}`)
+    await deployment.sample(drawJobs('warm-up', STEADY.jobs, STEADY.durationsMs), 'full-speed')
+    for (const pid of deployment.pids) pinWithChildren(pid, halves[works.length] ?? [])
     works.push(await SteadyWork.start(stack, name, url, deployment))
   }
   const [ours = [], theirs = []] = await Promise.all(works.map((work) => runPhases(context, work)))
@@ -68,18 +75,20 @@ async function runPhases({ effort, progress }: Context, work: SteadyWork): Promi
   for (const phase of PHASES) {
     await using _snapshot = phase === 'with the snapshot' ? await work.holdSnapshot() : undefined
     const readings: Reading[] = []
+    let rowCount = 0
     while (readings.length < readingsPerPhase) {
       work.send(drawJobs(`second-${seconds}`, JOBS_PER_SECOND * READING_SECONDS, STEADY.durationsMs))
       seconds += READING_SECONDS
       await delay(Math.max(0, startMs + 1_000 * seconds - performance.now()))
       const reading = await work.read()
       if (readings.length % READINGS_PER_REPORT === 0) {
+        rowCount = Math.max(rowCount, await work.countRows())
         const figures = `wait ${format(waitMsOf([reading], 0.5))} ms, backlog ${reading.backlog}, ${format(reading.sizeMb)} MB`
         progress.say(`${seconds} s, ${phase}, ${work.name}: ${figures}`)
       }
       readings.push(reading)
     }
-    phases.push({ readings, rowCount: await work.countRows() })
+    phases.push({ readings, rowCount })
   }
   return phases
 }
@@ -109,7 +118,7 @@ function rowsOf(ours: readonly Phase[], theirs: readonly Phase[]): Row[] {
     ]),
     rowOf(PHASES.length - 1, 'their growth in the second half', 'x', lateGrowth, { atMost: 1.05 }),
     {
-      what: 'rows of all tables at the end, against those before the snapshot',
+      what: 'most rows in all tables, after the snapshot against before',
       unit: 'x',
       value: (ours.at(-1)?.rowCount ?? NaN) / (ours[0]?.rowCount ?? NaN),
       bound: { atMost: 1.5 },
