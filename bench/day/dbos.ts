@@ -7,6 +7,8 @@ import { ATTEMPTS, FUNCTIONS, type Payload, STEPS } from './job.ts'
 const POLL_MS = 10
 
 export async function open({ url }: Setup): Promise<Contender> {
+  // DBOS does not await the first statement of a new connection, which pg has deprecated.
+  process.noDeprecation = true
   const client = await DBOSClient.create({ systemDatabaseUrl: url, applicationName: 'day' })
   return {
     add({ name, payload, tag, priority, delayMs }) {

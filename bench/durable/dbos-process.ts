@@ -3,6 +3,9 @@ import { DBOS } from '@dbos-inc/dbos-sdk'
 import { answer, childArgument } from '../harness/answer.ts'
 import { contenderMethods } from './contender.ts'
 
+// DBOS does not await the first statement of a new connection, which pg has deprecated.
+process.noDeprecation = true
+
 const twoSteps = DBOS.registerWorkflow(
   async (input: number) => {
     const first = await DBOS.runStep(async () => input + 1, { name: 'first' })
