@@ -21,8 +21,8 @@ import { columnOf } from './run-rows.ts'
 /** The first budget, in runs to sort. */
 const firstBudget = 4_096
 const budgetGrowth = 4
-/** A walk reads each run's row, while a sort mostly reads only its index. */
-const sortedPerWalked = 32
+/** A walk reads each run's row, while a sort mostly reads only its index. Rows that are close in time share their pages. */
+const sortedPerWalked = { byKey: 32, byTime: 2 }
 const comparedFacts = ['module', 'functionName', 'queue', 'group', 'owner', 'pin', 'flag'] as const
 
 type Clause = readonly [sql: string, ...values: SQLInputValue[]]
@@ -88,7 +88,9 @@ export function findIds(queries: Queries, given: RunSelector, page: RunPage, now
   for (let budget = firstBudget; ; budget *= budgetGrowth) {
     const narrow = others.find((access) => hasAtMost(search, access, budget))
     if (narrow !== undefined) return idsIn(search, narrow, page)
-    const end = positionAfter(search, ordered, { ...page, runsMax: page.runsMax + budget / sortedPerWalked })
+    const walked =
+      budget / (page.by === 'atMs' && budget > firstBudget ? sortedPerWalked.byTime : sortedPerWalked.byKey)
+    const end = positionAfter(search, ordered, { ...page, runsMax: page.runsMax + walked })
     const ids = idsIn(search, ordered, page, end)
     if (end === undefined || ids.length === page.runsMax) return ids
   }

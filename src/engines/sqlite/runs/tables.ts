@@ -56,7 +56,7 @@ export const runTables: string = `
   );
   CREATE UNIQUE INDEX IF NOT EXISTS runs_by_key ON runs (key);
   CREATE INDEX IF NOT EXISTS runs_by_state ON runs (state, at_ms, key, due_ms, function_name);
-  CREATE INDEX IF NOT EXISTS runs_by_queue ON runs (queue, state, key, due_ms)
+  CREATE INDEX IF NOT EXISTS runs_by_queue ON runs (queue, state, key, due_ms, at_ms, owner, is_exempt)
     WHERE queue <> '' AND ${finishedOr('ready', 'waiting')};
   CREATE INDEX IF NOT EXISTS runs_by_function ON runs (function_name, state, at_ms, key) WHERE ${finishedOr()};
   CREATE INDEX IF NOT EXISTS runs_by_due ON runs (state, due_ms, key) WHERE due_ms IS NOT NULL AND ${finishedOr('waiting')};
