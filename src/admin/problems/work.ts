@@ -8,7 +8,7 @@ import { inheritanceText } from '../../services/contents/inspect.ts'
 import { listTopics } from '../../services/coordination/topics/client.ts'
 import { oldestMessagesOf, topicTable } from '../../services/coordination/topics/inspect.ts'
 import { objectsWithNextAlarms } from '../../services/durable/objects/inspect.ts'
-import { queueTable, startsJobWithin, surveyQueue } from '../../services/durable/queues/inspect.ts'
+import { type QueueSurvey, queueTable, startsJobWithin, surveyQueues } from '../../services/durable/queues/inspect.ts'
 import { failedRuns, stuckRuns } from '../../services/durable/runs/read/inspect.ts'
 import { conditionOf, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import { readShortage } from '../../services/files/client.ts'
@@ -25,7 +25,7 @@ export interface Found<Fact> {
   readonly problems: readonly Problem[]
 }
 
-export type QueueFacts = Awaited<ReturnType<typeof surveyQueue>>
+export type QueueFacts = QueueSurvey
 
 export interface ScheduleFacts {
   readonly path: string
@@ -84,7 +84,7 @@ export async function runProblems(system: System, nowMs: number): Promise<Proble
 export async function queueProblems(system: System, nowMs: number): Promise<Found<QueueFacts>> {
   const { member } = system.internals
   const queues = await rowsOf(system, queueTable)
-  const facts = await Promise.all(queues.map((queue) => surveyQueue(member, queue, jobRowsMax)))
+  const facts = await surveyQueues(member, queues, jobRowsMax)
   const looks = facts.map(async (queue) => {
     const { path: subject, oldestWaitMs, isPaused, running, ready, rate, ratePerGroup } = queue
     const waitMs = oldestWaitMs === undefined ? 0 : oldestWaitMs + nowMs - member.clock.wallMs()

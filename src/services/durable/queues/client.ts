@@ -289,7 +289,7 @@ class QueueClient implements Queue {
     const { engine } = this.#parts().member
     const description = await queue.ask(() => describeQueue(engine, queue))
     if (options.countDone !== true) return description
-    const [done] = await queue.ask(() => engine.runs.count({ queue: queue.id, states: ['done'] }, ['state']))
+    const [done] = await queue.ask(() => engine.runs.count({ queue: queue.id, states: ['done'] }, []))
     return { ...description, done: done?.count ?? 0 }
   }
 
@@ -407,7 +407,7 @@ async function* inPages<Item>(items: Iterable<Item> | AsyncIterable<Item>, items
   if (page.length > 0) yield page
 }
 
-function ifUnreadable(error: unknown): CardumenError {
+export function ifUnreadable(error: unknown): CardumenError {
   if (isUnreadable(error)) return error
   throw error
 }
@@ -417,10 +417,11 @@ export async function describeQueue(
   engine: Engine,
   { id, path }: ListedQueue,
   known?: QueueCounts,
+  knownSettings?: QueueSettings,
 ): Promise<QueueDescription> {
   const [counts, settings] = await Promise.all([
     known ?? countJobs(engine, id),
-    engine.runs.queues([id]).catch(ifUnreadable),
+    knownSettings === undefined ? engine.runs.queues([id]).catch(ifUnreadable) : [knownSettings],
   ])
   if (isCardumenError(settings))
     return {

@@ -1,15 +1,16 @@
 /** Reads queues for tools. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import type { RunCount, RunEntry, RunSelector } from '../../../platform/run-store.ts'
+import type { QueueSettings, RunCount, RunEntry, RunSelector } from '../../../platform/run-store.ts'
 import { tableById } from '../../../store/rows.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
 import { readWorkerRow } from '../runs/client.ts'
 import { totalOf } from '../runs/read/inspect.ts'
 import type { QueueCounts, QueueDescription, QueueOptions } from '../types.ts'
-import { describeQueue, type ListedQueue } from './client.ts'
+import { describeQueue, ifUnreadable, type ListedQueue } from './client.ts'
 import { countedStateOf, registryPrefix, unfinishedStates } from './rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
@@ -44,13 +45,42 @@ export async function countReadyJobs(engine: Engine, queue: string, prefix: stri
   return totalOf(await engine.runs.count({ queue, prefix, states: ['ready'] }, [], readyRunsMax))
 }
 
+/** Like `surveyQueue` for each. Unless the queues are long, all share two queries. */
+export async function surveyQueues(
+  reader: Reader,
+  queues: readonly ListedQueue[],
+  jobsMax: number,
+): Promise<QueueSurvey[]> {
+  if (queues.length === 0) return []
+  const store = reader.engine.runs
+  const runsMax = queues.length * jobsMax
+  const [together, settings] = await Promise.all([
+    store.count({ states: storedStates }, ['queue', 'state', 'isExempt'], runsMax),
+    // If the settings of one queue are unreadable, each reads its own.
+    store.queues(queues.map(({ id }) => id)).catch(ifUnreadable),
+  ])
+  const byQueue = totalOf(together) < runsMax ? Map.groupBy(together, ({ queue }) => queue) : undefined
+  const surveys = queues.map((queue, at) =>
+    surveyQueue(
+      reader,
+      queue,
+      jobsMax,
+      byQueue && (byQueue.get(queue.id) ?? []),
+      isCardumenError(settings) ? undefined : settings[at],
+    ),
+  )
+  return await Promise.all(surveys)
+}
+
 /** Counts up to `jobsMax` jobs of each state. */
 export async function surveyQueue(
   { engine, clock }: Reader,
   queue: ListedQueue,
   jobsMax: number,
+  knownCounts?: readonly RunCount[],
+  knownSettings?: QueueSettings,
 ): Promise<QueueSurvey> {
-  const found = await countByState(engine, queue.id, jobsMax + 1)
+  const found = knownCounts ?? (await countByState(engine, queue.id, jobsMax + 1))
   const countOf = (state: keyof QueueCounts): number => totalOf(found.filter((each) => countedStateOf(each) === state))
   const counts = { ready: 0, running: 0, waiting: 0, failed: 0 }
   for (const state of states) counts[state] = Math.min(jobsMax, countOf(state))
@@ -60,7 +90,7 @@ export async function surveyQueue(
     ? (await oldestReadyJobs(engine, queue.id, 1))[0]?.facts.dueMs
     : found.find((each) => countedStateOf(each) === 'ready')?.firstDueMs
   return {
-    ...(await describeQueue(engine, queue, counts)),
+    ...(await describeQueue(engine, queue, counts, knownSettings)),
     id: queue.id,
     cutStates,
     oldestWaitMs: sinceMs === undefined ? undefined : Math.max(0, clock.wallMs() - sinceMs),
