@@ -4,7 +4,6 @@ import { statfsSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { stageForTests } from '../../scripts/test-staging.ts'
 import { join, type System } from '../../src/cardumen.ts'
-import { runsPerRemoval } from '../../src/services/durable/runs/state/retention.ts'
 import { startConsole } from '../console/bench-console.ts'
 import { Deployment } from '../day/deployment.ts'
 import { drawJobs } from '../day/job.ts'
@@ -26,6 +25,8 @@ const ANSWER_MS_MAX = 1_000
 /** The time that a question may add for each million runs, if it reads all matches. */
 const SCAN_MS_PER_MILLION = 1_000
 const REMOVED_RUNS_MAX = 30_000
+/** A sweep removes this many in one commit. */
+const RUNS_PER_REMOVAL = 1_000
 const EMPTY = 'an empty store'
 
 export async function measureKeptRuns(context: Context, engine: Engine, plannedRuns: number): Promise<SuiteResult> {
@@ -43,6 +44,7 @@ export async function measureKeptRuns(context: Context, engine: Engine, plannedR
     await runOriginals(first)
   }
   await store.fill(total)
+  await runCommand({ store, packageFolder }, ['work', 'views'])
   const size: Row = { what: `the size of ${format(total)} runs`, unit: 'MB', value: (await store.sizeBytes()) / 1e6 }
   const backlog = await measureBacklog(context, engine, { kept: store, [EMPTY]: empty }, packageFolder)
 
@@ -135,7 +137,7 @@ async function measureRemoval(system: System, count: number, jobsPerSecond: numb
   const startMs = performance.now()
   let removed = 0
   while (removed < count) {
-    const more = await system.internals.member.engine.runs.removeExpired(Date.now() + RETENTION_MS, runsPerRemoval)
+    const more = await system.internals.member.engine.runs.removeExpired(Date.now() + RETENTION_MS, RUNS_PER_REMOVAL)
     assert(more > 0, 'No run was removed.')
     removed += more
   }

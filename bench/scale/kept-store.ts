@@ -2,9 +2,6 @@
 import { mkdtempSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
-import { viewsScript } from '../../src/engines/postgres/runs/views-sql.ts'
-import { stateFiles } from '../../src/engines/sqlite/state-folder.ts'
-import { stateFolderOf } from '../../src/node/state-folder.ts'
 import type { Engine } from '../day/plans.ts'
 import type { Context } from '../harness/suite.ts'
 import { startServer } from '../postgres/server.ts'
@@ -32,10 +29,7 @@ export async function startKeptStore(
   return {
     home: mkdtempSync(join(context.folder, 'm')),
     url: `${server.url}?sslmode=disable`,
-    async fill(total) {
-      await fillPostgres(server, total, context.progress)
-      await server.sql(viewsScript('cardumen'))
-    },
+    fill: (total) => fillPostgres(server, total, context.progress),
     queryViews: (sql) => server.sql(sql),
     sizeBytes: async () => Number((await server.sql("select pg_database_size('app') as bytes"))[0]?.['bytes']),
   }
@@ -43,7 +37,7 @@ export async function startKeptStore(
 
 function sqliteStore({ diskFolder, progress }: Context): KeptStore {
   const home = mkdtempSync(join(diskFolder, 'm'))
-  const file = stateFiles(stateFolderOf({ home, engine: '' })).database
+  const file = join(home, 'main', 'state.db')
   return {
     home,
     url: '',

@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { System } from '../../src/cardumen.ts'
-import type { RunFilter } from '../../src/console/work/runs.ts'
 import type { BenchConsole } from '../console/bench-console.ts'
 import type { KeptStore } from './kept-store.ts'
 
@@ -25,6 +24,8 @@ export interface Question {
   readonly isCommand?: boolean
   ask(asked: Asked): Promise<unknown>
 }
+
+type RunFilter = Partial<Record<'state' | 'functionName' | 'tag' | 'queue' | 'prefix', string>>
 
 interface Filter {
   readonly what: string

@@ -16,7 +16,7 @@ import { readableOrSetAside } from './set-aside.ts'
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
 const replacedKeptMs = 60_000
-export const runsPerRemoval = 1_000
+const runsAtOnce = 1_000
 const deletionsAtOnce = operationsPerTransactionMax / 2
 
 export interface ReplacedRow {
@@ -43,8 +43,8 @@ export async function removeExpiredRuns(
 }
 
 async function sweep(engine: Engine, untilMs: number, signal: Signal): Promise<void> {
-  for (let removed = runsPerRemoval; removed > 0 && !signal.aborted; )
-    removed = await engine.runs.removeExpired(untilMs, runsPerRemoval)
+  for (let removed = runsAtOnce; removed > 0 && !signal.aborted; )
+    removed = await engine.runs.removeExpired(untilMs, runsAtOnce)
   // A debounced or throttled run is removed with the key that points to it. Often none is due, so the first page has one.
   for (let runsMax = 1; !signal.aborted; runsMax = deletionsAtOnce) {
     const entries = await engine.runs.find({ flag: 'triggered' }, { by: 'expiresMs', runsMax })
