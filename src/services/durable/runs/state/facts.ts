@@ -4,7 +4,18 @@ import type { RunFacts, RunPut } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import { isSuspect } from './crashes.ts'
 import { failureTextOf, shortLine } from './failure-text.ts'
-import { hasEnded, isFinished, isUntouched, type PackedDetails, type PackedInput, pinOf, type RunRow } from './rows.ts'
+import {
+  hasEnded,
+  isFinished,
+  isUntouched,
+  type PackedDetails,
+  type PackedInput,
+  type PackedState,
+  pinOf,
+  type RunRow,
+  stateCodes,
+  type StoredState,
+} from './rows.ts'
 
 /** The fields that are stored as facts, as the input, or by position. */
 const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
@@ -23,6 +34,11 @@ const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
   'tail',
   'received',
   'losses',
+  'startId',
+  'retries',
+  'hasSteps',
+  'recorded',
+  'recordedBy',
 ])
 
 /** @param before - the row that is stored now. Its arguments are not written again. */
@@ -34,15 +50,44 @@ export function putOf(row: RunRow, before?: RunRow): RunPut {
 }
 
 function detailsOf(row: RunRow): Uint8Array {
+  const { retries, recorded } = row
+  return encodeRow([
+    row.retentionMs,
+    packedState(row.state),
+    row.versions,
+    row.pages,
+    row.tail,
+    row.received,
+    row.losses,
+    namedFieldsOf(row),
+    row.startId ?? null,
+    retries ? [retries.attempts, retries.initialMs, retries.factor, retries.maxMs, retries.jitter ?? null] : null,
+    row.hasSteps ?? null,
+    recorded ? [recorded.atMs, recorded.members] : null,
+    row.recordedBy ?? null,
+  ] satisfies PackedDetails)
+}
+
+function namedFieldsOf(row: RunRow): Partial<RunRow> | null {
   // A rest pattern would cost as much as the encoding.
-  const others: Record<string, unknown> = {}
+  let named: Record<string, unknown> | null = null
   for (const field in row) {
     const value = row[field as keyof RunRow]
-    if (value !== undefined && !unnamedFields.has(field)) others[field] = value
+    if (value === undefined || unnamedFields.has(field)) continue
+    named ??= {}
+    named[field] = field === 'continuation' ? { ...row.continuation, input: undefined } : value
   }
-  if (row.continuation !== undefined) others['continuation'] = { ...row.continuation, input: undefined }
-  const { retentionMs, state, versions, pages, tail, received, losses } = row
-  return encodeRow([retentionMs, state, versions, pages, tail, received, losses, others] satisfies PackedDetails)
+  return named
+}
+
+/** It counts the fields, so that it also keeps those that a later release has added. */
+function packedState(state: StoredState): PackedState {
+  const count = Object.keys(state).length
+  if (state.kind === 'ready' && count === 2) return [stateCodes.ready, state.sinceMs]
+  if (state.kind === 'done' && count === 3) return [stateCodes.done, state.atMs, state.value]
+  if (state.kind === 'running' && count === (state.sinceMs === undefined ? 2 : 3))
+    return [stateCodes.running, state.sinceMs ?? null, state.owner]
+  return state
 }
 
 function factsOf(row: RunRow): RunFacts {

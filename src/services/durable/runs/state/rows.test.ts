@@ -4,11 +4,12 @@ import { describe, it } from 'node:test'
 import { fc } from '../../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
+import type { Address } from '../../../../base/identifiers.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { firstRow } from './changes.ts'
 import { appended } from './decisions.ts'
 import { putOf } from './facts.ts'
-import { runOf } from './rows.ts'
+import { runOf, type RunRow, type StoredState } from './rows.ts'
 
 const awkward = fc.string({ unit: fc.constantFrom('a', '/', '"', '\\', '0'), maxLength: 4 })
 
@@ -62,6 +63,32 @@ describe('the rows of runs', () => {
         assert.deepEqual(runOf({ key: 'k', version: 1, facts, details, input }).row, row)
       }),
     )
+  })
+
+  it('keep the states and fields that are stored by position, with all their details', () => {
+    const owner = 'worker' as Address
+    const value = encode(1)
+    const retries = { attempts: Infinity, initialMs: 0, factor: 1.5, maxMs: 9 }
+    const states: StoredState[] = [
+      { kind: 'ready', sinceMs: 0 },
+      { kind: 'ready', sinceMs: 1, isInterrupted: true },
+      { kind: 'running', owner },
+      { kind: 'running', owner, sinceMs: 0 },
+      { kind: 'running', owner, trouble: 'slow' },
+      { kind: 'done', atMs: 2, value },
+      { kind: 'done', atMs: 2, value, mayBeUndone: true },
+      { kind: 'cancelled', atMs: 2, value },
+    ]
+    const extras: Partial<RunRow>[] = [
+      {},
+      { startId: 'a-1', retries, hasSteps: true, recorded: { atMs: 3, members: ['m'] }, recordedBy: 's 0.1.0' },
+      { retries: { ...retries, jitter: 0.5 } },
+    ]
+    const first = firstRow({ module: 'm', functionName: 'f', input: value, startedAtMs: 0, retentionMs: 0 })
+    for (const row of states.flatMap((state) => extras.map((extra) => ({ ...first, ...extra, state })))) {
+      const { facts, details, input = assert.fail() } = putOf(row)
+      assert.deepEqual(runOf({ key: 'k', version: 1, facts, details, input }).row, row)
+    }
   })
 
   it('are refused by name if they are malformed or have a later format', () => {

@@ -350,17 +350,31 @@ export function pinOf({ pin, state }: Pick<RunRow, 'pin' | 'state'>): Pin | unde
   return state.kind === 'done' ? undefined : pin
 }
 
-/** The fields that every run has are stored by position. Others keep their names. */
+/** The fields that most runs have are stored by position, with null if they are unset. Others keep their names. */
 export type PackedDetails = readonly [
   retentionMs: number,
-  state: StoredState,
+  state: PackedState,
   versions: RunRow['versions'],
   pages: number,
   tail: RunRow['tail'],
   received: number,
   losses: number,
-  others: Partial<RunRow>,
+  others: Partial<RunRow> | null,
+  startId: string | null,
+  retries: readonly [attempts: number, initialMs: number, factor: number, maxMs: number, jitter: number | null] | null,
+  hasSteps: true | null,
+  recorded: readonly [atMs: number, members: readonly string[]] | null,
+  recordedBy: string | null,
 ]
+
+export const stateCodes = { ready: 0, running: 1, done: 2 } as const
+
+/** The states that every run goes through are stored by position, unless they have further details. */
+export type PackedState =
+  | readonly [code: typeof stateCodes.ready, sinceMs: number]
+  | readonly [code: typeof stateCodes.running, sinceMs: number | null, owner: Address]
+  | readonly [code: typeof stateCodes.done, atMs: number, value: StoredValue]
+  | StoredState
 
 /** The arguments of the start, and those of the latest `step.continueAs`. */
 export type PackedInput = readonly [first: StoredValue, continued?: StoredValue]
@@ -383,15 +397,8 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   if (!isPackedDetails(packed) || !Array.isArray(inputs)) throw malformed(name)
   // Patterns for arrays would create iterators.
   const { 0: first, 1: continued = first } = inputs as unknown as PackedInput
-  const { 0: retentionMs, 1: state, 2: versions, 3: pages, 4: tail, 5: received, 6: losses, 7: others } = packed
   const { queue, group, priority, order, tags } = facts
-  const row = emptyRow(facts, first, retentionMs, state)
-  row.versions = versions
-  row.pages = pages
-  row.tail = tail
-  row.received = received
-  row.losses = losses
-  Object.assign(row, others)
+  const row = unpackedRow(packed, facts, first)
   const job = queue === '' ? undefined : { queue, group, priority, order }
   if (facts.isExempt) row.formerJob = job
   else row.job = job
@@ -399,6 +406,40 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   if (tags !== undefined && tags.length > 0) row.tags = tags
   if (row.continuation !== undefined) row.continuation = { ...row.continuation, input: continued }
   return row
+}
+
+function unpackedRow(packed: PackedDetails, facts: RunFacts, input: StoredValue): DraftRow {
+  const { 0: retentionMs, 1: state, 7: others, 9: retries, 11: recorded } = packed
+  const row = emptyRow(facts, input, retentionMs, unpackedState(state))
+  row.versions = packed[2]
+  row.pages = packed[3]
+  row.tail = packed[4]
+  row.received = packed[5]
+  row.losses = packed[6]
+  row.startId = packed[8] ?? undefined
+  row.hasSteps = packed[10] ?? undefined
+  row.recordedBy = packed[12] ?? undefined
+  if (recorded) row.recorded = { atMs: recorded[0], members: recorded[1] }
+  if (retries) {
+    const { 0: attempts, 1: initialMs, 2: factor, 3: maxMs, 4: jitter } = retries
+    row.retries =
+      jitter === null ? { attempts, initialMs, factor, maxMs } : { attempts, initialMs, factor, maxMs, jitter }
+  }
+  return others === null ? row : Object.assign(row, others)
+}
+
+function unpackedState(state: PackedState): StoredState {
+  if ('kind' in state) return state
+  switch (state[0]) {
+    case stateCodes.ready:
+      return { kind: 'ready', sinceMs: state[1] }
+    case stateCodes.running:
+      return state[1] === null
+        ? { kind: 'running', owner: state[2] }
+        : { kind: 'running', owner: state[2], sinceMs: state[1] }
+    case stateCodes.done:
+      return { kind: 'done', atMs: state[1], value: state[2] }
+  }
 }
 
 /** A claim's label is the version of the worker's code. Its mark says that the function is known to have steps. */
@@ -414,8 +455,14 @@ export function asClaimed(row: RunRow, facts: RunFacts, { label, isMarked }: Non
 /** Checks the fields that readers use without checking them again. */
 function isPackedDetails(content: unknown): content is PackedDetails {
   if (!Array.isArray(content) || typeof content[0] !== 'number' || typeof content[3] !== 'number') return false
-  const kind = (content[1] as Partial<StoredState> | undefined)?.kind
-  return kind !== undefined && runStates.includes(kind) && Array.isArray(content[2]) && isJournalPart(content[4])
+  return isPackedState(content[1]) && Array.isArray(content[2]) && isJournalPart(content[4])
+}
+
+function isPackedState(state: unknown): boolean {
+  if (Array.isArray(state))
+    return state[0] === stateCodes.ready || state[0] === stateCodes.running || state[0] === stateCodes.done
+  const kind = (state as Partial<StoredState> | undefined)?.kind
+  return kind !== undefined && runStates.includes(kind)
 }
 
 export function isJournalPart(content: unknown): content is StoredEntry[] {
