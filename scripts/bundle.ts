@@ -19,7 +19,8 @@ import { root } from './tools.ts'
 
 /**
  * A chunk is named after the starts that import it. Each group divides only the modules that those before it have left: the
- * client's few modules stay together, and the starts of the last group run beside a member.
+ * client's few modules stay together, the starts of the third group run beside a member, and a member loads those of the
+ * last when it needs them.
  */
 const starts: readonly Readonly<Record<string, string>>[] = [
   { client: 'src/client.ts' },
@@ -30,15 +31,23 @@ const starts: readonly Readonly<Record<string, string>>[] = [
     threads: 'src/threads.ts',
   },
   { durable: 'src/services/wiring.ts', daemon: 'src/cli/daemon.ts', command: 'src/cli/command-line.ts' },
+  {
+    replay: 'src/services/durable/replay/first-call.ts',
+    postgres: 'src/engines/postgres/postgres-engine.ts',
+    borrowed: 'src/engines/postgres/borrowed-engine.ts',
+  },
 ]
 /**
  * The check of Node's version, with all that it imports, must run before any chunk. `src/threads/waiting/block.ts` knows the
  * stack frames of its layer by their paths, and each kind of thread loads another part of that layer. `cardumen-sh` starts
  * for each recipe, and needs only the table of mounts and a socket. A member that listens for other hosts must not load the
- * commands' chunk for that.
+ * commands' chunk for that, nor one on etcd the chunk of PostgreSQL.
  */
 const neverMerged =
-  /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version|socket-folder|sibling-module)|node\/(?:mount\/|hosts\/listen-on-host)|threads\/)/
+  /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version|socket-folder|sibling-module)|node\/(?:mount\/|hosts\/listen-on-host)|threads\/|engines\/waiting-writes)/
+
+/** Every member on PostgreSQL has this thread, which would use little of the chunks that it imports. */
+const leaseThread = 'src/engines/postgres/lease-thread.ts'
 
 const readable = /^(?:chunks\/(?!cli-)|engines\/|[^/]+\.js$)/
 const lineCharactersMin = 160
@@ -102,7 +111,19 @@ export async function bundle(folder: string, entryPoints: readonly string[], min
       },
     },
   })
+  await bundleAlone(folder, leaseThread)
   writeFileSync(join(folder, 'console', 'pages.cjs'), `exports.pages = ${JSON.stringify(await buildPages())}\n`)
+}
+
+/** Replaces the file where a thread starts with one that has all of that thread's code, and nothing else. */
+async function bundleAlone(folder: string, path: string): Promise<void> {
+  await build({
+    ...reading,
+    input: join(root, path),
+    treeshake: { moduleSideEffects: false },
+    plugins: [lazyBuiltins],
+    output: { file: join(folder, `${nameOf(path)}.js`), codeSplitting: false, comments: false, charset: 'ascii' },
+  })
 }
 
 /**
