@@ -153,7 +153,7 @@ export class Comparison {
     const filter = this.#draw.selector()
     const by = this.#draw.some<CountedFact>(['state', 'module', 'functionName', 'queue', 'owner'], 0.3)
     const sorted = (counts: readonly RunCount[]): RunCount[] =>
-      sortedBy(counts, (count) => by.map((name) => count[name] ?? ''))
+      sortedBy(counts, (count) => by.map((name) => String(count[name] ?? '')))
     const counts = await this.#engineFor({ filter, by }).runs.count(filter, by)
     assertSame(sorted(counts), sorted(this.#model.count(filter, by)))
   }
