@@ -195,7 +195,8 @@ export interface Scope {
  * keep a slot or whose *ancestor* in that queue does. An ancestor's key is the run's up to a "/". These runs are ordered
  * by priority and *age*: `dueMs`, `order`, key. The others follow by priority, then by the later of their age and their
  * group's *turn*, and then by age. Claiming one of those sets the turn of its group at its priority: to `nowMs`, behind
- * all ages and earlier turns of that time. A turn may be forgotten when no run with a `dueMs` is left to wait for it.
+ * all ages and earlier turns of that time. A turn may be forgotten when no run with a `dueMs` is left to wait for it,
+ * and that of the runs without a group when no other group has such a run at its priority.
  * Only the first 1,024 bytes of a key are sure to count for its age.
  *
  * **Limits** hold for the queue and for each group. A run is passed over if it would exceed one.

@@ -4,7 +4,7 @@ import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import pg from 'pg'
-import { runsLock } from '../../src/engines/postgres/commit-order-sql.ts'
+import { linesLock } from '../../src/engines/postgres/commit-order-sql.ts'
 import { Database, expanded, type Values } from '../../src/engines/postgres/database.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import { writeRunsSql } from '../../src/engines/postgres/write-queue.ts'
@@ -172,7 +172,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
   it('a crash loses no acknowledged commit that has met another', async () => {
     await using server = await TestPostgres.start({ settings: { wal_writer_delay: '10s' } })
     await using bed = await PostgresRunBed.on(server)
-    await using obstacle = await holding(server, bed, `select pg_advisory_xact_lock(${runsLock})`)
+    await using obstacle = await holding(server, bed, `select pg_advisory_xact_lock(${linesLock})`)
     const starting = bed.start({ a: {} })
     await untilBlocked(server, 1)
     await obstacle[Symbol.asyncDispose]()

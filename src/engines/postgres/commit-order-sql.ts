@@ -25,6 +25,11 @@ const flushedLock = `1128354374, ${space}`
 export const runsLock: string = `1128354375, ${space}`
 export const tidyLock: string = `1128354376, ${space}`
 export const waitsLock: string = `1128354377, ${space}`
+export const linesLock: string = `1128354378, ${space}`
+/** The lock of the runs with this mark. It is odd, unlike that of any key. */
+export function runLock(mark: string): string {
+  return `(${space}::bigint << 32 # ${mark} | 1)`
+}
 export function keyLock(key: string): string {
   return `(hashtextextended(encode(${key}, 'hex'), ${space}) & -2)`
 }

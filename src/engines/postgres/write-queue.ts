@@ -19,13 +19,20 @@ import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
 import { Fields } from './runs/records.ts'
 import { type ClaimedRun, claimedRunOf } from './runs/rows.ts'
-import { type Commanding, concernsRuns, packRounds, type Round, SharedVersion } from './runs/run-rounds.ts'
+import {
+  type Commanding,
+  concernsRuns,
+  lockedRunsOf,
+  packRounds,
+  type Round,
+  SharedVersion,
+} from './runs/run-rounds.ts'
 import { answersKeptMs } from './runs/versions-sql.ts'
 import type { Row, StoredSystem } from './stored-system.ts'
 import { Answer, indexed } from './wire.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql } from './write-request.ts'
 
-export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,null)'
+export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,null)'
 
 /** In the result of a transaction of runs alone, the revision has no meaning. */
 const noRevision = revision(1)
@@ -121,7 +128,11 @@ export class WriteQueue {
     try {
       if (requiredKey === undefined) await this.#write(rounds, taken)
       else {
-        const row = await this.#call(writeRunsSql, [packRounds(rounds), this.#bytesOf(requiredKey)])
+        const row = await this.#call(writeRunsSql, [
+          packRounds(rounds),
+          this.#bytesOf(requiredKey),
+          lockedRunsOf(rounds),
+        ])
         this.#onRunsAnswer(row, rounds, taken)
       }
       this.#isEarlierOpen = false

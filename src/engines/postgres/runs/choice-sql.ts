@@ -65,7 +65,7 @@ const prepareLimits = `
 const findTaker = `
       is_left := true;
       continue when served is null;
-      exit when not exists (select from unnest(pool) where is_own);
+      exit when not exists (select from unnest(pool || taken) where is_own);
       if others is null then
         others := @.others_of(offer);
         places := @.places_of(others, served);
@@ -198,8 +198,7 @@ const keepTurnsOfUngrouped = `
     foreach level in array ranks loop
       its_turn := ${newTurnSql('level', "''::bytea")};
       continue when its_turn is null;
-      perform from @.lanes where queue = of_queue and is_grouped limit 1;
-      exit when not found;
+      continue when settings.is_limited is not true and not exists (select from unnest(floors) where rank = level and is_head);
       if whole.group_id is null then whole := @.budget_of(settings, '', clock_ms); end if;
       whole.turns[level] := its_turn;
       whole.is_changed := true;
@@ -221,7 +220,7 @@ export const choiceVariables = `keys bytea[]; keepers bytea[]; ancestor @.live_r
 /** A block that chooses up to `wanted` runs of `of_queue`. A rank is *contested* if a named group has a candidate in it. */
 export const chooseRuns: string = `
 declare
-  pool @.candidate[]; page @.candidate[]; behind @.candidate; spot int; next_age bytea; next_due_ms float8;
+  pool @.candidate[]; taken @.candidate[]; page @.candidate[]; behind @.candidate; spot int; next_age bytea; next_due_ms float8;
   level int; is_contested bool; its_turn bytea; own_turn_names bytea[]; is_left bool;
   this @.lanes; has_slot bool; run @.live_runs; interrupted int; kept int;
   nth_group int; budget @.budget; behind_count int; ignored_count int; others @.scope[]; places float8[]; taker int;
@@ -230,7 +229,14 @@ begin
   end if;
   floors := ${firstsSql};
   pool := floors;
-  while cardinality(pool) > 0 loop
+  loop
+    -- The next runs of the groups that have had their turn are needed only when no other group is left.
+    if taken is not null and (is_contested and ranks[1] >= ${slotRanks} and pool[1].rank = ranks[1] and pool[1].place < turn_head) is not true then
+      foreach first in array taken loop ${addNextOfLine}
+      end loop;
+      taken := null;
+    end if;
+    exit when cardinality(pool) = 0;
     first := pool[1];
     pool := pool[2 :];
     if not first.is_own then ${findTaker}
@@ -252,7 +258,7 @@ begin
       end if;
     end if;
 
-    if is_contested and pool[1].rank = first.rank then ${awaitTurn}
+    if is_contested and (taken is not null or pool[1].rank = first.rank) then ${awaitTurn}
     end if;
     if settings.is_limited then ${checkLimits}
     elsif first.is_head and first.line = any(groups) is not true then
@@ -261,8 +267,7 @@ begin
     if first.is_own then keys := keys || ${firstKeySql}; end if;
     if first.rank >= ${slotRanks} then turn_names := ${turnNameSql('first.rank', 'first.line')} || turn_names; end if;
     exit when cardinality(keys) = wanted or ancestor.id is not null;
-    if first.is_last then ${addNextOfLine}
-    end if;
+    if first.is_last then taken := taken || first; end if;
   end loop;
   -- These turns are stored only if a run may be left to wait for them.
   if keys is not null and (is_left or settings.is_limited or cardinality(keys) = wanted) then

@@ -7,7 +7,7 @@
  * The store is *calm* since the last event after which a client's history may be lost, or its request overtaken: a gap in the
  * versions, or a request with an `attempt`. A client that has seen a version since then has passed those checks already.
  */
-import { findHead, headVariables, keyLock, runsLock, turnLock } from '../commit-order-sql.ts'
+import { findHead, headVariables, keyLock, linesLock, runLock, runsLock, turnLock } from '../commit-order-sql.ts'
 import { byIndex, hasDefaultsSql, hasStandbySql } from '../settings-sql.ts'
 import { latestVersionSql } from './tables-sql.ts'
 import { findVersion, versionVariables } from './versions-sql.ts'
@@ -45,7 +45,7 @@ export const findAnswer = (writesKeys: string): string => `
 /** Executes the writes and the command of `run_round`, and adds to `failed`. `roundAnswerSql` is the result. */
 export const executeRound = `
     if run_round.changes is distinct from null then
-      effects := @.change_runs(effects, run_round.changes, failed, lost);
+      effects := @.change_runs(effects, run_round.changes, failed, lost, false);
       failed := effects.failed;
       written_version := effects.version;
     end if;
@@ -67,8 +67,45 @@ export const endCalm: string = `update @.run_commits set calm_since = version + 
 /** `WriteQueue` reads these fields. */
 export const effectsSql = 'effects.version, effects.marks, own_offers, wake_turn, effects.claimed'
 
+const shareKeySql = `pg_advisory_xact_lock_shared(${turnLock})::text || pg_advisory_xact_lock_shared(${keyLock('required_key')})::text`
+
 const parameters = `system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_key bytea`
+  run_rounds @.run_round[], required_key bytea, locked_runs int[]`
+
+/** Sets `is_met` if another request has a lock that this one needs, and `lacks_lines` if that is the lines' lock. */
+const takeLocks = `
+  if locked_runs is null or attempt > 0 then
+    ${lockRuns}
+    if attempt > 0 then ignored := pg_advisory_xact_lock(${turnLock}); end if;
+    ignored := ${shareKeySql};
+  else
+    ignored := pg_advisory_xact_lock_shared(${runsLock})::text || ${shareKeySql};
+    foreach locked in array locked_runs loop
+      ignored := pg_advisory_xact_lock(${runLock('locked')});
+    end loop;
+    lacks_lines := not pg_try_advisory_xact_lock(${linesLock});
+  end if;`
+
+/**
+ * Instead of only waiting for the lines' lock, a request first writes its steps and ends. Their version is above all
+ * earlier ones of their runs, though other runs may get it too.
+ */
+const writeEarly = `
+      if (run_round.changes).marks is not null and num_nonnulls((run_round.changes).inputs, (run_round.changes).enters_lines) = 0 then
+        early := @.change_runs(effects, run_round.changes, failed, null, true);
+      end if;
+      ignored := pg_advisory_xact_lock(${linesLock});
+      lacks_lines := false;
+      is_met := true;
+      select c.version, c.is_async and c.version > seen_version into last_version, is_unflushed
+        from @.run_commits c order by c.version desc limit 1;
+      effects.version := last_version;
+      if early.version is not null then
+        written_version := early.version;
+        effects.version := last_version + 1;
+        effects.marks := early.marks;
+        run_round.changes := null;
+      end if;`
 
 export const requestRoutines: string = `
 -- The planner evaluates this, which is sound in a statement that reads "system": a plan does not outlive the server, or that table's file.
@@ -79,15 +116,14 @@ end $$;
 
 -- Each condition of the request is that "required_key" is present. "apply" explains the other parameters.
 -- It turns "synchronous_commit" off if the request must wait for the disk after its commit.
+-- After a restart of the server it returns null, unless the request is alone.
 create function @.apply_runs(${parameters}) returns bytea language plpgsql ${byIndex} as $$
 declare
   ${headVariables} ${runVariables}
   is_met bool; is_plain bool; is_absent bool; is_async bool; has_restarted bool;
   latest_number bigint; failed int[]; lost int[]; answer bytea; ignored text;
-begin
-  ${lockRuns}
-  if attempt > 0 then ignored := pg_advisory_xact_lock(${turnLock}); end if;
-  ignored := pg_advisory_xact_lock_shared(${turnLock})::text || pg_advisory_xact_lock_shared(${keyLock('required_key')})::text;
+  locked int; lacks_lines bool; early @.run_effects;
+begin ${takeLocks}
   select c.version, coalesce(c.calm_since, c.version), c.is_async and c.version > seen_version,
       (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
       required_key is not null and not exists (select from @.kv where k = required_key)
@@ -95,6 +131,7 @@ begin
   if (is_plain and attempt = 0 and seen_version between calm_version and last_version) is not true then
     ${findHead}
     has_restarted := known <> @.incarnation();
+    if has_restarted and lacks_lines is not null then return null; end if;
     if has_restarted then head := @.turn(system_id, seen); end if;
     ${findVersion}
     ${findAnswer('false')}
@@ -107,11 +144,13 @@ begin
 
   effects := (last_version, null, null, null, null, '{}')::@.run_effects;
   foreach run_round in array run_rounds loop
-    failed := case when is_absent then run_round.guarded end; ${executeRound}
+    failed := case when is_absent then run_round.guarded end;
+    if lacks_lines then ${writeEarly}
+    end if; ${executeRound}
     answer := coalesce(answer, '') || @.sized(array_send(failed)) || ${roundAnswerSql};
   end loop;
   if effects.version > last_version then
-    is_async := is_met; ${recordRuns}
+    is_async := is_met is true; ${recordRuns}
   else
     -- It waits for the disk only if it has read a commit that may not be there.
     is_async := is_unflushed or is_absent or ${hasStandbySql};
@@ -128,9 +167,14 @@ end $$;
 create procedure @.write_runs(${parameters}, inout answer bytea) language plpgsql as $$
 declare is_flushed bool;
 begin
-  -- The standby has the revision that the client has seen.
-  if not (${hasDefaultsSql}) then call @.begin_write(seen); end if;
-  answer := @.apply_runs(${parameters.replaceAll(/(\w+) [@.\w[\]]+/g, '$1')});
+  loop
+    -- The standby has the revision that the client has seen.
+    if not (${hasDefaultsSql}) then call @.begin_write(seen); end if;
+    answer := @.apply_runs(${parameters.replaceAll(/(\w+) [@.\w[\]]+/g, '$1')});
+    exit when answer is not null;
+    rollback;
+    locked_runs := null;
+  end loop;
   if current_setting('synchronous_commit') = 'off' then
     commit;
     is_flushed := @.flush();

@@ -8,7 +8,9 @@ import { indexedName } from './records.ts'
 import { isInLine, packRow, type PlacedPut, rowFieldCount } from './rows.ts'
 import { idsPerVersion } from './write-sql.ts'
 
-const fieldCounts = { round: 5, changes: 10, write: 8, partVersion: 2, input: 3, part: 5 }
+const fieldCounts = { round: 5, changes: 11, write: 8, partVersion: 2, input: 3, part: 5 }
+/** The server has one table of locks for all its users, with 64 for each connection by default. */
+const lockedRunsMax = 48
 const sharedPacker = new Packer()
 
 /** A claim or a command is executed after the writes of its round, if the conditions of its transaction hold. */
@@ -40,6 +42,19 @@ export function packRounds(rounds: readonly Round[]): Buffer {
   return sharedPacker.packed((packer) => packer.array(rounds, packRound, fieldCounts.round)).subarray(4)
 }
 
+/** The parameter `locked_runs`: the marks of all written runs, in the order of their locks. Null if the request must be alone. */
+export function lockedRunsOf(rounds: readonly Round[]): string | null {
+  const marks: number[] = []
+  for (const round of rounds)
+    for (const { runs, command } of round) {
+      if (command !== undefined) return null
+      if (runs !== undefined) for (const { key } of runs) marks.push(markOf(key))
+    }
+  if (marks.length > lockedRunsMax) return null
+  if (marks.length > 1) marks.sort((left, right) => left - right)
+  return `{${marks.join()}}`
+}
+
 interface NumberedWrite {
   readonly transaction: number
   readonly write: RunWrite
@@ -61,6 +76,7 @@ class Changes {
   inputs: PlacedPut[] | undefined
   parts: PlacedPart[] | undefined
   deletedParts: PlacedPart[] | undefined
+  entersLines = false
 
   add(transaction: number, write: RunWrite): void {
     const { key, put, parts = [] } = write
@@ -86,7 +102,11 @@ class Changes {
     if (this.queues?.at(-1) !== facts.queue) this.queues = appended(this.queues, facts.queue)
     this.#mark(mark)
     if (!isLive || (input !== undefined && ifVersion !== 0)) this.#mark(mark + endOffset)
-    if (isInLine(facts)) this.#mark(workMarkOf(facts.module))
+    if (isInLine(facts)) {
+      this.entersLines = true
+      const workMark = workMarkOf(facts.module)
+      if (this.marks?.includes(workMark) !== true) this.#mark(workMark)
+    }
     if (facts.deadlineMs !== undefined) this.#mark(deadlineMark)
   }
 
@@ -125,6 +145,7 @@ function packChanges(packer: Packer, changes: Changes): void {
   packer.array(changes.writes, packWrite, fieldCounts.write)
   packer.array(changes.queues, packBytes)
   packer.array(changes.marks, packInt)
+  if (changes.started !== undefined && changes.started.length > 2) changes.started.sort(byLane)
   packer.array(changes.started, packRow, rowFieldCount)
   packer.array(changes.changed, packRow, rowFieldCount)
   packer.array(changes.ended, packRow, rowFieldCount)
@@ -132,6 +153,16 @@ function packChanges(packer: Packer, changes: Changes): void {
   packer.array(changes.inputs, packInput, fieldCounts.input)
   packer.array(changes.parts, packPart, fieldCounts.part)
   packer.array(changes.deletedParts, packPart, fieldCounts.part)
+  packer.flag(changes.entersLines)
+}
+
+/** The server prepares a lane once for consecutive runs. */
+function byLane({ put: { facts: left } }: PlacedPut, { put: { facts: right } }: PlacedPut): number {
+  return (
+    left.priority - right.priority ||
+    Number(left.group === '') - Number(right.group === '') ||
+    Number(left.state === 'waiting') - Number(right.state === 'waiting')
+  )
 }
 
 function packWrite(packer: Packer, { transaction, write }: NumberedWrite): void {

@@ -168,7 +168,8 @@ create type @.run_write as (transaction int, key bytea, if_version bigint, if_ow
   replaces_input bool, removes bool);
 -- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is written.
 create type @.run_changes as (writes @.run_write[], queues bytea[], marks int[], started @.live_runs[], changed @.live_runs[],
-  ended @.live_runs[], ended_keys bytea[], inputs @.run_inputs[], parts @.run_parts[], deleted_parts @.run_parts[]);
+  ended @.live_runs[], ended_keys bytea[], inputs @.run_inputs[], parts @.run_parts[], deleted_parts @.run_parts[],
+  enters_lines bool);
 -- "now" is the time in the form of a turn. "others" is JSON, since few claims read it.
 create type @.offer as (listener bigint, now_ms float8, now bytea, runs_max int, after_queue bytea, label bytea, marked bytea[],
   others text, id bigint, scope @.scope, work_mark int, worker bytea, present_key bytea);

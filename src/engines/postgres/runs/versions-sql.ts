@@ -1,11 +1,14 @@
 /**
  * How the writes of runs are ordered, and what a client may learn of them.
  *
- * A request with runs holds the *runs' lock* while it works, so versions are in the order of the commits, and limits are
- * counted exactly. If it meets another request or notifies a process, it commits asynchronously and waits for the disk
- * without the lock. A client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
+ * A request of runs alone shares the *runs' lock*, and locks each run that it writes. It holds the *lines' lock* while it changes
+ * what claims see, and until it commits. So commits are in the order of their versions, and limits are counted exactly. Any
+ * other request with runs is *alone*: it has the runs' lock to itself, and needs neither of the other two.
  *
- * The order of locks is: the runs' lock, the writers' turn, keys, revisions (`commit-order-sql.ts`). A request of runs alone
+ * A request that meets another or notifies a process commits asynchronously, and waits for the disk without its locks. A
+ * client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
+ *
+ * The order of locks is: the runs' lock, the writers' turn, keys (`commit-order-sql.ts`), runs, lines, waits. A request of runs
  * shares the turn and the key that it requires, and needs no revision. So the turn alone excludes all writers of runs.
  */
 import { endingsKeptMs } from '../../../platform/run-store.ts'

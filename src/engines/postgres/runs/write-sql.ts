@@ -19,25 +19,36 @@ const isLive = (run: string): string => `${run}.state = any('{ready,running,wait
 const standingOf = (run: string): string =>
   `(${run}.state, ${run}.queue, ${run}.group_id, ${run}.keeps_slot, ${run}.is_exempt)`
 
-/** A write is *accounted* if it may change more than its own rows, or must first remove some. */
-const checkConditions = `
-    select * into old from @.live_runs where key = write.key;
-    if not found then select * into old from @.ended_runs where key = write.key; end if;
-    ids := ids || coalesce(old.id, new_version * ${idsPerVersion} + cardinality(ids) + 1);
-    if write.if_version <> coalesce(old.version, 0) or write.needs_run and not found
-      or write.if_owner is not null and (old.state = 'running' and old.owner = write.if_owner) is not true
-    then
-      failed := failed || write.transaction;
-    elsif has_settings or old.state <> 'running' or old.queue <> all(changes.queues) or write.removes or write.replaces_input then
-      accounted := accounted || cardinality(ids);
-      olds[cardinality(ids)] := old;
-    end if;
-    if write.if_parts is not null then
-      foreach part in array write.if_parts loop
-        select version into part_version from @.run_parts where run = old.id and name = part.name;
-        if part.version <> coalesce(part_version, 0) then failed := failed || write.transaction; end if;
-      end loop;
-    end if;`
+const storedIn = (table: string): string =>
+  `select id, version, state, owner, queue from ${table} where key = given.key`
+
+/**
+ * The id of each write's run. It is 0 if a condition fails. It is negated if the write is *accounted*: it may change more than
+ * its own rows, or must first remove some.
+ */
+const checkedIdsSql = `array(
+    select coalesce(stored.id, new_version * ${idsPerVersion} + given.ordinality) * case
+        when given.if_version <> coalesce(stored.version, 0) or given.needs_run and stored.id is null
+          or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+          or given.if_parts is not null and exists (select from (select unnest(given.if_parts) as part) expected
+            where (part).version <> coalesce((select version from @.run_parts where run = stored.id and name = (part).name), 0))
+        then 0
+        when has_settings or stored.state <> 'running' or stored.queue <> all(changes.queues) or given.removes or given.replaces_input
+        then -1
+        else 1 end
+      from unnest(changes.writes) with ordinality given
+        left join lateral (${storedIn('@.live_runs')} union all ${storedIn('@.ended_runs')} limit 1) stored on true)`
+
+const sortOutWrites = `
+    writes := changes.writes;
+    for nth in 1 .. cardinality(ids) loop
+      if ids[nth] = 0 then
+        failed := failed || writes[nth].transaction;
+      elsif ids[nth] < 0 then
+        ids[nth] := -ids[nth];
+        accounted := accounted || nth;
+      end if;
+    end loop;`
 
 const executedOf = (rows: string, position: string): string =>
   `changes.${rows} := (select array_agg(given) from unnest(changes.${rows}) given where ${position} <> all(refused));`
@@ -101,17 +112,20 @@ const recordEnding = `
           end if;`
 
 const accountWrites = `
-    declare writes @.run_write[] := changes.writes; puts @.live_runs[]; settings @.queues; nth int;
+    declare write @.run_write; old @.live_runs; puts @.live_runs[]; settings @.queues; nth int;
     begin
       foreach new in array coalesce(changes.started || changes.changed || changes.ended, '{}') loop
         puts[new.id] := new;
       end loop;
       foreach nth in array accounted loop
         write := writes[nth];
-        old := olds[nth];
         new := puts[nth];
         continue when new.id is null and write.removes is null;
-        ${removeOldRows}
+        old := null;
+        if write.if_version is distinct from 0 then
+          select * into old from @.live_runs where key = write.key;
+          if not found then select * into old from @.ended_runs where key = write.key; end if; ${removeOldRows}
+        end if;
         -- A step changes nothing in the run's queue.
         continue when new.state = 'running' and ${standingOf('new')} is not distinct from ${standingOf('old')};
         if ${isLive('old')} then ${leaveQueue}
@@ -164,22 +178,25 @@ end $$;
 
 -- Executes the writes of one round, which have different keys, with one version. "failed" has the transactions whose
 -- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked.
-create function @.change_runs(effects @.run_effects, changes @.run_changes, failed int[], lost int[])
+-- With "is_early", the caller lacks the lines' lock. It then does nothing, and returns null, if a write needs that.
+create function @.change_runs(effects @.run_effects, changes @.run_changes, failed int[], lost int[], is_early bool)
 returns @.run_effects language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
-  ids bigint[] := '{}';
-  write @.run_write; part @.part_version; part_version bigint; old @.live_runs; new @.live_runs;
-  has_settings bool; refused int[]; accounted int[]; olds @.live_runs[];
+  ids bigint[];
+  has_settings bool; writes @.run_write[]; refused int[]; accounted int[]; new @.live_runs;
   moves @.move[]; ancestors @.live_runs[]; slot_seekers @.live_runs[];
   entered @.lanes; entered_age bytea; woken @.lanes[];
 begin
   select true into has_settings from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null);
-  foreach write in array changes.writes loop ${checkConditions}
-  end loop;
-  if cardinality(failed || lost) > 0 then ${dropRefusedWrites}
-  end if;
-  if accounted is not null then ${accountWrites}
+  if is_early and has_settings then return null; end if;
+  ids := ${checkedIdsSql};
+  if 0 >= any(ids) or cardinality(failed || lost) > 0 then
+    if is_early then return null; end if; ${sortOutWrites}
+    if cardinality(failed || lost) > 0 then ${dropRefusedWrites}
+    end if;
+    if accounted is not null then ${accountWrites}
+    end if;
   end if;
 
   if changes.inputs is not null then
@@ -194,14 +211,14 @@ begin
   if changes.ended is not null then
     ${endRuns}
   end if;
-  if coalesce(changes.started, changes.changed) is not null then
-    if changes.started is not null then
-      ${startRuns}
-    end if;
-    if changes.changed is not null then
-      ${updateRuns}
-    end if;
-    foreach new in array changes.started || changes.changed loop ${enterLine}
+  if changes.started is not null then
+    ${startRuns}
+  end if;
+  if changes.changed is not null then
+    ${updateRuns}
+  end if;
+  if changes.enters_lines then
+    foreach new in array coalesce(changes.started || changes.changed, '{}') loop ${enterLine}
     end loop;
   end if;
 
@@ -236,7 +253,7 @@ begin
     into unfinished.writes, unfinished.marks
     from (select key, mark from @.live_runs where expires_ms <= until_ms and flag is null
       order by expires_ms limit runs_max - cardinality(ids)) expired;
-  effects := @.change_runs(effects, unfinished, null, null);
+  effects := @.change_runs(effects, unfinished, null, null, false);
   effects.answer := int4send(cardinality(ids) + cardinality(unfinished.writes));
   return effects;
 end $$;
