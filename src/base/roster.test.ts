@@ -1,3 +1,4 @@
+/** Compares a roster with a `Set`. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../test/support/seeded-properties.ts'

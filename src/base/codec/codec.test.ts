@@ -298,14 +298,12 @@ function describe(value: unknown): string {
       : String(JSON.stringify(value))
 }
 
-describe('a decoded copy', () => {
-  it('shares no memory with its bytes', () => {
-    const arrays = [Uint8Array.of(1), Buffer.of(2), Buffer.alloc(70_000, 3), Float64Array.of(4), Int8Array.of(5)]
-    for (const value of [...arrays, arrays.slice(0, 3), new Set(arrays)]) {
-      const bytes = encode(value).slice()
-      const copy = decodeCopy(bytes)
-      bytes.fill(0)
-      assert.deepEqual(copy, value)
-    }
-  })
+test('a decoded copy shares no memory with its bytes', () => {
+  const arrays = [Uint8Array.of(1), Buffer.of(2), Buffer.alloc(70_000, 3), Float64Array.of(4), Int8Array.of(5)]
+  for (const value of [...arrays, arrays.slice(0, 3), new Set(arrays)]) {
+    const bytes = encode(value).slice()
+    const copy = decodeCopy(bytes)
+    bytes.fill(0)
+    assert.deepEqual(copy, value)
+  }
 })

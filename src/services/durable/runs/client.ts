@@ -136,7 +136,6 @@ export {
   type KnownWorker,
   readWorkerRow,
   KnownWorkers,
-  workerKeyOf,
 } from './code/workers.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'

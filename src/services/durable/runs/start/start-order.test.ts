@@ -1,3 +1,4 @@
+/** The order of starts whose callers give up while they wait. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
