@@ -235,16 +235,20 @@ export class OperationGenerator {
     const waiting = [...state.runs.values()].filter(
       (run) => !written.has(run.key) && isDue(run.facts, this.nowMs) && !hasSlot(state, run),
     )
-    const lanes = new Set(waiting.map(({ facts }) => laneOf(facts)))
+    const grouped = waiting.filter(({ facts }) => facts.group !== '')
+    const contested = new Set(grouped.map(({ facts }) => laneOf({ ...facts, group: '' })))
+    const needed = waiting.filter(({ facts }) => facts.group !== '' || contested.has(laneOf(facts)))
+    const lanes = new Set(needed.map(({ facts }) => laneOf(facts)))
     for (const [lane, turn] of state.turns) if (!lanes.has(lane)) this.#forgettableTurns.add(turn)
   }
 
   /** Makes a run younger than a turn that the store may have forgotten, so that its place is the same either way. */
   #afterForgettableTurn(facts: RunFacts): RunFacts {
-    const turn = this.#model.state.turns.get(laneOf(facts))
-    if (turn === undefined || !this.#forgettableTurns.has(turn) || (facts.dueMs ?? Infinity) > turn.atMs) return facts
-    this.nowMs = Math.max(this.nowMs, turn.atMs + 1)
-    return { ...facts, dueMs: turn.atMs + 1 }
+    const turns = [facts, { ...facts, group: '' }].flatMap((each) => this.#model.state.turns.get(laneOf(each)) ?? [])
+    const atMs = Math.max(...turns.filter((turn) => this.#forgettableTurns.has(turn)).map((turn) => turn.atMs))
+    if ((facts.dueMs ?? Infinity) > atMs) return facts
+    this.nowMs = Math.max(this.nowMs, atMs + 1)
+    return { ...facts, dueMs: atMs + 1 }
   }
 
   /** The contract does not say whether a slot that one run takes or frees reaches its relatives in the same claim. */

@@ -16,7 +16,7 @@ import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { requireStandbys, waitingCommits } from '../support/postgres-standbys.ts'
 import { until } from '../support/until.ts'
-import { countFlushes } from './fixtures/routines.ts'
+import { countFlushes, editRoutine } from './fixtures/routines.ts'
 
 const isWrite = (request: Buffer): boolean => request.includes('.write_')
 const whilePresent = [{ kind: 'present', key: workerKey }] as const
@@ -152,14 +152,14 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     // The engine would repeat a request that the server has ended.
     await using server = await TestPostgres.start({ settings: { deadlock_timeout: '1h' } })
     await using bed = await PostgresRunBed.on(server)
-    await bed.start({ counter: { order: 0 } })
+    await bed.start({ counter: { order: 0, state: 'running' } })
     let count = 0
     const work = async (first: number): Promise<void> => {
       const engine = (await bed.engines.open()) as typeof bed.engine
       for (let step = first; step < first + 60; step++) {
         const run = await bed.read('counter')
-        const then = step % 3 === 0 ? [] : [{ kind: 'put', key: workerKey, value: bytes('') } as const]
-        const runs = step % 3 === 1 ? [] : [changeOf(run, { order: run.facts.order + 1 })]
+        const then = step % 6 < 4 ? [] : [{ kind: 'put', key: workerKey, value: bytes('') } as const]
+        const runs = step % 6 === 4 ? [] : [changeOf(run, { order: run.facts.order + 1 })]
         if ((await engine.transact({ conditions: whilePresent, then, runs })).succeeded) count += runs.length
         if (step % 10 === 0) await engine.database.query('call @.tidy_runs(0)')
         if (step % 30 === 0) await (await engine.grantLease({ ttlMs: 60_000 })).revoke()
@@ -167,6 +167,54 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     }
     await Promise.all([0, 1, 2, 3, 4].map(work))
     assert.equal((await bed.read('counter')).facts.order, count)
+  })
+
+  it('an end is written while another request has the lines, and keeps its run to itself', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: { state: 'running' }, b: {} })
+    const run = await bed.read('a')
+    await using obstacle = await holding(shared, bed, `select pg_advisory_xact_lock(${linesLock})`)
+    const exchange = Promise.all([bed.write(changeOf(run, done)), bed.store.claim(bed.offer())])
+    await untilBlocked(shared, 1)
+    assert.equal(await bed.countOf("@.live_runs where xmax <> '0'"), 1)
+    const rival = bed.other.transact({ then: [], runs: [changeOf(run, {})] })
+    await untilBlocked(shared, 2)
+    await obstacle[Symbol.asyncDispose]()
+    const [version, { runs }] = await exchange
+    assert.deepEqual([(await bed.read('a')).version, keysOf(runs), (await rival).succeeded], [version, ['b'], false])
+  })
+
+  it('a limit that is set during such an end does not count its run', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: { state: 'running' }, b: {} })
+    await using obstacle = await holding(shared, bed, `select pg_advisory_xact_lock(${linesLock})`)
+    const ending = bed.change('a', done)
+    await untilBlocked(shared, 1)
+    const limiting = bed.other.runs.changeQueue(bed.queue, { kind: 'limit', limits: { concurrency: 1 } })
+    await untilBlocked(shared, 2)
+    await obstacle[Symbol.asyncDispose]()
+    await Promise.all([ending, limiting])
+    assert.deepEqual(await bed.claim(), ['b'])
+  })
+
+  it('a wait that begins after a writer has looked for waits is checked after its commit', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await listen(t, [bed.other])
+    const version = await bed.write(bed.creation('a'))
+    await editRoutine(
+      shared,
+      bed.engine,
+      'apply_runs',
+      /insert into \S+run_commits/,
+      'perform pg_advisory_xact_lock(7); $&',
+    )
+    await using obstacle = await holding(shared, bed, 'select pg_advisory_xact_lock(7)')
+    const ending = bed.change('a', done)
+    await untilBlocked(shared, 1)
+    const waiting = bed.other.runs.until({ kind: 'end', key: 'a', version }, bed.signal)
+    await untilBlocked(shared, 2)
+    await obstacle[Symbol.asyncDispose]()
+    await within(Promise.all([ending, waiting]), 'the wait')
   })
 
   it('a crash loses no acknowledged commit that has met another', async () => {

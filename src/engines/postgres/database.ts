@@ -252,6 +252,7 @@ export class Database {
    */
   async #connect(limitMs: number): Promise<PooledClient> {
     for (let mayBeAlive = true; ; mayBeAlive = false) {
+      this.#returnKept(false)
       const client = (await this.#connector.connect(this.#pool, limitMs)) as PooledClient
       if (!client.isStaleAt(monotonicMs()) || (mayBeAlive && (await client.answersSoon()))) return client
       client.release(true)
