@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
 import { backUpState, lockState, restoreState } from '../../src/engines/sqlite/backup.ts'
-import { compactionMs } from '../../src/engines/sqlite/bounds.ts'
+import { compactionMs, freeBytesKeptMin } from '../../src/engines/sqlite/bounds.ts'
 import { Compaction } from '../../src/engines/sqlite/compaction.ts'
 import { Connection } from '../../src/engines/sqlite/connection.ts'
 import { removeAbandonedLocks } from '../../src/engines/sqlite/outer-locks.ts'
@@ -170,8 +170,12 @@ describe('the state file', () => {
           )
         while (await put()) continue
         await put()
+        const sizeBytes = (): number => statSync(join(disk.path, 'state.db')).size
+        // The log keeps the values, in up to half of the disk. A round amid the deletions also leaves some free pages.
+        const keptBytesMax = 32_000_000 + freeBytesKeptMin
+        assert.ok(sizeBytes() > keptBytesMax)
         while (count > 0) await engine.delete(`key/${--count}`)
-        await until(() => statSync(join(disk.path, 'state.db')).size < 40_000_000)
+        await until(() => sizeBytes() < keptBytesMax)
         assert.ok(await put())
         assert.equal(warnings.length, 1)
       },
