@@ -51,7 +51,7 @@ export async function retryCall<Answer>(
   let lastError: CardumenError | undefined
   for (let failures = 0; ; failures++) {
     try {
-      const leftMs = Math.max(0, failures === 0 ? timeoutMs : deadline - clock.now())
+      const leftMs = Math.max(0, deadline - clock.now())
       return await ask(signal === undefined ? { timeoutMs: leftMs } : { timeoutMs: leftMs, signal })
     } catch (error) {
       if (!isCardumenError(error)) throw error
