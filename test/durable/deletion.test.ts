@@ -76,9 +76,13 @@ describe('runs.delete', () => {
     const file = joinPath(server.folder, 'dump.sql')
     await server.run('pg_dump', '-f', file, server.url)
     const dump = readFileSync(file, 'latin1')
-    const has = (marker: string): boolean => dump.includes(marker) || dump.includes(Buffer.from(marker).toString('hex'))
-    assert.ok(has('other-marker'))
-    assert.ok(!has('erased-marker'))
+    const tablesWith = (marker: string): string[] =>
+      dump
+        .split('\nCOPY ')
+        .filter((table) => table.includes(marker) || table.includes(Buffer.from(marker).toString('hex')))
+        .map((table) => table.slice(0, table.indexOf(' ')))
+    assert.notDeepEqual(tablesWith('other-marker'), [])
+    assert.deepEqual(tablesWith('erased-marker'), [])
     assert.equal(await (await system.open(mail).send.start('later')).result(), 'later')
   })
 

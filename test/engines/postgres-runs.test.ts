@@ -102,6 +102,15 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual(await bed.claim(), ['b'])
   })
 
+  it('the stored answer of a claim names no key, and still gives the runs in their order', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ 'secret-a': { priority: 2 }, 'secret-b': {}, 'secret-c': { priority: 1 } })
+    let losses = 1
+    bed.proxy.fateOf = (request) => (isWrite(request) && losses-- > 0 ? 'lose' : undefined)
+    assert.deepEqual(keysOf((await bed.store.claim(bed.offer())).runs), ['secret-b', 'secret-c', 'secret-a'])
+    assert.equal(await bed.countOf("@.run_commits where position('secret' in answer) > 0"), 0)
+  })
+
   it('an abandoned claim cannot commit after a later request', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: {} })

@@ -1,7 +1,7 @@
 /** The bytes that `Packer` writes, for generated values. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import fc from 'fast-check'
+import { fc } from '../../../test/support/seeded-properties.ts'
 import { packBytes, Packer } from './packer.ts'
 import { Answer } from './wire.ts'
 
@@ -15,7 +15,7 @@ it('ordered bytes compare as their numbers do', () => {
     number,
     (left, right) => bytesOf(left).compare(bytesOf(right)) === Math.sign(left - right),
   )
-  fc.assert(property, { seed: 1, numRuns: 500 })
+  fc.assert(property, { numRuns: 500 })
 })
 
 it('an array has its texts whole, wherever the buffer grows', () => {
@@ -24,8 +24,13 @@ it('an array has its texts whole, wherever the buffer grows', () => {
     .map(([piece, count]) => piece.repeat(count))
   const property = fc.property(fc.array(text, { minLength: 1 }), (texts) => {
     const packed = new Answer(packer.packed(() => packer.array(texts, packBytes)))
-    assert.deepEqual(new Answer(packed.bytes()).byteas().map(String), texts)
-    assert(!packed.hasMore)
+    const array = new Answer(packed.bytes())
+    const [, , , length = 0] = Array.from({ length: 5 }, () => array.int())
+    assert.deepEqual(
+      Array.from({ length }, () => array.text()),
+      texts,
+    )
+    assert(!array.hasMore && !packed.hasMore)
   })
-  fc.assert(property, { seed: 1, numRuns: 40 })
+  fc.assert(property, { numRuns: 40 })
 })

@@ -152,14 +152,6 @@ export class Answer {
     return found
   }
 
-  /** The result of `array_send` for an array of `bytea` that is not empty. */
-  byteas(): Buffer[] {
-    const count = this.#bytes.readInt32BE(this.#skip(arrayHeadBytes) + 12)
-    const items: Buffer[] = []
-    while (items.length < count) items.push(this.#take(this.int()))
-    return items
-  }
-
   entries(): Entry[] {
     const end = this.int() + this.#at
     const entries: Entry[] = []

@@ -18,7 +18,7 @@ import {
   turnNameSql,
 } from './lanes-sql.ts'
 
-/** A choice that meets more blocked groups is cut short, so that it does not keep the runs' lock. They are parked then. */
+/** A choice that meets more blocked groups is cut short, so that it does not keep the lines' lock. They are parked then. */
 const groupsMax = 512
 /** A turn is this far ahead of the clocks at most. A waiting head with a later place is not due. */
 const clockSkewMsMax = 1_000

@@ -37,10 +37,11 @@ const takeRuns = `
         where key = any(keys)
         returning array_position(keys, key), mark, ${packedRunSql('run.state', claimedPartsSql)}
     loop
-      marks := marks || taken_mark;
+      marks[nth] := taken_mark;
       claimed[nth] := taken_run;
     end loop;
-    effects := (new_version, effects.failed, effects.marks || marks, effects.woken, effects.answer || float8send(new_version) || array_send(keys),
+    effects := (new_version, effects.failed, effects.marks || marks, effects.woken,
+      effects.answer || float8send(new_version) || int4send(cardinality(marks)) || @.sized(array_send(marks)),
       effects.claimed || claimed)::@.run_effects;`
 
 /** Raises the floors of the own lanes, and deletes those that are unused. */
@@ -105,7 +106,8 @@ begin
   end loop;
 end $$;
 
--- Claims up to "wanted" runs of one queue. It appends their version and keys to the answer.
+-- Claims up to "wanted" runs of one queue. It appends their version, number and marks to the answer, which is
+-- stored, and so must not have a key that may be erased.
 create function @.claim_from(effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool,
   clock_ms float8) returns @.visit language plpgsql as $$
 declare

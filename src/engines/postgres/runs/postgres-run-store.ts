@@ -29,8 +29,9 @@ import type { WriteQueue } from '../write-queue.ts'
 import type { Answered } from '../write-request.ts'
 import { type Command, queueCommand } from './commands.ts'
 import type { KnownOffer } from './known-offers.ts'
+import { markOf } from './marks.ts'
 import { type Caller, divide, mayMerge, mayOvertakeClaim, merged } from './merged-claims.ts'
-import { allPartsQuery, bound, endingsQuery, endOf, limitOf, type Query } from './queries.ts'
+import { allPartsQuery, claimedQuery, bound, endingsQuery, endOf, limitOf, type Query } from './queries.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
 import { Fields, indexedName, jsonBytes, jsonNumber, recordsOf } from './records.ts'
 import { type ClaimedRun, entriesOf, namedPartsOf, partsOf } from './rows.ts'
@@ -197,7 +198,7 @@ export class PostgresRunStore implements RunStore {
       known.claimedVersion = version ?? system.seenVersion
       const found = claimed ?? (await this.#readClaimed(visits))
       const runs = inTurns(visits, found)
-      const isWhole = runs.length === visits.reduce((count, { keys }) => count + keys.length, 0)
+      const isWhole = runs.length === visits.reduce((sum, { count }) => sum + count, 0)
       divide(callers, runs, isWhole ? retryMs : -Infinity, !hasLimits && waits.listener !== undefined)
     } catch (error) {
       for (const { reject } of callers) reject(error)
@@ -211,33 +212,28 @@ export class PostgresRunStore implements RunStore {
     return this.#engine.writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
   }
 
-  /** The stored answer of a repeated claim has only keys. */
+  /** The stored answer of a repeated claim has only the versions and marks of its runs. */
   async #readClaimed(visits: readonly Visit[]): Promise<ClaimedRun[]> {
-    const keys = visits.flatMap((visit) => visit.keys)
-    if (keys.length === 0) return []
+    if (visits.length === 0) return []
     try {
-      const [, live] = await this.#readRuns(keys, [])
-      const positionOf = (run: RunEntry): number =>
-        keys.findIndex((key) => key.equals(Buffer.from(indexedName(run.key))))
-      return entriesOf(live)
-        .sort((left, right) => positionOf(left) - positionOf(right))
-        .map((run) => ({ ...run, parts: undefined }))
+      const { packed } = await this.#query(claimedQuery(visits.map(({ version }) => version)))
+      const found = Map.groupBy(entriesOf(packed), ({ version, key }) => `${version} ${markOf(key)}`)
+      const names = visits.flatMap(({ version, marks }) => Array.from(marks, (mark) => `${version} ${mark}`))
+      return names.flatMap((name) => found.get(name) ?? []).map((run) => ({ ...run, parts: undefined }))
     } catch (error) {
       throw isCardumenError(error) ? restated(error, { executed: 'unknown' }) : error
     }
   }
 
   async #read({ keys, ranges }: Asked<object>): Promise<Found> {
-    const [version, live, ended, pages = []] = await this.#readRuns(Array.from(keys, indexedName), ranges)
+    const { system, database } = this.#engine
+    const values = [byteasOrNull(Array.from(keys, indexedName)), ranges.length > 0 ? JSON.stringify(ranges) : null]
+    const [version, live, ended, pages = []] = await system.readRuns<[number, Buffer?, Buffer?, Buffer[]?]>(
+      database,
+      'select @.read_runs($1,$2,$3,$4,$5) answer',
+      values,
+    )
     return { version, runs: new Map([...entriesOf(live), ...entriesOf(ended)].map((run) => [run.key, run])), pages }
-  }
-
-  #readRuns(
-    keys: readonly (string | Buffer)[],
-    ranges: readonly object[],
-  ): Promise<[number, Buffer?, Buffer?, Buffer[]?]> {
-    const values = [byteasOrNull(keys), ranges.length > 0 ? JSON.stringify(ranges) : null]
-    return this.#engine.system.readRuns(this.#engine.database, 'select @.read_runs($1,$2,$3,$4,$5) answer', values)
   }
 
   async #search(query: Query): Promise<Buffer | undefined> {
@@ -260,10 +256,12 @@ export class PostgresRunStore implements RunStore {
   }
 }
 
-/** The runs that a claim has taken from one queue at once. No other write has their version. */
+/** The runs that a claim has taken from one queue at once. No other claim has their version. */
 interface Visit {
   readonly version: number
-  readonly keys: readonly Buffer[]
+  readonly count: number
+  /** In the order of the choice. */
+  readonly marks: ReadonlySet<number>
 }
 
 interface ClaimAnswer {
@@ -281,7 +279,7 @@ function claimAnswerOf(packed: Buffer | undefined): ClaimAnswer {
   const retryMs = answer.number()
   const hasLimits = answer.int() === 1
   const visits: Visit[] = []
-  while (answer.hasMore) visits.push({ version: answer.number(), keys: answer.byteas() })
+  while (answer.hasMore) visits.push({ version: answer.number(), count: answer.int(), marks: answer.intSet() })
   return { version, retryMs, visits, hasLimits }
 }
 

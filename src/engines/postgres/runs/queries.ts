@@ -1,7 +1,7 @@
 /** The statements that read all parts and a queue's endings. Each has one column, `packed`, with a record for each row. */
 import type { PartName } from '../../../platform/run-store.ts'
 import { indexedName } from './records.ts'
-import { packedPartSql, readClockMsSql, wholeKeySql } from './rows.ts'
+import { packedPartSql, packedRunSql, readClockMsSql, wholeKeySql } from './rows.ts'
 
 /** A page of endings ends with the commit that has this many. */
 const endingsPerPage = 1_000
@@ -57,4 +57,10 @@ export function endingsQuery(queue: string, cursor: number | undefined): Query {
       from @.queues q left join lateral (select version as page_end ${after} order by version offset ${endingsPerPage - 1} limit 1) page on true
       where q.id = ${bind(queue)} and followed_until_ms is not null`
   }
+}
+
+/** The runs that claims with these versions have taken, and that have not changed since. */
+export function claimedQuery(versions: readonly number[]): Query {
+  return (bind) => `select ${packedRunSql('run.state')} as packed from @.live_runs run
+    where state = 'running' and claim_label is not null and version in (${versions.map(bind).join()})`
 }

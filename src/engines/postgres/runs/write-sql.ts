@@ -1,6 +1,6 @@
 /**
- * The writes of runs: starts, steps, ends and removals. A request calls `change_runs` for each round, with the runs' lock and
- * with its settings for plans. That checks the conditions, writes each table in one statement, and puts runs into their lines.
+ * The writes of runs: starts, steps, ends and removals. A request calls `change_runs` for each round, with its locks and
+ * its settings for plans. That checks the conditions, writes each table in one statement, and puts runs into their lines.
  */
 import { clockMsSql } from '../settings-sql.ts'
 import { countsSql } from './budgets-sql.ts'
