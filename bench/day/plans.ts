@@ -60,41 +60,41 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         what: 'end to end',
         load: END_TO_END,
         field: 'perSecond',
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.3, goal: 1 }, SQLite: { atLeast: 0.33, goal: 1 } } },
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.43, goal: 1 }, SQLite: { atLeast: 0.43, goal: 1 } } },
       },
       {
         what: 'a backlog of 5 ms jobs',
         load: SHORT,
         field: 'perSecond',
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.2, goal: 1 }, SQLite: { atLeast: 0.2, goal: 1 } } },
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.38, goal: 1 }, SQLite: { atLeast: 0.3, goal: 1 } } },
       },
       {
-        ...longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.95 }, SQLite: { atLeast: 0.7, goal: 0.95 } }),
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.6, goal: 1 }, SQLite: { atLeast: 0.7, goal: 1 } } },
+        ...longBacklog({ PostgreSQL: { atLeast: 0.85, goal: 0.95 }, SQLite: { atLeast: 0.85, goal: 0.95 } }),
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.9, goal: 1 }, SQLite: { atLeast: 0.9, goal: 1 } } },
       },
       {
         ...MEDIAN_WAIT,
-        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4.5, goal: 1 }, SQLite: { atMost: 3.5, goal: 1 } } },
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 2.2, goal: 0.75 }, SQLite: { atMost: 2.2, goal: 0.75 } } },
       },
       { what: 'the same, p99', load: STEADY, field: 'p99WaitMs' },
       {
         what: 'CPU time for a job, at that pace',
         load: STEADY,
         field: 'cpuMs',
-        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4, goal: 1 }, SQLite: { atMost: 2.6, goal: 1 } } },
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 1.9, goal: 0.75 }, SQLite: { atMost: 1.7, goal: 0.75 } } },
       },
       {
         what: 'write-ahead log for a job',
         load: STEADY,
         field: 'logKb',
-        bounds: { PostgreSQL: { atMost: 6, goal: 4.5 } },
-        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 2.4, goal: 1.3 } } },
+        bounds: { PostgreSQL: { atMost: 5.3, goal: 4.5 } },
+        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 2.1, goal: 1.3 } } },
       },
       {
         what: "a worker's memory",
         load: STEADY,
         field: 'workerMb',
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atMost: 3, goal: 1 }, SQLite: { atMost: 3, goal: 1 } } },
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atMost: 1.5, goal: 1 }, SQLite: { atMost: 1.5, goal: 1 } } },
       },
     ],
   },
@@ -109,9 +109,9 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         field: 'perSecond',
         floor: {
           of: SHORT,
-          bounds: { PostgreSQL: { atLeast: 0.11, goal: 0.5 }, SQLite: { atLeast: 0.15, goal: 0.5 } },
+          bounds: { PostgreSQL: { atLeast: 0.26, goal: 0.5 }, SQLite: { atLeast: 0.28, goal: 0.5 } },
         },
-        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1.7, goal: 10 }, SQLite: { atLeast: 2.3 } } },
+        best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 3.8, goal: 10 }, SQLite: { atLeast: 3.3 } } },
       },
       {
         what: 'a backlog of 100 ms jobs',
@@ -119,7 +119,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         field: 'perSecond',
         floor: {
           of: 'ideal',
-          bounds: { PostgreSQL: { atLeast: 0.38, goal: 0.85 }, SQLite: { atLeast: 0.5, goal: 0.85 } },
+          bounds: { PostgreSQL: { atLeast: 0.7, goal: 0.85 }, SQLite: { atLeast: 0.7, goal: 0.85 } },
         },
         best: { of: ['DBOS'], bounds: { PostgreSQL: { atLeast: 1.1 }, SQLite: { atLeast: 1.1 } } },
       },
@@ -129,13 +129,13 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     variant: { roundTripMs: 2 },
     contenders: ['PostgreSQL', BATCHING, 'BullMQ'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.45 } })],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.75 } })],
   },
   'closed-ports': {
     variant: { hasClosedPorts: true },
     contenders: ['PostgreSQL'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.45, goal: 0.95 } }), MEDIAN_WAIT],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.8, goal: 0.95 } }), MEDIAN_WAIT],
   },
   'ten-workers': {
     variant: { workers: 10 },
@@ -143,17 +143,17 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     warmUp: { ...END_TO_END, jobs: 3_000 },
     rows: [
       {
-        ...longBacklog({ PostgreSQL: { atLeast: 0.45 }, SQLite: { atLeast: 0.36 } }),
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.45, goal: 1 } } },
+        ...longBacklog({ PostgreSQL: { atLeast: 0.7 }, SQLite: { atLeast: 0.7 } }),
+        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.72, goal: 1 } } },
       },
-      { ...MEDIAN_WAIT, best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 4.5, goal: 0.75 } } } },
+      { ...MEDIAN_WAIT, best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 2.8, goal: 0.75 } } } },
     ],
   },
   'many-groups': {
     variant: { hasLimits: true, groups: 500, roundTripMs: 2 },
     contenders: ['PostgreSQL', 'BullMQ'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.55, goal: 0.9 } })],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.72, goal: 0.9 } })],
   },
   pooler: {
     variant: { hasPooler: true },
@@ -170,7 +170,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     variant: { hasLimits: true },
     contenders: [...ENGINES, 'BullMQ'],
     warmUp: END_TO_END,
-    rows: [longBacklog({ PostgreSQL: { atLeast: 0.6 }, SQLite: { atLeast: 0.55 } })],
+    rows: [longBacklog({ PostgreSQL: { atLeast: 0.75 }, SQLite: { atLeast: 0.75 } })],
   },
 }
 
