@@ -55,7 +55,8 @@ describe('the plans of the run store', needsPostgres, () => {
       await bed.write(bed.creation(`job-${keyCount++}`, { group, priority: 1, dueMs: bed.nowMs() }))
       const [run] = (await bed.store.claim(bed.offer({ runsMax: 1, ...offer }))).runs
       assert(run !== undefined)
-      await bed.write(changeOf(run, done))
+      const version = await bed.write({ ...changeOf(run, {}), parts: [{ name: 'page', value: Uint8Array.of(1) }] })
+      await bed.write({ ...changeOf({ ...run, version }, done), parts: [{ name: 'page' }] })
     }
   }
 

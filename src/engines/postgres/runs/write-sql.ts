@@ -141,8 +141,10 @@ const accountWrites = `
 
 const insertInputs = 'insert into @.run_inputs select ids[run], new_version, input from unnest(changes.inputs);'
 const startRuns = `insert into @.live_runs ${rowsOf('changes.started')};`
+/** With the statistics of an empty table, a plain join would read all live runs. */
 const updateRuns = `update @.live_runs run set ${putNames.map((name) => `${name} = ${valueOf(name)}`).join(', ')}
-      from unnest(changes.changed) put where run.key = put.key;`
+      from unnest(changes.changed) put, lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+      where run.ctid = stored.row_id;`
 const endRuns = `delete from @.live_runs where key = any(changes.ended_keys);
     insert into @.ended_runs ${rowsOf('changes.ended')};`
 const putParts = `insert into @.run_parts select ids[run], new_version, name, long_name, value from unnest(changes.parts)
