@@ -49,7 +49,7 @@ const neverMerged =
 /** Every member on PostgreSQL has this thread, which would use little of the chunks that it imports. */
 const leaseThread = 'src/engines/postgres/lease-thread.ts'
 
-const readable = /^(?:chunks\/(?!cli-)|engines\/|[^/]+\.js$)/
+const readable = /^(?:chunks\/(?!cli-)|engines\/|(?!lease-thread)[^/]+\.js$)/
 const lineCharactersMin = 160
 
 const newerBuiltIns = join(root, 'src/base/newer-built-ins.ts')
@@ -111,17 +111,17 @@ export async function bundle(folder: string, entryPoints: readonly string[], min
       },
     },
   })
-  await bundleAlone(folder, leaseThread)
+  await bundleAlone(folder, leaseThread, minifies)
   writeFileSync(join(folder, 'console', 'pages.cjs'), `exports.pages = ${JSON.stringify(await buildPages())}\n`)
 }
 
 /** Replaces the file where a thread starts with one that has all of that thread's code, and nothing else. */
-async function bundleAlone(folder: string, path: string): Promise<void> {
+async function bundleAlone(folder: string, path: string, minifies: boolean): Promise<void> {
   await build({
     ...reading,
     input: join(root, path),
     treeshake: { moduleSideEffects: false },
-    plugins: [lazyBuiltins],
+    plugins: [lazyBuiltins, minifies && minifying],
     output: { file: join(folder, `${nameOf(path)}.js`), codeSplitting: false, comments: false, charset: 'ascii' },
   })
 }

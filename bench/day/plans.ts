@@ -60,7 +60,10 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         what: 'end to end',
         load: END_TO_END,
         field: 'perSecond',
-        best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.43, goal: 1 }, SQLite: { atLeast: 0.43, goal: 1 } } },
+        best: {
+          of: ['BullMQ'],
+          bounds: { PostgreSQL: { atLeast: 0.43, goal: 1 }, SQLite: { atLeast: 0.43, goal: 1 } },
+        },
       },
       {
         what: 'a backlog of 5 ms jobs',
@@ -74,14 +77,20 @@ export const PLANS: Readonly<Record<string, Plan>> = {
       },
       {
         ...MEDIAN_WAIT,
-        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 2.2, goal: 0.75 }, SQLite: { atMost: 2.2, goal: 0.75 } } },
+        best: {
+          of: GRAPHILE,
+          bounds: { PostgreSQL: { atMost: 2.2, goal: 0.75 }, SQLite: { atMost: 2.2, goal: 0.75 } },
+        },
       },
       { what: 'the same, p99', load: STEADY, field: 'p99WaitMs' },
       {
         what: 'CPU time for a job, at that pace',
         load: STEADY,
         field: 'cpuMs',
-        best: { of: GRAPHILE, bounds: { PostgreSQL: { atMost: 1.9, goal: 0.75 }, SQLite: { atMost: 1.7, goal: 0.75 } } },
+        best: {
+          of: GRAPHILE,
+          bounds: { PostgreSQL: { atMost: 1.9, goal: 0.75 }, SQLite: { atMost: 1.7, goal: 0.75 } },
+        },
       },
       {
         what: 'write-ahead log for a job',

@@ -242,7 +242,7 @@ describe('the packed tarball in an empty project', () => {
     const files = globSync(join(project, 'node_modules/cardumen/dist/**/*.js'))
     const leaseThread = join(project, 'node_modules/cardumen/dist/engines/postgres/lease-thread.js')
     // That thread loads no other file of the package, so it too has one copy.
-    assert.doesNotMatch(readFileSync(leaseThread, 'utf8'), /(?:from |import[( ])["']\./)
+    assert.doesNotMatch(readFileSync(leaseThread, 'utf8'), /(?:from|import)[( ]?["'`]\./)
     const modules = files.filter((file) => file !== leaseThread).flatMap(modulesIn)
     assert.ok(modules.includes('src/base/cardumen-error.ts'))
     assert.equal(new Set(modules).size, modules.length)
