@@ -39,7 +39,7 @@ import {
   runVariables,
 } from './runs/request-sql.ts'
 import { findVersion } from './runs/versions-sql.ts'
-import { byIndex, hasDefaultsSql, hasStandbySql, skippedSql, vacuumed } from './settings-sql.ts'
+import { argumentsOf, byIndex, hasDefaultsSql, hasStandbySql, skippedSql, vacuumed } from './settings-sql.ts'
 
 /** A B-tree entry holds at most 2,704 bytes, so a longer key is indexed by this many bytes and its SHA-256. */
 export const indexedBytesMax = 2_048
@@ -211,7 +211,7 @@ const requestParameters = `system_id text, seen bigint, me bigint, number bigint
   run_rounds @.run_round[], expects_others bool, marks text,
   ends int[], steps int[], all_topics bytea[], ct int[], ck bytea[], crev bigint[], cval bytea[], gt int[], gk bytea[],
   wt int[], wk bytea[], wlong bytea[], wval bytea[], wlease bigint[], recreated int[]`
-const requestArguments = requestParameters.replaceAll(/(\w+) [@.\w[\]]+/g, '$1')
+const requestArguments = argumentsOf(requestParameters)
 
 const lostSql = `array(select abs(wt[n]) from (select unnest(${roundSteps}) n) s
           where wlease[n] <> 0 and ${isChosen('wt[n]')} and not exists (select from @.leases where id = wlease[n]))`

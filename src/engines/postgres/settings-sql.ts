@@ -23,3 +23,8 @@ export function skippedSql(committedAt: string): string {
   const idleSeconds = `greatest(0, extract(epoch from clock_timestamp() - ${committedAt}))`
   return `least(${skippedMax}, ${skippedPerSecond} * (60 + ${idleSeconds}))::bigint`
 }
+
+/** Drops the types from a routine's parameters, so that it can pass them on. */
+export function argumentsOf(parameters: string): string {
+  return parameters.replaceAll(/(\w+) [@.\w[\]]+/g, '$1')
+}

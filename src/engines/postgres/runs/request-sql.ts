@@ -8,7 +8,7 @@
  * versions, or a request with an `attempt`. A client that has seen a version since then has passed those checks already.
  */
 import { findHead, headVariables, keyLock, linesLock, runLock, runsLock, turnLock } from '../commit-order-sql.ts'
-import { byIndex, hasDefaultsSql, hasStandbySql } from '../settings-sql.ts'
+import { argumentsOf, byIndex, hasDefaultsSql, hasStandbySql } from '../settings-sql.ts'
 import { latestVersionSql } from './tables-sql.ts'
 import { findVersion, versionVariables } from './versions-sql.ts'
 import { notifyListeners } from './waits-sql.ts'
@@ -55,13 +55,13 @@ export const executeRound = `
     end if;`
 export const roundAnswerSql = '@.num(written_version) || @.sized(effects.answer)'
 
-/** No lock is held while a commit waits for the standby. */
+/** With a standby the commit is asynchronous, so that it waits for the standby without its locks. */
 export const recordRuns: string = `${notifyListeners}
     is_async := is_async or ${hasStandbySql} or (cardinality(effects.marks) > ${batchMarks}) is true;
     insert into @.run_commits (version, writer, seq, calm_since, is_async, marks, answer)
       values (effects.version, me, number, calm_version, is_async, effects.marks, answer);`
 
-/** Makes every earlier request look whether it was overtaken. The caller has the turn. */
+/** Makes every earlier request check whether it was overtaken. The caller has the turn. */
 export const endCalm: string = `update @.run_commits set calm_since = version + 1 where version = ${latestVersionSql};`
 
 /** `WriteQueue` reads these fields. */
@@ -72,7 +72,7 @@ const shareKeySql = `pg_advisory_xact_lock_shared(${turnLock})::text || pg_advis
 const parameters = `system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
   run_rounds @.run_round[], required_key bytea, locked_runs int[]`
 
-/** Sets `is_met` if another request has a lock that this one needs, and `lacks_lines` if that is the lines' lock. */
+/** A request that must be alone sets `is_met`. Any other sets `lacks_lines` to whether another has the lines' lock. */
 const takeLocks = `
   if locked_runs is null or attempt > 0 then
     ${lockRuns}
@@ -170,7 +170,7 @@ begin
   loop
     -- The standby has the revision that the client has seen.
     if not (${hasDefaultsSql}) then call @.begin_write(seen); end if;
-    answer := @.apply_runs(${parameters.replaceAll(/(\w+) [@.\w[\]]+/g, '$1')});
+    answer := @.apply_runs(${argumentsOf(parameters)});
     exit when answer is not null;
     rollback;
     locked_runs := null;
