@@ -12,5 +12,5 @@ export {
   type JournalReport,
   saveJournal,
 } from './testing/journals.ts'
-export { hang, optional, type Replacement } from './testing/mocks.ts'
+export { hang, lasting, optional, type Replacement } from './testing/mocks.ts'
 export { testRun, type TestRun, type TestRunOptions } from './testing/test-run.ts'

@@ -59,7 +59,7 @@ export const errorCodes = {
   'handler-failed': 'The handler, or the function called, threw; cause has its error with its remote stack.',
   // Replace the part that the message names with [something that can be sent](docs/reference/values.md).
   'cannot-travel':
-    'A value contains something that cannot be sent: a function, a symbol, a promise, an instance of a class.',
+    'A value contains something that cannot be sent: a function, a symbol, a promise, an instance with methods or getters.',
   // Send it in parts. [Limits](docs/reference/limits.md) has the numbers.
   'too-large': 'A message or value is over its limit.',
 

@@ -22,6 +22,8 @@ export interface CheckedTransaction {
   readonly sizeBytes: number
 }
 
+type CopyBytes = (bytes: Uint8Array) => Uint8Array
+
 /** @throws CardumenError `transaction-too-large`, `value-too-large`, `option-invalid`. */
 export function checkTransaction(transaction: Transaction): CheckedTransaction {
   const { conditions, then, otherwise, runs } = transaction
@@ -32,13 +34,19 @@ export function checkTransaction(transaction: Transaction): CheckedTransaction {
   return { transaction, sizeBytes }
 }
 
-/** The caller may reuse its bytes while the engine works, so an engine that keeps a transaction must copy it. */
-export function copied({ transaction, sizeBytes }: CheckedTransaction): CheckedTransaction {
+/**
+ * The caller may reuse its bytes while the engine works, so an engine that keeps a transaction must copy it.
+ * @param copyRunBytes - may use a pool, if the engine neither stores nor clones the bytes of runs.
+ */
+export function copied(
+  { transaction, sizeBytes }: CheckedTransaction,
+  copyRunBytes: CopyBytes = ownCopyOf,
+): CheckedTransaction {
   const { conditions, then, otherwise, runs } = transaction
   const copy: { -readonly [Part in keyof Transaction]: Transaction[Part] } = { then: then.map(copyOperation) }
   if (conditions?.length) copy.conditions = conditions.map(copyCondition)
   if (otherwise?.length) copy.otherwise = otherwise.map(copyOperation)
-  if (runs?.length) copy.runs = runs.map(copyRunWrite)
+  if (runs?.length) copy.runs = runs.map((write) => copyRunWrite(write, copyRunBytes))
   return { transaction: copy, sizeBytes }
 }
 
@@ -158,11 +166,15 @@ function copyCondition(condition: Condition): Condition {
   return condition.kind === 'value' ? { ...condition, equals: new Uint8Array(condition.equals) } : { ...condition }
 }
 
-function copyRunWrite(write: RunWrite): RunWrite {
-  const parts = write.parts?.map(({ name, value }) => ({ name, value: value && new Uint8Array(value) }))
-  return { ...write, put: write.put && copyRunPut(write.put), parts }
+function copyRunWrite(write: RunWrite, copy: CopyBytes): RunWrite {
+  const parts = write.parts?.map(({ name, value }) => ({ name, value: value && copy(value) }))
+  return { ...write, put: write.put && copyRunPut(write.put, copy), parts }
 }
 
-function copyRunPut({ facts, details, input }: RunPut): RunPut {
-  return { facts, details: new Uint8Array(details), input: input && new Uint8Array(input) }
+function copyRunPut({ facts, details, input }: RunPut, copy: CopyBytes): RunPut {
+  return { facts, details: copy(details), input: input && copy(input) }
+}
+
+function ownCopyOf(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes)
 }

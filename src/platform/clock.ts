@@ -10,7 +10,7 @@ import type { Instant } from '../base/identifiers.ts'
 export interface Clock {
   /** Monotonic milliseconds, with fractions. */
   now(): Instant
-  /** Milliseconds since 1970: the system's time if its engine has a clock, and otherwise the machine's, which may jump. */
+  /** Milliseconds since 1970: the system's time if its engine has a clock, and otherwise the machine's. Both may jump. */
   wallMs(): number
   /** Calls `run` once, after at least `delayMs`. A `background` timer does not keep the process alive. */
   after(delayMs: number, run: () => void, options?: { readonly background?: boolean }): Cancel

@@ -23,13 +23,14 @@ import type {
   RunningBody,
   RunOrigin,
   StepIdentity,
+  Suspension,
 } from './journal.ts'
 import type { OutputItem } from './run-output.ts'
 import type { JobRequest } from './workers.ts'
 
 export type ToReplayer =
   | { readonly kind: 'recorded' | 'drain' | 'inspect' }
-  | { readonly kind: 'claimed'; readonly origin: RunOrigin }
+  | { readonly kind: 'claimed' | 'unpark'; readonly origin: RunOrigin }
   | { readonly kind: 'arrival'; readonly arrival: Arrival }
   | { readonly kind: 'cancel'; readonly reason: CancelReason }
 
@@ -46,7 +47,8 @@ export interface Timing {
 
 export type FromReplayer =
   /** `once`: the function has reached a `once` step on a shared thread. */
-  | { readonly kind: 'begun' | 'claim' | 'cancelling' | 'once' }
+  | { readonly kind: 'begun' | 'claim' | 'cancelling' | 'once' | 'gone on' }
+  | { readonly kind: 'parked'; readonly wait: Suspension }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'output'; readonly item: OutputItem }
   | Timing
@@ -85,7 +87,8 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
     bit(32, run.mayPin) |
     bit(64, run.code === 'older') |
     bit(128, run.code === 'unknown') |
-    bit(256, run.wasCutOff)
+    bit(256, run.wasCutOff) |
+    bit(512, run.mayPark)
   const args: unknown[] = [
     run.key,
     run.input,
@@ -124,6 +127,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     isThreadShared: (flags & 16) > 0,
     mayPin: (flags & 32) > 0,
     wasCutOff: (flags & 256) > 0,
+    mayPark: (flags & 512) > 0,
     valueBytesMax: args[3],
     startedAtMs: args[4],
     attempts: args[5],

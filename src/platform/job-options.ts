@@ -4,6 +4,8 @@ import { checkNumber, type Refusal, warnOfIneffective } from '../base/options.ts
 import { seededRandom } from '../base/random.ts'
 import { toUtf8 } from '../base/text.ts'
 import { attempt } from '../base/thrown.ts'
+import { encode } from '../base/codec/codec.ts'
+import { isThenable } from '../base/thrown.ts'
 
 /** A hundred years. */
 const durationMsMax = 3_155_760_000_000
@@ -47,6 +49,8 @@ export interface JobOptions {
   readonly backoff?: Backoff | undefined
   /** Up to 10 texts of 1 to 200 characters, such as "tenant:acme", by which `runs.list` finds the run. */
   readonly tags?: readonly string[] | undefined
+  /** What the middleware gets as `run.carried`, in place of the result of its `carry` or the value of the parent. */
+  readonly carried?: unknown
 }
 
 export const jobOptionNames: readonly string[] = [
@@ -60,6 +64,7 @@ export const jobOptionNames: readonly string[] = [
   'backoff',
   'crashes',
   'tags',
+  'carried',
 ]
 
 export interface Retries extends Required<Omit<Backoff, 'jitter'>>, Pick<Backoff, 'jitter'> {
@@ -93,6 +98,23 @@ export interface JobSettings<Queue = string> {
   readonly crashes?: number | undefined
   readonly attemptTimeoutMs?: number | undefined
   readonly tags?: readonly string[] | undefined
+  /** The encoded value for the middleware of the run and its children. */
+  readonly carried?: Uint8Array | undefined
+  /** Set if the defaults of the function have yet to be applied. These options override them. */
+  readonly given?: readonly string[] | undefined
+}
+
+/** The value is in the run's row, which is written again at every step. */
+const carriedBytesMax = 4_096
+
+/** @throws CardumenError `cannot-travel`, `option-invalid`. */
+export function carrying<Queue>(settings: JobSettings<Queue>, value: unknown, invalid: Refusal): JobSettings<Queue> {
+  if (value === undefined) return settings
+  if (isThenable(value)) throw invalid('carried', 'a promise', 'plain data, so middleware.carry cannot be async')
+  const carried = encode(value)
+  if (carried.length > carriedBytesMax)
+    throw invalid('carried', `${carried.length} bytes long`, `at most ${carriedBytesMax}`)
+  return { ...settings, carried }
 }
 
 export function jobSettingsOf<Queue>(
@@ -110,8 +132,11 @@ export function jobSettingsOf<Queue>(
   let settings: JobSettings<Queue> = {
     job: queue === undefined ? undefined : { queue, group: group ?? '', priority: storedPriorityOf(priority) },
     delayMs: delayMs > 0 ? delayMs : undefined,
-    retries: retries.attempts > 1 ? retries : undefined,
+    // A backoff alone may still get its attempts from the defaults of the function.
+    retries:
+      retries.attempts > 1 || (options.backoff !== undefined && options.attempts === undefined) ? retries : undefined,
   }
+  settings = carrying(settings, options.carried, invalid)
   if (options.runAt !== undefined) {
     if (options.delayMs !== undefined) throw invalid('delayMs', delayMs, 'left out, since runAt is given')
     const runAtMs = timeOfDate('runAt', options.runAt, invalid)

@@ -50,13 +50,52 @@ export interface StepLocation {
   readonly isInserted?: true
   /** The id of the step of which this is the `undo`. */
   readonly undoes?: string
+  /** An operator has asked for this undo after the end of the run. A replay skips its entries. */
+  readonly isRequested?: true
+  readonly hasUndo?: true
+  /** It was asked for inside `step.cleanup`. */
+  readonly isCleanup?: true
 }
+
+/**
+ * What has become of a step's undo.
+ * - `begun`: the step's body is about to run.
+ * - `doubtful`: it has no undo, and an attempt without a result may have taken effect.
+ * - `overdue`: its aborted body has outlived the grace, and so may take effect after an `undoUnknown`.
+ * - `withdrawn`: it has had no effect after all.
+ * - `voided`: the next retry begins the step again, because it has followed an undone step or was a cleanup.
+ * - `delivered`: its cancelled branch gets its result instead of `abort`, so that the function can undo it.
+ * - `open`: the step has an undo, although the entry of its success does not say so.
+ * - `child`: the run has failed without the outcome of this call, whose child was not undone.
+ * - `undoing`: the body of its undo is about to run.
+ * - `due`: its branch has failed or lost, and no code could undo it.
+ * - `dropped`: the run has passed a point of no return.
+ * - `waived`, `passed`: an operator has waived the undo, or a fork owns it.
+ * - `requested`: until the undo has an outcome, executions run nothing but such undos.
+ */
+export type UndoNote =
+  | 'begun'
+  | 'doubtful'
+  | 'overdue'
+  | 'withdrawn'
+  | 'voided'
+  | 'delivered'
+  | 'open'
+  | 'child'
+  | 'undoing'
+  | 'due'
+  | 'dropped'
+  | 'waived'
+  | 'passed'
+  | 'requested'
 
 /** An answer of `step.patched`. `after` is as for a step. */
 export interface Patch {
   readonly name: string
   readonly isOn: boolean
   readonly after: string
+  /** Set under the empty name: the answer of `step.now` before the first outcome. */
+  readonly nowMs?: number
 }
 
 /** What every entry has. */
@@ -77,6 +116,8 @@ export interface AttemptEnd {
   readonly value: Uint8Array
   /** How long the body ran. Left out if that was under a millisecond, and by earlier releases. */
   readonly tookMs?: number
+  /** The step has an undo, and may have taken effect although it has failed. */
+  readonly isInDoubt?: true
 }
 
 export type StepEntry = StepIdentity &
@@ -132,7 +173,15 @@ export type StepEntry = StepIdentity &
         readonly isCancelled?: true
         /** As in the child's `Arrival`. */
         readonly isResumable?: true
+        readonly hasOpenUndos?: true
+        readonly keepsResults?: true
+        /** The key that `undoUnknown` gets. A fork could not derive it. */
+        readonly stepKey?: string
+        /** The note `delivered`, or a rehearsal, has removed `abort`. */
+        readonly isLate?: true
       })
+    /** A note about the undo of this step. It is not replayed, and may come anywhere, also after `threw`. */
+    | { readonly kind: 'undo'; readonly note: UndoNote }
     /** The function failed with the error of this step, so a retry begins here. Several in a row failed together. */
     | { readonly kind: 'threw' }
   )
@@ -169,6 +218,9 @@ export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
       readonly atMs?: number
       /** The child was cancelled, and another call would continue it. */
       readonly isResumable?: true
+      /** As in the child's `Outcome`. */
+      readonly hasOpenUndos?: true
+      readonly keepsResults?: true
     }
 )
 
@@ -216,6 +268,8 @@ export interface RunHistory {
   readonly origin?: RunOrigin | undefined
   /** If the function is pinned, the run needs a pin before it goes on. */
   readonly mayPin?: boolean | undefined
+  /** The owner can let the run wait while this execution stays on its thread: see `onParked`. */
+  readonly mayPark?: boolean | undefined
   /** A parent awaits this run, and may undo the run's work after it has ended. */
   readonly isAwaited?: boolean | undefined
   /** The attempt number of a run with `attempts`. Unset on the first attempt. */
@@ -242,6 +296,8 @@ export interface RunHistory {
 export interface ExecutionRequest extends RunHistory {
   readonly moduleUrl: string
   readonly functionName: string
+  /** As in `JobSettings`. */
+  readonly carried?: Uint8Array | undefined
   /** As in `JobRequest`. */
   readonly terms?: string | undefined
   readonly traceContext?: TraceContext | undefined
@@ -250,6 +306,27 @@ export interface ExecutionRequest extends RunHistory {
   /** How many threads the run has lost in a row. It is then kept away from other jobs. */
   readonly threadLosses?: number | undefined
 }
+
+/** Why a retry needs `force`. `runs/control/unchanged.ts` words each reason. */
+export interface RetryObstacle {
+  readonly reason:
+    | 'kept'
+    | 'unknown'
+    | 'unread'
+    | 'cleanup'
+    | 'child'
+    | 'undoing'
+    | 'overdue'
+    | 'fixed'
+    | 'given-up'
+    | 'unasked'
+  /** The name of the step or message, or the key of the child. */
+  readonly step: string
+  /** The name of the undone step that it has followed. */
+  readonly undone?: string
+}
+
+export type RetryVerdict = Pick<Outcome, 'mayBeUndone' | 'needsForce' | 'retryObstacle'>
 
 /** How the function's thread ended an execution. `entries` follow those of all earlier batches. */
 export type ReplayEnd = { readonly entries: readonly Entry[] } & (
@@ -269,8 +346,24 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
        * the run, and a retry after a failure needs `force`.
        */
       readonly mayBeUndone?: true
+      /** Set with `mayBeUndone` if an undo or a `step.cleanup` is the cause. Even a cancelled run then needs `force`. */
+      readonly needsForce?: true
+      /** The cause of `mayBeUndone`. */
+      readonly retryObstacle?: RetryObstacle
+      /** The run has succeeded, and it or a child has steps with an undo. Its parent reports them if it fails. */
+      readonly hasOpenUndos?: true
+      /** An awaited run has not succeeded, and a retry would keep some of its effects or messages. */
+      readonly keepsResults?: true
+      /** The run has failed, and changed code does not offer an undo that it owes. */
+      readonly lacksUndo?: true
+      /** The execution has only run the undos that were `requested`. The run keeps its outcome, with this `RetryVerdict`. */
+      readonly isUndoOnly?: true
+      /** The middleware has ended the attempt, so the function could not clean up. */
+      readonly isWithoutCode?: true
       /** The time of the attempt was up, so it may have begun a body that has no entry. */
       readonly isCutOff?: true
+      /** With `isCutOff`: every body that it has begun has its entry after all. */
+      readonly isWhole?: true
       /** The error has asked for this pause before the next attempt. */
       readonly pauseMs?: number | undefined
       /** The error has asked not to count as an attempt. */
@@ -304,11 +397,19 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly children: readonly string[]
       /** The thread has kept the function under `executionId`. */
       readonly isWarm?: boolean
+      /** The execution has not ended. */
+      readonly isParked?: true
       /** Code of the function may still have been working. */
       readonly problem?: string
     }
-  /** Changed code does not fit the journal. */
-  | { readonly kind: 'stopped'; readonly message: string }
+  /** Changed code does not fit the journal. With `lacksUndo`, the run only needs code for the undos that it owes. */
+  | {
+      readonly kind: 'stopped'
+      readonly message: string
+      readonly lacksUndo?: true
+      /** Set if the code has run all the `requested` undos that it has. */
+      readonly verdict?: RetryVerdict
+    }
 )
 
 export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
@@ -334,6 +435,10 @@ export interface ExecutionEvents {
   onOutput?(item: OutputItem): void
   /** An unclaimed run has reached its first step. */
   onClaimNeeded?(): void
+  /** All steps wait, but code may still be working. The execution gets no outcome and begins no step until `unpark`. */
+  onParked?(wait: Suspension): void
+  /** The function of a parked execution has asked for a step, or has ended. */
+  onGoneOn?(): void
   /** The run stands still for this reason; undefined when it no longer does. */
   onProblem?(problem: string | undefined): void
   /** The last event. */
@@ -351,6 +456,7 @@ export interface Execution {
   /** The last batch is durable. No step's body begins until all entries before it are. */
   recorded(): void
   claimed(origin: RunOrigin): void
+  unpark(origin: RunOrigin): void
   deliver(arrival: Arrival): void
   /** Rejects the pending steps, and lets the function clean up when they have ended. */
   cancel(reason: CancelReason): void

@@ -34,6 +34,9 @@ export interface Network {
   isRemote?(endpoints: readonly Endpoint[]): boolean
 }
 
+/** With the name of a listener, this is its endpoint for other containers that share its state folder. */
+export const volumeScheme = 'volume:'
+
 /** Only the network reads it: `unix:/path/of/socket`, `tcp:host:port`, `tls:host:port`, …. */
 export type Endpoint = string
 

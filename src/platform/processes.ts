@@ -41,9 +41,12 @@ export interface ExecutableTerms {
    * stored however it ends, and it has a mount of its own, which ends with that daemon's lease.
    */
   readonly supervisor?: string | undefined
+  /** The time that all its processes have after a SIGTERM that reaches them all. Default 2,000. */
+  readonly stopTimeoutMs?: number | undefined
 }
 
 export const detachedFeature = 'detached'
+export const detachedWork = 'cardumen.programs'
 /** The mount of a detached program gets its supervisor in this variable, and shows it in this tag. */
 export const supervisorVariable = 'CARDUMEN_SUPERVISOR'
 export const supervisorTag = 'supervisor'

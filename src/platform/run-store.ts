@@ -9,8 +9,8 @@
  * transactions with runs of one engine object are executed in the order of the calls, and those that wait together share
  * a commit. Errors and durability are the engine's: nothing is acknowledged or read before it is durable, and a write in
  * doubt is never committed after a later one. On ordered keys, a claim reads before it writes, so a later transaction
- * or a claim for another module may overtake it. A store may merge an unsent claim into a later one of the same worker,
- * scope and `others`, across claims and transactions that only write runs with `ifVersion`.
+ * or a claim for another module may overtake it. Any store may move an unsent claim behind transactions that only write
+ * runs with `ifVersion`. Across those and other claims, it may merge it into a later one of the same worker, scope and `others`.
  *
  * Every store passes `test/conformance/run-store.ts`. Texts are any well-formed Unicode, and sort by their code points.
  */
@@ -105,7 +105,7 @@ export interface RunFacts {
   readonly pin?: string | undefined
   readonly tags?: readonly string[] | undefined
   /** Marks the few runs that a duty must find. */
-  readonly flag?: 'incompatible' | 'unreadable' | 'triggered' | undefined
+  readonly flag?: 'incompatible' | 'unreadable' | 'triggered' | 'owing' | undefined
   /** The attempt's number from the second on, and the error in one line. The store only keeps these, for operators. */
   readonly attempt?: number | undefined
   readonly failure?: string | undefined
@@ -201,6 +201,7 @@ export interface Scope {
  *
  * **Limits** hold for the queue and for each group. A run is passed over if it would exceed one.
  * - A rate counts every claim, by the store's clock. It may merge the claims of 1/64 of its period into the latest.
+ *   If the clock is set back, a rate still holds a run for one period at most.
  * - For a run that has a slot, a concurrency counts the running runs.
  * - For any other, it counts the running and the interrupted runs. The queue's concurrency leaves out the interrupted
  *   runs that are in no scope of the offer. With `keepSlot`, it counts the running runs or those that keep a slot,

@@ -23,7 +23,7 @@ function machineOf(skewMs: number, drift: number) {
     time.add({ sentMs, engineMs, receivedMs: clocks.monotonicMs })
   }
   measure(3, 1)
-  return { clocks, time, pass, measure }
+  return { clocks, machine, time, pass, measure }
 }
 
 it("is within a round trip of the engine's time, and never runs backwards", () => {
@@ -45,6 +45,7 @@ it("is within a round trip of the engine's time, and never runs backwards", () =
         const { offsetMs, uncertaintyMs } = time.offset
         assert.ok(Math.abs(clocks.dateMs - clocks.engineMs - offsetMs) <= uncertaintyMs + 2)
         assert.ok(time.nowMs() >= lastMs && !time.isStale)
+        assert.equal(time.offset.step, undefined)
         pass(2_000)
         lastMs = time.nowMs()
       }
@@ -61,15 +62,37 @@ it('is the date of a machine whose clock is right', () => {
   }
 })
 
-it("slows down until it meets an engine's clock that was set back", () => {
+it("slows down until it meets an engine's clock that was set back a little", () => {
   const { clocks, time, pass, measure } = machineOf(0, 0)
   const beforeMs = time.nowMs()
-  clocks.engineMs -= 10_000
+  clocks.engineMs -= 900
   measure(1, 1)
-  pass(4_000)
-  assert.equal(time.nowMs() - beforeMs, 2_001)
+  pass(400)
+  assert.equal(time.nowMs() - beforeMs, 201)
   pass(20_000)
   assert.ok(Math.abs(time.nowMs() - clocks.engineMs) < 20)
+})
+
+it("follows and reports steps of the engine's clock both ways, on every thread", () => {
+  const sizes = fc.oneof(fc.integer({ min: -3_000, max: 3_000 }), fc.integer({ min: -hourMs, max: hourMs }))
+  fc.assert(
+    fc.property(sizes, fc.array(sizes), (skewMs, steps) => {
+      const { clocks, machine, time, pass, measure } = machineOf(skewMs, 0)
+      const readers = [time]
+      for (const byMs of steps) {
+        clocks.engineMs += byMs
+        measure(2, 2)
+        readers.push(new SystemTime(machine, time.shared))
+        const isStep = Math.abs(byMs) > 1_050
+        for (const reader of readers) assert.ok(Math.abs(reader.nowMs() - clocks.engineMs) < (isStep ? 20 : 1_020))
+        if (isStep) assert.ok(Math.abs((time.offset.step?.byMs ?? NaN) - byMs) < 550)
+        pass(2_100)
+        for (const reader of readers) assert.ok(Math.abs(reader.nowMs() - clocks.engineMs) < 20)
+      }
+      pass(hourMs * 1.01)
+      assert.equal(time.offset.step, undefined)
+    }),
+  )
 })
 
 it('learns nothing from an answer that a long freeze has delayed', () => {

@@ -1,5 +1,6 @@
 /** How a function of a work says which it is, to a step that may come from another copy of the package. */
 import { CardumenError } from '../base/cardumen-error.ts'
+import type { Defaults } from './run-defaults.ts'
 
 const workScheme = 'work:'
 export const workTargetKey: unique symbol = Symbol.for('cardumen.work.target')
@@ -12,6 +13,8 @@ export interface WorkTarget {
   readonly functionName: string
   /** Returns its work, if that has its functions here. */
   readonly work?: () => object
+  /** Unset if the work is only named here. */
+  readonly defaults?: Defaults | undefined
   /** It comes from a client's `with`. */
   readonly hasOptions?: boolean
 }
@@ -27,6 +30,10 @@ export function workNameOf(module: string): string | undefined {
 
 export function workTargetOf(value: unknown): WorkTarget | undefined {
   return (value as { readonly [workTargetKey]?: WorkTarget } | undefined)?.[workTargetKey]
+}
+
+export function defaultsIn(work: object, functionName: string): Defaults | undefined {
+  return workTargetOf(Reflect.get(work, functionName))?.defaults
 }
 
 /** The error for an attempt to start a function that belongs to no system. */

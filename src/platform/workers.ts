@@ -22,6 +22,22 @@ export interface Workers {
   start(options: WorkerOptions, events: WorkerEvents): JobWorker
   /** Resolves when the threads that were terminated have closed the members that their jobs shared. */
   haveLeft?(): Promise<unknown>
+  /** Undefined if the memory has no limit. */
+  readonly budget?: ThreadBudget | undefined
+}
+
+/** What a job asks for: a thread while none can run it, one more beside those that can, or room on a busy one. */
+export type ThreadNeed = 'first thread' | 'another thread' | 'busy thread'
+
+/** The memory that all pools of a process share. */
+export interface ThreadBudget {
+  /**
+   * Sets memory aside and returns true, if there is enough. Otherwise the pool must ask again later.
+   * @param threadsMax - the pool's own limit, which a program may set above what the container suggests.
+   */
+  admit(need: ThreadNeed, threadsMax: number): boolean
+  /** Counts a thread until the result is called. `endIfIdle` is called when a job needs its memory. */
+  add(endIfIdle: () => void): () => void
 }
 
 export interface WorkerOptions {

@@ -1,6 +1,6 @@
 /**
- * Follows one index of runs by time, and offers the runs that are due. It keeps only the time of the next one in memory,
- * and reads the engine only when that time has come.
+ * Follows an index of alarms or schedules by time, and offers the keys that are due. It keeps only the time of the next
+ * one in memory, and reads the engine only when that time has come. Refused keys do not hold up those behind them.
  */
 import type { Signal } from '../base/signal.ts'
 import { sortableDigits, sortableNumber } from '../base/sortable-number.ts'
@@ -10,9 +10,9 @@ import type { Cancel } from '../platform/clock.ts'
 import type { Entry } from '../platform/engine.ts'
 import { pause, retryInBackground, retryWhile } from './retry.ts'
 
-/** Usually few runs are due, so the first page is small. */
+/** Usually few keys are due, so the first page is small. */
 const firstPageEntries = 32
-export const keysPerOfferMax = 512
+const keysPerOfferMax = 512
 /** The wall clock may jump, and timers stand still while a machine is suspended. */
 const timerTrustedMs = 1_000
 /** Delay after an error that is not an outage. */
@@ -33,12 +33,10 @@ export interface DueIndexOptions {
   /** Names the work in a warning, after "could not". */
   readonly task: string
   readonly prefix: string
-  /** True: entries that no member takes do not hold up those behind them. */
-  readonly skipsRefused?: boolean
   readonly signal: Signal
-  /** Resolves to the number of runs that members took. */
+  /** Resolves to the number of keys that were taken. */
   offer(keys: readonly string[]): Promise<number>
-  /** Called when no run of an offer was taken. Resolves to the number of rows that it has removed from the index. */
+  /** Called when no key of an offer was taken. Resolves to the number of rows that it has removed from the index. */
   onRefused?(keys: readonly string[], indexKeys: readonly string[]): Promise<number>
 }
 
@@ -74,20 +72,15 @@ export class DueIndex {
   #watch(): Promise<void> {
     return watchFromNow(this.#member.engine, this.#options.prefix, this.#options.signal, {
       onListing: ([first]) => {
-        if (first !== undefined) this.note(first.key)
+        if (first !== undefined) this.#note(first.key)
       },
       onChange: ({ kind, key }) => {
-        if (kind === 'put') this.note(key)
+        if (kind === 'put') this.#note(key)
       },
     })
   }
 
-  get hasEntries(): boolean {
-    return this.#isOffering || this.#cursor !== undefined
-  }
-
-  /** A caller that watches the index itself calls this for its first row and each new one, instead of `start`. */
-  note(indexKey: string): void {
+  #note(indexKey: string): void {
     const atMs = this.#dueAtMs(indexKey)
     this.#moveCursorBack(indexKey)
     if (atMs >= this.#nextAtMs) return
@@ -136,7 +129,7 @@ export class DueIndex {
       const nowMs = clock.wallMs()
       const due = entries.filter(({ key }) => this.#dueAtMs(key) <= nowMs)
       if (due.length === 0) {
-        if (entries[0] !== undefined) this.note(entries[0].key)
+        if (entries[0] !== undefined) this.#note(entries[0].key)
         return
       }
       const taken = await this.#offer(due)
@@ -148,7 +141,7 @@ export class DueIndex {
 
   async #offer(first: readonly Entry[]): Promise<number> {
     const { engine, clock } = this.#member
-    const { prefix, signal, skipsRefused = false } = this.#options
+    const { prefix, signal } = this.#options
     let due = first
     for (;;) {
       const after = due.at(-1)?.key
@@ -157,7 +150,7 @@ export class DueIndex {
       const keys = indexKeys.map((key) => parseTimedKey(prefix, key).key)
       let taken = await this.#options.offer(keys)
       if (taken === 0) taken = (await this.#options.onRefused?.(keys, indexKeys)) ?? 0
-      if (taken > 0 || !skipsRefused || signal.aborted) return taken
+      if (taken > 0 || signal.aborted) return taken
       const { entries } = await engine.list(prefix, { after, entriesMax: Math.min(keysPerOfferMax, 2 * due.length) })
       due = entries.filter(({ key }) => this.#dueAtMs(key) <= clock.wallMs())
     }

@@ -129,8 +129,8 @@ export async function request<Answer>(
 }
 
 /**
- * Measures the system's time first. After the machine was suspended, delays and deadlines would otherwise count from a
- * stale time.
+ * Measures the system's time first. The machine may have been suspended, or a thin client may have missed a step of
+ * the engine's clock.
  */
 async function afterMeasuring<Answer>(engine: Engine, attempt: () => Promise<Answer>): Promise<Answer> {
   await engine.measureTime?.()

@@ -9,14 +9,16 @@ import timers from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { checkOptionNames } from '../base/options.ts'
 import { messageOf } from '../base/thrown.ts'
-import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { stepsOfJournal } from '../services/durable/runs/read/inspect.ts'
 import { currentRun, type Family } from './memory-run.ts'
 import { Mocks } from './mocks.ts'
 import { FamilyRun, type TestRun, testRunOptionNames, type TestRunOptions } from './test-run.ts'
+import { TestTime } from './test-time.ts'
 import { watchUnrecordedInputs } from './unrecorded-inputs.ts'
 
 const { setTimeout: delay } = timers
+const { now } = Date
 /** Unlike a process, a test cannot kill the other bodies that run at a crash. They get this long to end. */
 const cutOffMsMax = 1_000
 const problemsShownMax = 5
@@ -29,6 +31,8 @@ export interface CrashOptions<Result = unknown> extends TestRunOptions {
   readonly during?: ((run: TestRun<Result>) => unknown) | undefined
   /** Called after each round. What it returns, such as the payments that were made, must be the same after every crash. */
   readonly observe?: (() => unknown) | undefined
+  /** Packages that may read the time and draw random numbers between steps, because no step depends on those values. */
+  readonly trustedPackages?: readonly string[] | undefined
 }
 
 /** How one round has ended. */
@@ -55,6 +59,12 @@ export interface CrashReport {
   readonly interrupted: readonly CrashOutcome[]
 }
 
+interface SharedByRounds {
+  readonly pinned: ReadonlyMap<string, unknown>
+  readonly mocks: Mocks
+  readonly startMs: number
+}
+
 interface Round {
   readonly outcome: CrashOutcome
   /** By key and attempt, what each body returned, and how often it ran to its end. */
@@ -77,17 +87,29 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
     ? [args?: NoInfer<Args>, options?: CrashOptions<Awaited<Result>>]
     : [args: NoInfer<Args>, options?: CrashOptions<Awaited<Result>>]
 ): Promise<CrashReport> {
-  checkOptionNames('checkCrashes', options, [...testRunOptionNames, 'beforeEach', 'during', 'observe'])
+  checkOptionNames('checkCrashes', options, [
+    ...testRunOptionNames,
+    'beforeEach',
+    'during',
+    'observe',
+    'trustedPackages',
+  ])
+  const { trustedPackages = [] } = options
+  if (!Array.isArray(trustedPackages) || trustedPackages.some((name) => typeof name !== 'string'))
+    throw invalidOption('trustedPackages', trustedPackages, "a list of names of packages, such as ['ai']")
   const nondeterminism = new Set<string>()
   const unrecorded = new WeakMap<object, Set<string>>()
   using _ = watchUnrecordedInputs((text) => {
+    if (trustedPackages.includes(packageOf(text))) return
     const run = currentRun() ?? {}
     unrecorded.set(run, (unrecorded.get(run) ?? new Set<string>()).add(text))
   })
   const pinned = new Map<string, unknown>()
   const mocks = new Mocks(options.steps)
+  // So `step.now` gives the same in every round.
+  const startMs = now()
   const play = async (crash?: string): Promise<Round> => {
-    const round = await playRound(target, args, options as CrashOptions, { pinned, mocks }, crash)
+    const round = await playRound(target, args, options as CrashOptions, { pinned, mocks, startMs }, crash)
     if (isCardumenError(round.outcome.error, 'option-invalid')) throw round.outcome.error
     for (const run of round.run.runs)
       if (run.stepNames.size > 0) for (const text of unrecorded.get(run) ?? []) nondeterminism.add(text)
@@ -126,7 +148,7 @@ async function playRound(
   target: unknown,
   args: readonly unknown[] | undefined,
   options: CrashOptions,
-  { pinned, mocks }: { readonly pinned: ReadonlyMap<string, unknown>; readonly mocks: Mocks },
+  { pinned, mocks, startMs }: SharedByRounds,
   crash?: string,
 ): Promise<Round> {
   const bodies: Round['bodies'] = new Map()
@@ -142,6 +164,7 @@ async function playRound(
     void bodies.set(id, { key, value, count: (bodies.get(id)?.count ?? 0) + 1 })
   const hooks: Partial<Family> = {
     mocks,
+    time: new TestTime(startMs),
     beforeEnd(run, end) {
       const id = run.label
       if (run.journal.length === 0) onRan(id, run.key, end.kind === 'done' ? end.value : undefined)
@@ -208,6 +231,11 @@ function textOf(outcome: CrashOutcome, showsObserved = true): string {
   return showsObserved && 'observed' in outcome ? `${end}, and observe gave ${shown(outcome.observed)}` : end
 }
 
+/** The installed package that a stack frame is in. */
+function packageOf(frame: string): string | undefined {
+  return /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(frame.replaceAll('\\', '/'))?.[1]
+}
+
 function failureOf(report: CrashReport): CardumenError {
   const { expected, differences, nondeterminism, repeated } = report
   const lines = [
@@ -219,9 +247,14 @@ function failureOf(report: CrashReport): CardumenError {
       ? [`These bodies ran twice in some round: ${repeated.slice(0, 20).join(', ')}.`]
       : []),
   ]
+  const packages = [...new Set(nondeterminism.flatMap((text) => packageOf(text) ?? []))]
+  const trust =
+    packages.length > 0
+      ? ` If no step depends on what a package has read, set trustedPackages: ${inspect(packages)}.`
+      : ''
   const hint =
     nondeterminism.length > 0
-      ? 'Move the time and random numbers into steps, and get data out of a body by returning it.'
+      ? 'Read the time with step.now(), move random numbers into steps, and get data out of a body by returning it.'
       : "Pass the step's key to the other system as an idempotency key, or mark the step once. Reset your state in beforeEach."
-  return new CardumenError('run-diverged', lines.join('\n'), { cause: report, hint })
+  return new CardumenError('run-diverged', lines.join('\n'), { cause: report, hint: hint + trust })
 }

@@ -14,13 +14,20 @@ const version = 1
 const fileBytesMax = 256 * 1_048_576
 const stepTypes: readonly unknown[] = ['step', 'sleep', 'receive', 'call', 'start']
 const kindsWithValue: readonly unknown[] = ['child', 'attempt', 'done', 'failed']
-const stepKinds: readonly unknown[] = [...kindsWithValue, 'began', 'threw']
+const stepKinds: readonly unknown[] = [...kindsWithValue, 'began', 'threw', 'undo']
 
 type Fields = Readonly<Record<string, unknown>>
 
 /** Creates the folders, and replaces the file. @throws CardumenError `option-invalid` if it cannot be written. */
-export async function writeJournalFile(path: string, { input, journal, ...head }: SavedRun): Promise<void> {
-  const content = { format, version, ...head, input: base64Of(input), journal: journal.map(savedEntryOf) }
+export async function writeJournalFile(path: string, { input, carried, journal, ...head }: SavedRun): Promise<void> {
+  const content = {
+    format,
+    version,
+    ...head,
+    input: base64Of(input),
+    carried: carried && base64Of(carried),
+    journal: journal.map(savedEntryOf),
+  }
   try {
     await mkdir(dirname(path), { recursive: true })
     await writeFile(path, `${JSON.stringify(content, undefined, 2)}\n`, { mode: 0o600 })
@@ -90,7 +97,8 @@ export function readJournalFile(path: string): SavedRun {
   if (entries.length > 0 && !Array.isArray(decode(input))) throw damaged('"input" is not a list of arguments.')
   // JSON writes Infinity as null.
   const start = { attempts: Number(attempts ?? Infinity), startedAtMs: Number(startedAtMs) }
-  return { key, module, functionName, attempt: count, ...start, input, journal: entries }
+  const carried = 'carried' in content && { carried: bytesOf(content['carried'], '"carried"') }
+  return { key, module, functionName, attempt: count, ...start, ...carried, input, journal: entries }
 }
 
 function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches = [] }: Fields): boolean {

@@ -1,6 +1,6 @@
 /**
  * The owner of a run in a test. It keeps journal and inbox in memory, and does with the replayer's reports what
- * `src/services/durable/runs/owner/owned-run.ts` does with them in the engine.
+ * `src/services/durable/runs/execute/owned-run.ts` does with them in the engine.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { equalBytes } from '../base/bytes.ts'
@@ -9,15 +9,22 @@ import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
 import { outcomeOfCancellation } from '../platform/execution-messages.ts'
 import { delayMsOf, type JobSettings } from '../platform/job-options.ts'
-import type { Arrival, CancelReason, Entry, ReplayEnd, StepIdentity } from '../platform/journal.ts'
+import type { Arrival, CancelReason, Entry, ReplayEnd, RunHistory, StepIdentity } from '../platform/journal.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
 import { type Retention, retentionMsDefault, retentionTimesOf } from '../platform/run-retention.ts'
 import { RunningJob } from '../platform/running-job.ts'
 import { workTargetOf } from '../platform/work-targets.ts'
 import { contentBytesMax } from '../services/contents/interface.ts'
-import { Replayer } from '../services/durable/replay/replayer.ts'
+import { Replayer, type ReplayThread } from '../services/durable/replay/replayer.ts'
 import { type BodyRequest, bodyRequest, stepKey, type StepRequest } from '../services/durable/replay/step-requests.ts'
-import { type StepContext, withSystem } from '../services/durable/replay/step.ts'
+import {
+  BodyScope,
+  sharedByCopies,
+  type StepContext,
+  stepScopeKey,
+  withSystem,
+  workRunOf,
+} from '../services/durable/replay/step.ts'
 import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
 import {
   afterExecution,
@@ -35,8 +42,10 @@ import {
 } from '../services/durable/runs/read/inspect.ts'
 import { nameInWork, type Work, workKey } from '../services/durable/work/interface.ts'
 import type { System } from '../services/system.ts'
-import { hang, type Mocks } from './mocks.ts'
+import type { Mocks } from './mocks.ts'
+import { RunningCode } from './running-code.ts'
 import type { TestTime } from './test-time.ts'
+import { type Executing, wrapExecution } from '../services/durable/replay/wrapped-execution.ts'
 
 export type Target = (...args: readonly unknown[]) => unknown
 
@@ -46,6 +55,8 @@ export interface Family {
   readonly system: System
   readonly runs: Map<string, MemoryRun>
   readonly mocks: Mocks
+  /** Called whenever a body or a function begins. */
+  onCodeBegun?: (() => void) | undefined
   /** In a rehearsal, every step, wait and child becomes a step with this body. */
   standInOf?(this: void, name: string): () => unknown
   /** Calls the body of a step, or lets the run crash instead. */
@@ -103,8 +114,8 @@ export class MemoryRun {
   readonly #work: Work | undefined
   readonly #children = new Map<string, Pick<RunStart, 'target' | 'isMock'>>()
   readonly #warmRuns = new WarmRuns<Replayer>()
-  /** Each function releases one of the current execution's holds on the test's time. */
-  readonly #holds = new Set<() => void>()
+  /** The code of the current execution that holds the test's time. */
+  readonly #running = new Set<RunningCode>()
   /** Tells the receipts of `step.transaction` from those of earlier tests with the same key. */
   readonly #startId = randomUUID()
   /** The run that awaits it. */
@@ -113,10 +124,12 @@ export class MemoryRun {
   #failures = 0
   #executionId = 0
   #warmLength: number | undefined
-  #replayer: Replayer | undefined
+  #replayer: Executing | undefined
   #job: RunningJob | undefined
   #cancelWake: Cancel | undefined
   #cancelDeadline: Cancel | undefined
+  #deadlineAtMs = Infinity
+  #attemptEndMs = Infinity
   #cancelReason: CancelReason | undefined
   #isUntouched = true
   #wasCutOff = false
@@ -147,10 +160,18 @@ export class MemoryRun {
     return `${this.key}${generation}${this.#failures === 0 ? '' : `, attempt ${this.#failures + 1}`}`
   }
 
+  get isRunningCode(): boolean {
+    return [...this.#running].some(({ holdsTime }) => holdsTime)
+  }
+
+  get carried(): Uint8Array | undefined {
+    return this.#start.settings?.carried
+  }
+
   saved(): SavedRun {
     const { target, input } = this.call
     const { module = '', functionName = target.name } = workTargetOf(target) ?? {}
-    return { key: this.key, module, functionName, input, journal: this.journal, ...this.#facts }
+    return { key: this.key, module, functionName, input, carried: this.carried, journal: this.journal, ...this.#facts }
   }
 
   get #facts(): Pick<SavedRun, 'attempt' | 'attempts' | 'startedAtMs'> {
@@ -162,6 +183,7 @@ export class MemoryRun {
   }
 
   setDeadline(deadlineMs = Infinity): void {
+    this.#deadlineAtMs = this.#family.time.nowMs + deadlineMs
     if (deadlineMs === 0) this.cancel('timed-out')
     else if (deadlineMs !== Infinity)
       this.#cancelDeadline = this.#family.time.clock.after(deadlineMs, () => this.cancel('timed-out'))
@@ -209,17 +231,24 @@ export class MemoryRun {
     this.#replayer = undefined
     this.#job = undefined
     this.suspension = undefined
-    for (const release of this.#holds) release()
-    this.#holds.clear()
+    for (const code of this.#running) code.close()
+    this.#running.clear()
   }
 
-  #hold(): () => void {
-    const release = this.#family.time.hold()
-    this.#holds.add(release)
-    return () => {
-      this.#holds.delete(release)
-      release()
-    }
+  #begin(signal: Signal, timeoutMs = Infinity): RunningCode {
+    const { time } = this.#family
+    const limitsMs = [time.nowMs + timeoutMs, this.#attemptEndMs, ...this.#deadlinesMs]
+    const code = new RunningCode(time, signal, Math.min(...limitsMs.filter((atMs) => atMs > time.nowMs)))
+    this.#running.add(code)
+    this.#family.onCodeBegun?.()
+    return code
+  }
+
+  /** Its own, and those of the runs that await it. */
+  get #deadlinesMs(): number[] {
+    const runs = new Set<MemoryRun>([this])
+    for (const run of runs) if (run.#parent !== undefined) runs.add(run.#parent)
+    return Array.from(runs, (run) => run.#deadlineAtMs)
   }
 
   #wakeAt(atMs: number): void {
@@ -256,12 +285,14 @@ export class MemoryRun {
       executionId: ++this.#executionId,
       origin: { systemId: 'test', startedAtMs: 0, startId: this.#startId, fence: this.#executionId },
     }
-    // A function may do its work without steps, so time stands still until it asks for a step.
-    const onAsked = this.#warmLength === undefined ? this.#hold() : () => undefined
-    this.#wasCutOff = false
     const job = new RunningJob()
+    this.#attemptEndMs = this.#family.time.nowMs + (history.attemptLimit?.timeoutMs ?? Infinity)
+    // A function may do its work without steps, so time stands still until it asks for a step.
+    const code = this.#begin(job.signal)
+    if (this.#warmLength !== undefined) code.close()
+    this.#wasCutOff = false
     runsByJob.set(job, this)
-    const replayer: Replayer = Replayer.of(history, {
+    const thread: ReplayThread = {
       clock: this.#family.time.clock,
       activityClock: this.#family.time.activityClock,
       system: this.#family.system,
@@ -272,22 +303,37 @@ export class MemoryRun {
       dateMs: () => Date.now(),
       mapBodyOf: (name) => this.#family.mocks.find(name),
       intercept: (identity, request) => {
-        onAsked()
+        code.close()
         return this.#intercept(identity, request)
       },
       send: (message) => {
+        if (message.kind === 'attempting') this.#attemptEndMs = this.#family.time.nowMs + message.limit.timeoutMs
         if (message.kind === 'output') this.#onOutput(message.item)
         if (message.kind === 'entries' && this.#record(message.entries)) this.#replayer?.onMessage({ kind: 'recorded' })
       },
       abortJob: () => job.cancel(),
       onEnd: (end) => this.#onExecuted(end),
-    })
+    }
+    const replayer = this.#executionOf(history, thread, job)
     this.#replayer = replayer
     this.#job = job
     job.run = replayer
     const { target } = this.call
-    const mock: Target = (...args) => unlessHanging(target(...args), job.signal, onAsked)
+    const mock: Target = (...args) => code.resultOf(target(...args))
     currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#start.isMock ? mock : target)))
+  }
+
+  #executionOf(history: RunHistory, thread: ReplayThread, job: RunningJob): Executing {
+    const middleware = this.#work?.[workKey].middleware
+    if (middleware === undefined) return Replayer.of(history, thread)
+    return wrapExecution({ run: workRunOf(this.saved()), middleware }, history, thread, (_, inner) => {
+      const onEnd = (end: ReplayEnd): void => {
+        // Time stands still until the middleware has ended too.
+        this.#begin(job.signal)
+        inner.onEnd(end)
+      }
+      return Replayer.of(history, { ...inner, onEnd })
+    })
   }
 
   #onExecuted(reported: ReplayEnd): void {
@@ -336,7 +382,11 @@ export class MemoryRun {
     if (!isMock) for (const each of [name, mapName]) mocks.onUnmocked(each)
     if (request.type === 'step') {
       this.hasRunRealCode ||= !isMock
-      return { ...request, body: (context) => this.#runBody(mock ?? request.body, context) }
+      return {
+        ...request,
+        body: (context) =>
+          this.#asBody(name, context, () => this.#runBody(mock ?? request.body, context, request.timeoutMs)),
+      }
     }
     const target = mock ?? this.#named.get(this.#nameOf(request.target) ?? '') ?? request.target
     this.#children.set(request.key ?? stepKey(this.key, identity, this.#generation), {
@@ -346,15 +396,23 @@ export class MemoryRun {
     return request
   }
 
-  async #runBody(body: BodyRequest['body'], context: StepContext): Promise<unknown> {
+  /** Lets a mock use `step.now` and `step.run`, as a real body can. */
+  #asBody(name: string, context: StepContext, work: () => unknown): unknown {
+    const scope = sharedByCopies[stepScopeKey]
+    const step = this.#replayer?.step
+    return scope === undefined || step === undefined ? work() : scope.run(new BodyScope(name, context, step), work)
+  }
+
+  async #runBody(body: BodyRequest['body'], context: StepContext, timeoutMs?: number): Promise<unknown> {
     const { mocks, standInOf, time } = this.#family
     if (mocks.hasSuspect && standInOf === undefined) await new Promise<void>((resolve) => time.clock.after(0, resolve))
-    const release = this.#hold()
-    const call = (): unknown => unlessHanging(body(context), context.signal, release)
+    const code = this.#begin(context.signal, timeoutMs)
+    const call = (): unknown => code.resultOf(body(context))
     try {
       return await (this.#family.aroundBody === undefined ? call() : this.#family.aroundBody(this, context, call))
     } finally {
-      release()
+      code.close()
+      this.#running.delete(code)
     }
   }
 
@@ -366,7 +424,7 @@ export class MemoryRun {
         key,
         ...(this.#children.get(key) as Pick<RunStart, 'target'>),
         input,
-        settings,
+        settings: { carried: this.carried, ...settings },
         retention: retentionOfChild(this.#retention, entry),
         origin: { starter: this, functionName },
         parent: type === 'call' ? this : undefined,
@@ -460,10 +518,12 @@ export class MemoryRun {
     if (fields.state.kind === 'ready') return this.#executeSoon()
     if (fields.state.kind === 'waiting') {
       this.#failures = fields.failures?.count ?? 0
-      this.#wasCutOff = end.isCutOff === true
+      this.#wasCutOff = end.isCutOff === true && end.isWhole !== true
       return this.#wakeAt(fields.state.wakeAtMs ?? nowMs)
     }
     this.outcome = { ...end, atMs: nowMs }
+    if (end.isWithoutCode === true && this.#cancelReason !== undefined)
+      for (const run of this.#family.runs.values()) if (run.#parent === this) run.cancel('cancelled')
     this.#cancelDeadline?.()
     this.#report(this.outcome)
   }
@@ -471,11 +531,4 @@ export class MemoryRun {
   #report(end: EndedState, parent = this.#parent): void {
     parent?.deliver({ ...reportOf(this.key, end), value: end.value as Uint8Array })
   }
-}
-
-/** If a mock has returned `hang()`, this lets the time go on, and rejects when the signal aborts. */
-function unlessHanging(result: unknown, signal: Signal, release: () => void): unknown {
-  if (result !== hang()) return result
-  release()
-  return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)))
 }

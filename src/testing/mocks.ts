@@ -5,7 +5,7 @@
  * real code is about to run under a name that is one typo away. Otherwise it gets a warning at the end.
  */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
-import { warnOnce } from '../base/options.ts'
+import { checkNumber, warnOnce } from '../base/options.ts'
 
 /** A mock. For a step it gets the body's context; for a child, the arguments of the child's function. */
 // oxlint-disable-next-line typescript/no-explicit-any -- the arguments are those of whichever step has the name
@@ -20,6 +20,25 @@ const never = new Promise<never>(() => undefined)
 /** Replaces a step or a child with one that ends only when it is aborted, while time goes on. For timeouts and cancellations. */
 export function hang(): Promise<never> {
   return never
+}
+
+/** What a mock of `lasting` returns in place of a result. */
+export class Pause {
+  readonly durationMs: number
+  readonly resume: () => unknown
+
+  constructor(durationMs: number, resume: () => unknown) {
+    this.durationMs = durationMs
+    this.resume = resume
+  }
+}
+
+/** Replaces a step or a child with one that takes this much of the run's time, and then calls `replacement`. An abort ends it early. */
+export function lasting(durationMs: number, replacement: Replacement = () => undefined): Replacement {
+  checkNumber('The duration of a mock', durationMs, { kind: 'duration' })
+  if (typeof replacement !== 'function')
+    throw invalidOption('The second argument of lasting', replacement, 'a function, such as () => value')
+  return (...args: unknown[]) => new Pause(durationMs, () => replacement(...args))
 }
 
 /** Marks a mock that need not match any step, such as one for a path that only some tests take. Its name is not checked. */

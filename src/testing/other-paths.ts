@@ -25,7 +25,7 @@ export async function rehearseOtherPaths(run: MemoryRun, { mocks, system }: Fami
       const time = new TestTime(0)
       const rehearsal = new MemoryRun(
         { time, system, mocks, runs: new Map(), standInOf },
-        { key: run.key, ...run.call },
+        { key: run.key, ...run.call, settings: { carried: run.carried } },
       )
       await time.idle()
       rehearsal.close()

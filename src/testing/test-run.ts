@@ -2,8 +2,12 @@
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkDuration, checkNumber, checkOptionNames } from '../base/options.ts'
+import type { Cancel } from '../platform/clock.ts'
 import { type JobOptions, jobSettingsOf } from '../platform/job-options.ts'
+import { withDefaults } from '../platform/run-defaults.ts'
 import { keyOfText } from '../platform/run-keys.ts'
+import { workTargetOf } from '../platform/work-targets.ts'
+import { graceMs } from '../services/durable/replay/cleanup.ts'
 import { stepsOfJournal, stoppedRun, unreadOf } from '../services/durable/runs/read/inspect.ts'
 import type { StepDescription } from '../services/durable/types.ts'
 import type { System } from '../services/system.ts'
@@ -12,7 +16,8 @@ import { type Family, MemoryRun, type Target } from './memory-run.ts'
 import { Mocks, type Replacement } from './mocks.ts'
 import { rehearseOtherPaths } from './other-paths.ts'
 import { parseToken, tokenRefusal } from '../services/durable/replay/token-text.ts'
-import { TestTime } from './test-time.ts'
+import { afterRealTime, TestTime } from './test-time.ts'
+import { type Work, workKey } from '../services/durable/work/interface.ts'
 
 /** A function that sleeps and wakes this often within one call is taken to be endless. */
 const timersMax = 20_000
@@ -30,7 +35,7 @@ const noSystem = new Proxy(
 )
 
 /** The options of `testRun`. */
-export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'attemptTimeoutMs' | 'backoff'> {
+export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'attemptTimeoutMs' | 'backoff' | 'carried'> {
   /**
    * Replaces the bodies and the children that have these names, also within children. A name may end in `*`. A replacement
    * gets what the body would get, or the child's arguments. Unless it is `optional`, a name that is one typo away from a real
@@ -52,9 +57,10 @@ export const testRunOptionNames: readonly string[] = [
   'attempts',
   'attemptTimeoutMs',
   'backoff',
+  'carried',
 ]
 
-/** A run under a test. Its time passes only in `result` and `skip`, and only while none of its code runs. */
+/** A run under a test. Its time passes in `result` and `skip`, while none of its code runs, or when code outlasts a time limit. */
 export interface TestRun<Result = unknown> {
   readonly key: string
   /** The time that has been skipped. */
@@ -76,7 +82,10 @@ export interface TestRun<Result = unknown> {
   skip(durationMs?: number): Promise<void>
   /** Stores a message, now. @param options - `to` is the key of a child, such as "test/shipping". */
   send(name: string, value?: unknown, options?: { readonly to?: string }): void
-  /** Cancels the run when it next waits. `result` then skips through its cleanup. */
+  /**
+   * Cancels the run, and aborts the bodies that are running, as a worker does. If none is, the run first goes on until it
+   * waits, or until a body has run for 5 s. `result` then skips through its cleanup.
+   */
   cancel(): Promise<void>
   /** Answers a token, as `runs.completeToken` does. Await `skip` first, and take the token from the step that hands it out. */
   completeToken(token: string, value?: unknown): void
@@ -104,20 +113,7 @@ export class FamilyRun implements TestRun {
   readonly #completed = new Set<string>()
   #sent = 0
 
-  constructor(
-    target: unknown,
-    args: readonly unknown[] = [],
-    {
-      steps,
-      system = noSystem,
-      key = 'test',
-      deadlineMs = Infinity,
-      attempts,
-      attemptTimeoutMs,
-      backoff,
-    }: TestRunOptions,
-    hooks: Partial<Family> = {},
-  ) {
+  constructor(target: unknown, args: readonly unknown[] = [], options: TestRunOptions, hooks: Partial<Family> = {}) {
     // The function of a work has a hidden `start`, which only throws.
     if (typeof target !== 'function' || Object.keys(target).includes('start'))
       throw invalidOption(
@@ -126,11 +122,23 @@ export class FamilyRun implements TestRun {
         'the function itself, such as orders.order',
       )
     if (!Array.isArray(args)) throw invalidOption('The second argument', args, "a list of the function's arguments")
+    const work = workTargetOf(target)?.work?.() as Work | undefined
+    const settled = withDefaults(workTargetOf(target)?.defaults?.run, options)
+    const {
+      steps,
+      system = noSystem,
+      key = 'test',
+      deadlineMs = Infinity,
+      attempts,
+      attemptTimeoutMs,
+      backoff,
+      carried = work?.[workKey].middleware?.carry?.(),
+    } = settled
     checkDuration('deadlineMs', deadlineMs)
-    this.#startedAtMs = now()
+    this.#startedAtMs = hooks.time?.nowMs ?? now()
     const time = new TestTime(this.#startedAtMs)
     this.#family = { mocks: new Mocks(steps), time, system: system as System, runs: new Map(), ...hooks }
-    const settings = jobSettingsOf<string>({ attempts, attemptTimeoutMs, backoff }, invalidOption)
+    const settings = jobSettingsOf<string>({ attempts, attemptTimeoutMs, backoff, carried }, invalidOption)
     this.root = new MemoryRun(this.#family, {
       key: keyOfText(key),
       target: target as Target,
@@ -223,9 +231,24 @@ export class FamilyRun implements TestRun {
   }
 
   async cancel(): Promise<void> {
-    await this.skip()
+    if (!this.runs.some((run) => run.isRunningCode)) await this.#reachWaitOrCancel()
     this.root.cancel('cancelled')
     await this.skip()
+  }
+
+  /** A body on the way to the next wait may end only by its signal. */
+  async #reachWaitOrCancel(): Promise<void> {
+    let cancelTimer: Cancel | undefined
+    this.#family.onCodeBegun = () => {
+      cancelTimer?.()
+      cancelTimer = afterRealTime(graceMs, () => this.root.cancel('cancelled'))
+    }
+    try {
+      await this.skip()
+    } finally {
+      this.#family.onCodeBegun = undefined
+      cancelTimer?.()
+    }
   }
 
   /** Aborts what still runs, such as a child that was only started. */

@@ -1,17 +1,26 @@
 /**
- * The time of a test. It stands still while code runs, and jumps to the next timer when nothing does.
+ * The time of a test. It stands still while code runs, and jumps to the next timer when nothing does. Code that outlasts a
+ * time limit in real time makes it jump too.
  *
  * A test runner may fake the global timers, so the real ones are taken when this module loads.
  */
 import timers from 'node:timers'
 import { instant } from '../base/identifiers.ts'
 import { unobserved } from '../node/jobs/run-activities.ts'
-import type { Clock } from '../platform/clock.ts'
+import type { Cancel, Clock } from '../platform/clock.ts'
 
 const { setImmediate, setTimeout, clearTimeout } = timers
 
+const realDelayMsMax = 2 ** 31 - 1
+
 function soon(run: () => void): void {
   unobserved(() => setImmediate(run))
+}
+
+/** A real timer, which does not hold the time of a test. */
+export function afterRealTime(delayMs: number, run: () => void): Cancel {
+  const timer = unobserved(() => setTimeout(run, delayMs))
+  return () => clearTimeout(timer)
 }
 
 interface Timer {
@@ -71,6 +80,17 @@ export class TestTime {
       // The code that held the time may have resolved promises, whose reactions hold it again.
       if (--this.#busyCount === 0) soon(() => this.#tellIfIdle())
     }
+  }
+
+  /** Unless it is cancelled, lets the time until `atMs` pass once that has passed in reality. */
+  passInRealTime(atMs: number): Cancel {
+    const delayMs = Math.max(0, atMs - this.nowMs)
+    if (delayMs > realDelayMsMax) return () => undefined
+    const onDue = (): void => {
+      let hasFired = true
+      while (hasFired) hasFired = this.fireNext(atMs)
+    }
+    return afterRealTime(delayMs, onDue)
   }
 
   /** Resolves when no code runs. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { type Queue, step } from '../../src/cardumen.ts'
-import { receiptsBefore } from '../../src/services/durable/runs/state/messages.ts'
+import { receiptsBefore } from '../../src/services/durable/runs/wait/messages.ts'
 import { readPart } from '../../src/services/durable/runs/state/parts.ts'
 import { throwing, withJobs } from '../support/job-bed.ts'
 

@@ -16,6 +16,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
 import type * as bookings from './fixtures/bookings.ts'
 import { Orders, Shop } from './fixtures/bookings.ts'
+import { VirtualRun } from './replay/virtual-run.ts'
 
 const module = new URL('./fixtures/bookings.ts', import.meta.url)
 const shopProcess = fileURLToPath(new URL('./fixtures/shop-process.ts', import.meta.url))
@@ -71,6 +72,93 @@ describe('with PostgreSQL', needsPostgres, () => {
         to,
       ])
     ).rows.map(({ seat }) => seat)
+
+  it('the writes of undoTransaction happen once, whatever crashes', async () => {
+    const saga = async (): Promise<void> => {
+      await step.transaction('book', pool, () => 9_001, {
+        undoTransaction: (transaction, seat) => transaction.query('insert into bookings values ($1)', [seat]),
+      })
+      throw new Error('No.')
+    }
+    const run = new VirtualRun(saga)
+    const origin = { systemId: 'undos', startedAtMs: 1, startId: 'a', fence: 1 }
+    for (let executions = 0; executions < 2; executions++) {
+      run.journal = run.journal.filter((entry) => !('undoes' in entry))
+      await run.executeFor(0, { origin })
+      await until(async () => (await run.pass(1)) !== undefined)
+      assert.ok(run.journal.some((entry) => entry.kind === 'done' && entry.name === 'book.undo'))
+      assert.doesNotMatch(JSON.stringify(run.end), /written twice/)
+    }
+    assert.deepEqual(await seats(9_001), [9_001])
+  })
+
+  it('a plain undo of a transaction is reported if a crash has repeated it', async () => {
+    const run = new VirtualRun(() =>
+      step.transaction('book', pool, () => 1, { undo: () => 0 }).then(() => assert.fail()),
+    )
+    const origin = { systemId: 'undos', startedAtMs: 2, startId: 'a', fence: 1 }
+    for (const isRepeated of [false, true]) {
+      run.journal = run.journal.filter((entry) => !('undoes' in entry))
+      await run.executeFor(0, { origin })
+      await until(async () => (await run.pass(1)) !== undefined)
+      assert.equal(JSON.stringify(run.end).includes('may have written twice'), isRepeated)
+    }
+  })
+
+  it("a plain undo of a transaction is reported if an operator's retry of it was interrupted", async () => {
+    const seen: string[] = []
+    const options = { engine: server.newSystem(), logger: { warn: () => undefined, error: () => undefined } }
+    const work = defineWork('refunds', {
+      async saga() {
+        await step.transaction('book', pool, () => 1, {
+          async undo(_, { key }) {
+            assert.ok(seen.push(key) > 1)
+            if (seen.length === 2) await new Promise(() => undefined)
+          },
+        })
+        throw new Error('No.')
+      },
+    })
+    await using own = await join({ ...options, home: temporaryFolder().path })
+    await own.serve(work)
+    await assert.rejects(own.open(work).saga.with({ key: 'k' })(), /No/)
+    const run = own.runs.get('k')
+    await run.retryUndos()
+    await until(() => seen.length === 2)
+    await run.cancel({ force: true })
+    await until(() => run.retryUndos())
+    await assert.rejects(run.result(), /No/)
+    assert.match((await run.describe()).problem ?? '', /may have written twice/)
+  })
+
+  it('an operator repeats a failed undoTransaction, also after its run has moved', async () => {
+    let isDown = true
+    const work = defineWork('refunds', {
+      other: () => 0,
+      async saga(seat: number) {
+        await step.transaction('book', pool, () => seat, {
+          async undoTransaction(transaction) {
+            await transaction.query('insert into bookings values ($1)', [seat])
+            assert.ok(!isDown)
+          },
+        })
+        throw new Error('No.')
+      },
+    })
+    const logger = { warn: () => undefined, error: () => undefined }
+    await using own = await join({ engine: server.newSystem(), home: temporaryFolder().path, logger })
+    await own.serve(work)
+    const { saga, other } = own.open(work)
+    for (const seat of [9_002, 9_003]) await assert.rejects(saga.with({ key: `k${seat}` })(seat), /No/)
+    await other.with({ key: 'k9003', replace: 'ended' })()
+    const owing = () => Array.fromAsync(own.runs.list({ owesUndos: true }), ({ key }) => own.runs.get(key))
+    for (isDown of [true, false])
+      for (const run of await owing()) {
+        assert.ok(await run.retryUndos())
+        await assert.rejects(run.result(), /No/)
+      }
+    assert.deepEqual([await seats(9_002, 9_003), await owing()], [[9_002, 9_003], []])
+  })
 
   describe('a transaction of the program', () => {
     it('starts, sends and publishes in order if it is committed, and does nothing if it is rolled back', async (test) => {
@@ -439,22 +527,25 @@ describe('with PostgreSQL', needsPostgres, () => {
     it('removes old receipts, unless their run may still ask for them', async () => {
       const fresh = new pg.Pool({ connectionString: server.url, allowExitOnIdle: true })
       const work = defineWork('swept', {
-        async book(end: 'returns' | 'throws' | 'sweeps'): Promise<void> {
+        async book(end: 'returns' | 'throws' | 'owes' | 'sweeps'): Promise<void> {
           await step.transaction('book', end === 'sweeps' ? fresh : pool, () => undefined)
-          if (end === 'throws') throw new Error('later')
+          if (end === 'owes') await step('charge', () => 1, { undo: () => Promise.reject(new Error('503')) })
+          if (end === 'throws' || end === 'owes') throw new Error('later')
         },
       })
       await using _ = await system.serve(work)
       const { book } = system.open(work)
       await book.with({ key: 'swept-done' })('returns')
       for (const key of ['swept-failed', 'swept-replaced']) await assert.rejects(book.with({ key })('throws'))
-      await system.open(Shop).echo.with({ key: 'swept-replaced', replace: 'ended', delayMs: 3_600_000 }).start(1)
+      await assert.rejects(book.with({ key: 'swept-owing' })('owes'))
+      for (const key of ['swept-replaced', 'swept-owing'])
+        await system.open(Shop).echo.with({ key, replace: 'ended', delayMs: 3_600_000 }).start(1)
       await pool.query(`update cardumen_steps.receipts set checked_at = now() - interval '2 days'`)
       await book('sweeps')
       const { rows } = await pool.query(
-        `select run::json->>0 as key from cardumen_steps.receipts where run like '%swept-%'`,
+        `select run::json->>0 as key from cardumen_steps.receipts where run like '%swept-%' order by 1`,
       )
-      assert.deepEqual(rows, [{ key: 'swept-failed' }])
+      assert.deepEqual(rows, [{ key: 'swept-failed' }, { key: 'swept-owing' }])
       await fresh.end()
     })
   })

@@ -10,6 +10,7 @@ import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { backUpState } from '../../src/engines/sqlite/backup.ts'
 import { backUpWithContents } from '../../src/node/hosts/moving/backup-contents.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
+import { slow } from '../support/effort.ts'
 import { withJobs } from '../support/job-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -97,6 +98,25 @@ describe('runs.delete', () => {
     const { stderr } = await box.run(['work', 'runs', 'source', '--purge', '--dry-run'])
     assert.match(stderr, /would purge 2 runs, including 1 child run\./)
     assert.deepEqual(await system.runs.delete('source'), { deleted: 2, kept: [{ key: 'copy', reason: 'fork' }] })
+  })
+
+  it('names the independent children that a purge takes, or spares them', slow, async () => {
+    await using box = new Sandbox()
+    await using system = await join({ home: box.home })
+    const signUp = defineWork('sign-up', {
+      main: (to: string) => step.with({ key: `welcome-${to}` }).start('welcome', mail.send, to),
+    })
+    await system.serve(mail)
+    await system.serve(signUp)
+    for (const key of ['ana', 'eva']) {
+      await system.open(signUp).main.with({ key })(key)
+      await system.runs.get(`welcome-${key}`).result()
+    }
+    const purge = async (...words: string[]) => (await box.run(['work', 'runs', '--purge', ...words])).stderr
+    assert.match(await purge('ana', '--dry-run'), /would also purge the independent child welcome-ana/)
+    assert.match(await purge('ana'), /Purged the independent child welcome-ana/)
+    await purge('eva', '--keep-children')
+    assert.deepEqual(await Array.fromAsync(system.runs.list(), ({ key }) => key), ['welcome-eva'])
   })
 
   it('says what it has kept, and refuses a filter that would select everything', () =>

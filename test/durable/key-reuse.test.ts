@@ -15,7 +15,7 @@ import { describe, it } from 'node:test'
 import { z } from 'zod'
 import type { Engine } from '../../src/platform/engine.ts'
 import { updateOf } from '../../src/services/durable/runs/state/changes.ts'
-import { purgeRuns, removeRun } from '../../src/services/durable/runs/state/retention.ts'
+import { purgeRuns, removeRun } from '../../src/services/durable/runs/end/retention.ts'
 import { existingRun, readRun } from '../../src/services/durable/runs/state/rows.ts'
 import { isThorough, slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
@@ -330,11 +330,11 @@ describe('the short key of a child', () => {
       const launch = system.open(family).launch.with({ key: 'order', replace: 'ended' })
       const found = async (): Promise<string> => (await system.runs.get('order/leaf').describe()).key
       const first = await launch()
-      await removeRun(engine, await existingRun(engine, 'order'), [])
+      await removeRun(engine, await existingRun(engine, 'order'))
       assert.equal(await found(), first)
       const second = await launch()
       assert.equal(await found(), second)
-      await removeRun(engine, await existingRun(engine, 'order'), [])
+      await removeRun(engine, await existingRun(engine, 'order'))
       await assert.rejects(found(), { code: 'run-unknown' })
     },
   )

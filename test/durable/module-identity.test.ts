@@ -6,7 +6,7 @@ import { describe, it } from 'node:test'
 import { encode } from '../../src/base/codec/codec.ts'
 import { join as joinSystem } from '../../src/cardumen.ts'
 import { moveRuns, runsOfModule } from '../../src/services/durable/runs/read/inspect.ts'
-import { modulePrefix } from '../../src/services/durable/runs/state/interface.ts'
+import { modulePrefix } from '../../src/services/durable/runs/claim/interface.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
 

@@ -7,7 +7,7 @@ import { simulate } from 'cardumen/simulate'
 import { checkJournals, saveJournal, testRun } from 'cardumen/testing'
 import { z } from 'zod'
 import { encode } from '../../src/base/codec/codec.ts'
-import { refuseCapabilities } from '../../src/gateway/boundary.ts'
+import { capabilitiesIn } from '../../src/gateway/boundary.ts'
 import { plain } from '../../src/node/plain-value.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -84,7 +84,7 @@ play('a start or a keyed call with a Buffer repeats one with the same plain byte
 
 play('a gateway finds a capability before a large Buffer', async (system) => {
   const body = encode([system.directory.capability, Buffer.alloc(70_000)])
-  assert.throws(() => refuseCapabilities('result', body, 'yes'), { code: 'cannot-travel' })
+  assert.notDeepEqual([...capabilitiesIn(body)], [])
 })
 
 it('a journal matches items that were plain bytes, or could not be encoded', async () => {

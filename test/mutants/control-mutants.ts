@@ -5,14 +5,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'controls-end-ignores-bell',
     breaks: 'A run ends although the message of a start has just come.',
-    file: 'src/services/durable/runs/owner/run-record.ts',
+    file: 'src/services/durable/runs/execute/run-record.ts',
     find: ' || mayBeginAgain',
     replace: '',
   },
   {
     name: 'controls-token-stays-open',
     breaks: 'A token takes a second answer.',
-    file: 'src/services/durable/runs/state/tokens.ts',
+    file: 'src/services/durable/runs/wait/tokens.ts',
     find: "{ kind: 'used', runId }",
     replace: "{ kind: 'open', runId }",
   },

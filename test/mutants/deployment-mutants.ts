@@ -26,14 +26,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-pin-not-inherited',
     breaks: 'The child of a pinned run goes to the newest release.',
-    file: 'src/services/durable/runs/state/children.ts',
+    file: 'src/services/durable/runs/wait/children.ts',
     find: 'module === parent.row.module ?',
     replace: 'false ?',
   },
   {
     name: 'deployments-pinned-bundle-removed',
     breaks: 'A bundle is removed although a run is pinned to it.',
-    file: 'src/services/durable/runs/state/bundle-rows.ts',
+    file: 'src/services/durable/runs/code/bundle-rows.ts',
     find: 'await hasPins(engine, bundle)',
     replace: 'false',
   },

@@ -122,8 +122,8 @@ const ofWatches: readonly Mutant[] = [
     name: 'directory-head-tells-of-one-change',
     breaks: 'If a transaction makes several changes, watchers learn of only one.',
     file: edits,
-    find: 'head.value.columns, count, changes }',
-    replace: 'head.value.columns, count, changes: changes.slice(-1) }',
+    find: '{ ...head.value, count, changes, modifiedMs }',
+    replace: '{ ...head.value, count, changes: changes.slice(-1), modifiedMs }',
     scenarios: ['directory-watch'],
   },
   {

@@ -12,7 +12,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'events-after-outcome',
     breaks: "A step's outcome is committed while its last events still wait for their own commit.",
-    file: 'src/services/durable/runs/owner/output-record.ts',
+    file: 'src/services/durable/runs/output/output-record.ts',
     find: 'const parts = this.#takeParts()',
     replace: 'const parts: OutputItem[][] = []',
   },

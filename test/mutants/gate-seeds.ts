@@ -35,7 +35,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
 
 /** Single later seeds, each for a bug that few seeds find. */
 export const rareSeeds: Readonly<Record<string, readonly number[]>> = {
-  durable: [75],
+  durable: [75, 205],
   locks: [325],
   schedules: [58],
   transactions: [43],

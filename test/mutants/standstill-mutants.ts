@@ -5,14 +5,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'standstill-grandchild-unnamed',
     breaks: 'A parent has no problem although its grandchild is stopped.',
-    file: 'src/services/durable/runs/read/stuck-children.ts',
+    file: 'src/services/durable/runs/wait/stuck-children.ts',
     find: 'await holdupOf(engine, child, problemOf)',
     replace: 'undefined',
   },
   {
     name: 'standstill-damaged-job-stays-first',
     breaks: 'A damaged job stays at the head of its queue.',
-    file: 'src/services/durable/runs/owner/run-table.ts',
+    file: 'src/services/durable/runs/claim/run-table.ts',
     find: 'if (before === undefined) return this.#giveBack(entry)',
     replace: 'if (before === undefined) return undefined',
   },

@@ -1,11 +1,19 @@
 /** A simulated worker whose jobs are closures of the test. */
-import { defineWork, type ServeWorkOptions, type StartOptions, type System } from '../../src/cardumen.ts'
+import {
+  defineWork,
+  type ServeWorkOptions,
+  type StartOptions,
+  type Middleware,
+  type System,
+} from '../../src/cardumen.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
 
 export const queuePath = '/queues/q'
 export type JobBed = Awaited<ReturnType<typeof bedOn>>
 
-async function bedOn(system: System, serveOptions: ServeWorkOptions | undefined) {
+type BedOptions = ServeWorkOptions & { readonly middleware?: Middleware }
+
+async function bedOn(system: System, { middleware, ...serveOptions }: BedOptions = {}) {
   /** The label and the time of each call of a job, replays included. */
   const begun: string[] = []
   const timesMs: number[] = []
@@ -15,7 +23,7 @@ async function bedOn(system: System, serveOptions: ServeWorkOptions | undefined)
     timesMs.push(system.clock.wallMs())
     return bodies.has(label) ? bodies.get(label)?.() : label
   }
-  const work = defineWork('jobs', { job }, { cleanups: 'declared' })
+  const work = defineWork('jobs', { job }, { cleanups: 'declared', middleware })
   const worker = await system.serve(work, serveOptions)
   const fn = system.open(work).job.with({ queue: queuePath })
   return {
@@ -36,7 +44,7 @@ async function bedOn(system: System, serveOptions: ServeWorkOptions | undefined)
   }
 }
 
-export function withJobs(test: (bed: JobBed) => Promise<void>, options?: ServeWorkOptions): Promise<void> {
+export function withJobs(test: (bed: JobBed) => Promise<void>, options?: BedOptions): Promise<void> {
   const size = { members: 1, hosts: 1, sites: 1 }
   return playOnHosts((world) => world.on('m1', async (system) => await test(await bedOn(system, options))), size)
 }

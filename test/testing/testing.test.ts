@@ -1,11 +1,13 @@
 /** `cardumen/testing`, as the test of a user's function uses it. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { describe, it } from 'node:test'
 import { type CardumenError, defineWork, reportProgress, RetryAfterError, step } from 'cardumen'
 import { checkCrashes, type CrashReport, hang, testRun } from 'cardumen/testing'
 import { z } from 'zod'
+import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const dayMs = 86_400_000
 class Declined extends Error {}
@@ -366,4 +368,23 @@ describe('the controls in a test', () => {
     await run.result()
     assert.equal(run.elapsedMs, 9 * dayMs)
   })
+})
+
+it('checkCrashes lets only a trusted package draw numbers between steps, and only if they change nothing', async () => {
+  using project = temporaryFolder()
+  const folder = `${project.path}/node_modules/outer/node_modules/@scope/ids`
+  await mkdir(folder, { recursive: true })
+  await writeFile(`${folder}/index.js`, 'module.exports = () => Math.random()')
+  const draw = createRequire(import.meta.url)(folder) as () => number
+  const afterStep = (use: () => unknown) => () => step('work', () => 1).then(use)
+  const harmless = afterStep(() => void draw())
+  const trusting = { trustedPackages: ['@scope/ids'] }
+
+  assert.deepEqual((await checkCrashes(harmless, [], trusting)).nondeterminism, [])
+  await assert.rejects(checkCrashes(harmless, [], { trustedPackages: ['outer'] }), {
+    hint: /trustedPackages: \[ '@scope\/ids' \]/,
+  })
+  for (const use of [draw, () => void Math.random()])
+    await assert.rejects(checkCrashes(afterStep(use), [], trusting), { code: 'run-diverged' })
+  await assert.rejects(checkCrashes(harmless, [], { trustedPackages: 'ai' as never }), { code: 'option-invalid' })
 })

@@ -200,6 +200,9 @@ const loop: { self?: unknown } = {}
 loop.self = loop
 class Person {
   name = 'Ana'
+  greet(): string {
+    return `I am ${this.name}`
+  }
 }
 
 const refusedValues: readonly (readonly [unknown, RegExp])[] = [

@@ -35,10 +35,12 @@ export function encode(value: unknown): Uint8Array {
   try {
     const small = writeSmallValue(value)
     if (small !== undefined) return small
-    const buffersBefore = met.buffers
+    const { buffers: buffersBefore, bareInstances: instancesBefore } = met
     const kind = kindOf(value, 0)
     if (kind === 'refused') throw refusalOf(findCulprit(value, '$', 0))
-    const form = kind === 'plain' ? value : tagged(value)
+    let form = kind === 'plain' ? value : tagged(value)
+    // msgpackr gets a plain copy, since the program may have registered an extension for the class of an instance.
+    if (kind === 'plain' && met.bareInstances !== instancesBefore) form = untagged(tagged(value))
     if (met.buffers !== buffersBefore) return packedWithBuffers(form, kind === 'tagged')
     return kind === 'plain' ? packed(form) : afterMark(packed(form))
   } catch (cause) {

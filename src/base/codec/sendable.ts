@@ -4,6 +4,7 @@
  * `kindOf` walks a value once without recording a path, since nearly every value is fine. Only after a refusal does
  * `findCulprit` walk it again to find its path. A cycle is detected as nesting over the limit.
  */
+import { isBareInstance } from './bare-instances.ts'
 import { bufferPrototype } from './buffer-marks.ts'
 import { isError } from '../thrown.ts'
 import { registeredClassOf } from './registered-classes.ts'
@@ -28,8 +29,8 @@ export function isCutText(text: string): boolean {
   return text.length > keptCharactersMax && !text.isWellFormed()
 }
 
-/** Counts the Buffers that checks and conversions have passed, so that `encode` need not search values that have none. */
-export const met = { buffers: 0 }
+/** Counts the Buffers and bare instances that checks and conversions have passed, so that `encode` need not search values that have none. */
+export const met = { buffers: 0, bareInstances: 0 }
 
 declare const URL: { readonly prototype: object; new (href: string): object }
 
@@ -88,7 +89,10 @@ function kindOfObject(value: object, depth: number): Kind {
   if (prototype === Set.prototype) return tagging(kindOfItems([...(value as ReadonlySet<unknown>)], depth + 1))
   if (isError(value) || prototype === ArrayBuffer.prototype || isTypedArray(value)) return 'tagged'
   if (isUrl(value) || isRegExp(value)) return 'tagged'
-  return registeredClassOf(value) === undefined ? 'refused' : 'tagged'
+  if (registeredClassOf(value) !== undefined) return 'tagged'
+  if (!isBareInstance(value)) return 'refused'
+  met.bareInstances++
+  return Array.isArray(value) ? kindOfItems(value, depth + 1) : kindOfFields({ ...value }, depth + 1)
 }
 
 /** Whether the object cannot contain other values; MessagePack also treats it as a single value. */
@@ -164,8 +168,8 @@ export function findCulprit(value: unknown, path: string, depth: number): Culpri
 
 function* partsOf(value: object): Generator<readonly [string, unknown]> {
   const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype === Array.prototype) {
-    for (const [index, item] of (value as readonly unknown[]).entries()) yield [`[${index}]`, item]
+  if (prototype === Array.prototype || (Array.isArray(value) && isBareInstance(value))) {
+    for (const [index, item] of Array.from(value as readonly unknown[]).entries()) yield [`[${index}]`, item]
   } else if (prototype === Set.prototype) {
     for (const item of value as ReadonlySet<unknown>) yield ['.values()', item]
   } else if (prototype === Map.prototype) {
@@ -173,7 +177,7 @@ function* partsOf(value: object): Generator<readonly [string, unknown]> {
       yield ['.keys()', key]
       yield [typeof key === 'string' ? `.get(${JSON.stringify(key)})` : '.values()', item]
     }
-  } else if (prototype === Object.prototype || prototype === null) {
+  } else if (prototype === Object.prototype || prototype === null || isBareInstance(value)) {
     for (const [key, item] of Object.entries(value))
       yield [/^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`, item]
   }

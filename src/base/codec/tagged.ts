@@ -7,6 +7,7 @@
  * but only values that contain such types pay for it. Tags are part of the protocol: never reuse one.
  */
 import { plainView } from '../bytes.ts'
+import { isBareInstance } from './bare-instances.ts'
 import { asBuffer, isBuffer } from './buffer-marks.ts'
 import { CardumenError } from '../cardumen-error.ts'
 import { isErrorCode } from '../error-codes.ts'
@@ -110,8 +111,9 @@ export function tagged(value: unknown, room?: Room): unknown {
   if (room === undefined && isUrl(value)) return [tagOf.url, value.href]
   if (room === undefined && isRegExp(value)) return [tagOf.regExp, tagged(value.source), value.flags]
   const registered = registeredClassOf(value)
-  if (registered === undefined) throw new TypeError('an instance of a class cannot be sent')
-  return [tagOf.registered, registered.tag, plainView(registered.toBytes(value))]
+  if (registered !== undefined) return [tagOf.registered, registered.tag, plainView(registered.toBytes(value))]
+  if (room === undefined && isBareInstance(value)) return taggedFields(Object.entries(value), part)
+  throw new TypeError('an instance of a class cannot be sent')
 }
 
 function copyOf(bytes: Uint8Array): Uint8Array {

@@ -9,7 +9,7 @@ import type { QueueSource } from './source.ts'
 /** A line without the runs that the claim has dealt with. */
 export interface Cursor<Run> {
   line: Line
-  /** Both are unset until the head is read. */
+  /** `head` and `behind` are unset until the head is read. */
   head?: Run | undefined
   behind?: Iterator<Run, void>
   /** The later lines of its lane, until the next of them is added. */
@@ -20,7 +20,7 @@ export class LineOrder<Run extends Candidate> {
   readonly #queue: QueueSource<Run>
   readonly #isServed: (lane: Lane) => boolean
   readonly #isWanted: (lane: Lane) => boolean
-  /** The first is at the end. */
+  /** The cursors in reverse order, so that the first can be popped. */
   readonly #cursors: Cursor<Run>[] = []
   readonly #addedLines = new Set<string>()
   readonly #addedGroups = new Set<string>()

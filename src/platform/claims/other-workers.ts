@@ -5,7 +5,7 @@ import type { ClaimSource, LaneCount } from './source.ts'
 
 type Other = Offer['others'][number]
 
-/** For one queue. */
+/** Counts the places of other workers in one queue. */
 export class OtherWorkers {
   readonly #others: readonly Other[]
   readonly #source: ClaimSource<Candidate>

@@ -41,7 +41,7 @@ export class QueueChoice<Run extends Candidate> {
   /** Lines from which no offer gets a run until then, or until a write changes them, their group or the limits. */
   readonly blockedLines: { readonly line: Line; readonly wake: Wake }[] = []
   wake: Wake = never
-  /** The same for all lanes of the offer in this queue, with `wake`. Both hold once the claim is written. */
+  /** Whether all lanes of the offer in this queue are blocked until `wake`, once the claim is written. */
   isBlocked = false
   readonly #offer: Offer
   readonly #source: ClaimSource<Run>

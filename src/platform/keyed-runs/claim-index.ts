@@ -26,7 +26,7 @@ interface Row {
 export class ClaimIndex {
   /** All changes up to this revision are in the index. */
   revision = 0
-  /** By the key of the row. `seenMs` is by the monotonic clock. */
+  /** The workers' rows by key. `seenMs` is by the monotonic clock. */
   readonly workers = new Map<string, Revised<WorkerRow> & { readonly seenMs: number }>()
   readonly #keys: Keys
   readonly #queues = new Map<string, IndexedQueue>()

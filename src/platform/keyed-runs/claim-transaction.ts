@@ -11,7 +11,7 @@ import { below, prefixes, turnKeyOf } from './layout.ts'
 import { emptyRow, encodeRow, type RunRow, type StartsRow } from './rows.ts'
 import { rowWritesOf } from './run-operations.ts'
 
-/** With these, a claim fits into a request of an etcd with its default limits. A row's texts recur in about 16 places. */
+/** These bounds keep a claim within etcd's default limits. A row's texts recur in about 16 places. */
 const conditionsMax = 64
 const rowBytesMax = 49_152
 

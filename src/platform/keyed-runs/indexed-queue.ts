@@ -50,13 +50,13 @@ export class IndexedQueue {
   /** The revision of the row that changes with the settings, and with every claim under a limit. */
   fence = 0
   readonly groupLimits = new Map<string, GroupLimits>()
-  /** By group, and by the monotonic clock. */
+  /** The recent starts of each group, by the monotonic clock. */
   readonly starts = new Map<string, Revised<RecentStarts>>()
-  /** By the key of the row. */
+  /** The turns, by the keys of their rows. */
   readonly turns = new Map<string, Revised<Turn>>()
   readonly cutLines = new Set<IndexedLine>()
   readonly #runs = new Map<string, { readonly run: IndexedRun; readonly line: IndexedLine }>()
-  /** By group, and then by prefix. */
+  /** The lines by group, and then by prefix. */
   readonly #lines = new Map<string, Map<string, IndexedLine>>()
   /** The lines of each lane, priority and state, in order. */
   readonly #orders = new Map<string, Line[]>()

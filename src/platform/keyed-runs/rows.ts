@@ -15,7 +15,7 @@ export interface RunRow extends Candidate {
 }
 
 export interface StartsRow {
-  /** By the wall clock of the writer. */
+  /** The times are by the wall clock of the writer. */
   readonly starts: RecentStarts
   /** Unset if the starts were restored. */
   readonly added?: { readonly count: number; readonly perMs: number }

@@ -42,7 +42,7 @@ export class Writes {
     if (version > (this.#known.get(key)?.version ?? 0)) this.#known.set(key, { version, facts })
   }
 
-  /** For the store's own transactions. */
+  /** Commits one of the store's own transactions. */
   async transact(transaction: Transaction): Promise<Done> {
     this.#keys.checkOpen()
     return this.commit(sized(transaction))

@@ -61,11 +61,14 @@ class SchedulesRun extends SystemRun {
     await redeclaring
     await world.calm()
     await this.#expectDrained(await slow)
+    const runsBeforeRemoval = this.#runs
     await this.expectAnywhere('remove', ({ schedules }) => schedules.get('/schedules/steered').remove())
     await this.#interruptInstants()
     if (world.random.below(2) === 0) await this.#stopEverything()
     await this.#expectCaughtUp()
-    for (const [instant, reports] of Map.groupBy(this.#reports, ({ name, atMs }) => `${name} at ${atMs}`)) {
+    // A later life declares "steered" again. That is a new schedule, and its clock may be behind the removed one's instants.
+    const comparable = this.#reports.filter(({ name, run }) => name !== 'steered' || run <= runsBeforeRemoval)
+    for (const [instant, reports] of Map.groupBy(comparable, ({ name, atMs }) => `${name} at ${atMs}`)) {
       const { size } = new Set(reports.map(({ run }) => run))
       world.expect(size === 1, 'one-run', `${instant} had ${size} runs`)
       const isPlanned = reports.every(({ name, atMs }) => atMs % (declared[name].seconds * 1_000) === 0)

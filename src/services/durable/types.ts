@@ -100,6 +100,8 @@ export interface ForkOptions extends RunCallOptions {
   readonly key?: string | undefined
   /** Which of the steps with that name, counted from 1. Default 1. */
   readonly occurrence?: number | undefined
+  /** Keeps the earlier steps even if they may have been undone. The fork never undoes such a step. */
+  readonly force?: boolean | undefined
 }
 
 /**
@@ -142,6 +144,8 @@ export interface UnchangedRun {
     | 'ends-again'
     | 'not-delayed'
     | 'not-pinned'
+    | 'nothing-owed'
+    | 'cannot-undo'
   /** The reason as text for people. */
   readonly message: string
   /** Whether the option `force` overrides this reason. */
@@ -176,6 +180,28 @@ export interface RetryOptions extends RunChangeOptions {
   readonly force?: boolean | undefined
 }
 
+/** The options of `RunHandle.retryUndos` and `RunHandle.waiveUndos`. */
+export interface OwedUndoOptions extends RunChangeOptions {
+  /** Only the undos of the steps with this name. Default: all that the run owes. */
+  readonly step?: string | undefined
+  /** Only one of the steps with that name, counted from 1. */
+  readonly occurrence?: number | undefined
+}
+
+/** A step that should have been undone, and was not. */
+export interface OwedUndo {
+  readonly step: string
+  /** Which of the steps with that name, counted from 1. */
+  readonly occurrence: number
+  /**
+   * `failed`: the undo has used up its attempts. `not-run`: the run has ended without it. `unknown`: the step began, and
+   * gave no result. `child`: it called a child that succeeded with undos. `continued`: it came before a `step.continueAs`.
+   */
+  readonly reason: 'failed' | 'not-run' | 'unknown' | 'child' | 'continued'
+  /** The reason as text for people, with the undo's error. */
+  readonly message: string
+}
+
 /** Refers to a run by its key. Every method fails with `run-unknown` if there is no such run. */
 export interface RunHandle<Result = unknown> {
   readonly key: string
@@ -202,6 +228,13 @@ export interface RunHandle<Result = unknown> {
    */
   retry(options?: RetryOptions): Promise<boolean>
   /**
+   * Runs the undos that an ended run owes, and no other step. Resolves once that is stored, or to false if none can run.
+   * The run is under way meanwhile, and then gets its outcome back: await `result`, and look at `owedUndos`.
+   */
+  retryUndos(options?: OwedUndoOptions): Promise<boolean>
+  /** Gives up undos that the run owes, for example after a refund by hand. Resolves to false if it has waived none. */
+  waiveUndos(options?: OwedUndoOptions): Promise<boolean>
+  /**
    * Releases the run from the version that it is pinned to, so that it continues on the newest code. It waits while the run
    * is being executed. Resolves to false if the run is not pinned, or is done.
    */
@@ -215,6 +248,7 @@ export interface RunHandle<Result = unknown> {
    * Starts a new run with the records of the steps that had ended before this one, which is executed again, like all later
    * ones. This run stays as it is. The new one has its arguments, queue, attempts, retention and tags, and the same time to
    * its deadline. It has no parent, and none of the later messages, events or tokens: fork at `createToken` for a new one.
+   * A step that both runs have is undone once, and only when both have failed or were cancelled.
    * @throws CardumenError `step-unknown`, `run-exists`; `option-invalid` if an earlier step has been undone since.
    */
   fork(step: string, options?: ForkOptions): Promise<StartedRun<Result>>
@@ -245,7 +279,7 @@ export interface Runs {
   search(search?: RunSearch): AsyncIterable<RunSearchPage>
   /**
    * Deletes the run with this key, or all that match, with their children, messages, events, logs and large values.
-   * Runs that have not ended are kept. The keys become free. After a failure, repeat the call.
+   * Runs that have not ended, or owe an undo, are kept. The keys become free. After a failure, repeat the call.
    * @throws CardumenError `option-invalid` for a filter that is empty, or has an unknown or undefined field.
    */
   delete(runs: string | RunFilter, options?: RunCallOptions): Promise<RunDeletion>
@@ -267,7 +301,7 @@ export interface RunDeletion {
 export interface KeptRun {
   readonly key: string
   /** `shared`: a child that another run or a program has started. `changed`: it kept changing during the deletion. */
-  readonly reason: 'not-ended' | 'shared' | 'fork' | 'unreadable' | 'changed'
+  readonly reason: 'not-ended' | 'owes-undos' | 'shared' | 'fork' | 'unreadable' | 'changed'
 }
 
 /** Selects the runs that `runs.list` yields. */
@@ -290,6 +324,8 @@ export interface RunFilter extends RunCallOptions {
   readonly error?: string | undefined
   /** Only runs that are waiting for a message of this name. */
   readonly awaits?: string | undefined
+  /** Only runs that owe an undo, which are found by an index; with false, only the others. */
+  readonly owesUndos?: boolean | undefined
   /** A text anywhere in the key, the tags or the arguments, in any case. Arguments over 64 KiB are not searched. */
   readonly text?: string | undefined
   /** Fields that `text` and `error` do not match, beside the usual ones such as `password`. `false` searches all. */
@@ -347,11 +383,23 @@ export interface RunSummary {
   readonly forkedFrom?: string
   /** The release that it is pinned to, or the hash of the version if the program has stated none. */
   readonly pinnedTo?: string
+  /** The path of a job's queue. */
+  readonly queue?: string
   /** Set for a queued job. */
   readonly group?: string
   readonly priority?: number
   /** For a run with `attempts`, the attempt that is running, comes next or has ended it, counted from 1. */
   readonly attempt?: number
+  /** How many attempts it may have. */
+  readonly attempts?: number
+  /** What a waiting run awaits, beside `wakeAtMs`. */
+  readonly awaiting?: {
+    /** The names of the messages. Undefined if they are too many to list. */
+    readonly messages: readonly string[] | undefined
+    readonly children: number
+    /** The whole run waits for its first or next attempt. */
+    readonly isDelayed: boolean
+  }
   /** Why the run cannot continue, as text for people. After its end, `describe` says here what it left unread or unfinished. */
   readonly problem?: string
   /** Why it has failed, in one line of at most 300 characters. `describe` has the whole `error`. */
@@ -360,10 +408,16 @@ export interface RunSummary {
   readonly retrying?: { readonly step?: string; readonly failures: number; readonly failure: string }
   /** The key of the run that has the `problem`, if this run only awaits it, directly or through others. */
   readonly stuckChild?: string
+  /** The first 20 undos that it owes. The run is kept until each has succeeded or was waived. */
+  readonly owedUndos?: readonly OwedUndo[]
+  /** The key that it had until a new run or a `step.continueAs` took its place. It remains only for its owed undos. */
+  readonly movedFrom?: string
 }
 
 /** What `RunHandle.describe` reports. A value over 64 KiB is replaced by a text with its size and digest. */
 export interface RunDescription extends RunSummary {
+  /** The key of a descendant that owes an undo. */
+  readonly owingChild?: string
   /** The list of arguments. */
   readonly input: unknown
   /** Set if its key may be used more than once. Its offsets count from this number instead of 0. */
@@ -480,7 +534,7 @@ export interface QueuePauseOptions extends RunCallOptions {
 
 /** The options of `Queue.describe`. */
 export interface QueueDescribeOptions extends RunCallOptions {
-  /** Also counts the done jobs. This reads an index row for each done run or segment of the whole system. */
+  /** Also counts the done jobs. The time for that grows with their number. */
   readonly countDone?: boolean | undefined
 }
 

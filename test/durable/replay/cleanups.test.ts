@@ -210,6 +210,26 @@ describe('a work that declares its cleanups', () =>
       events: ['cancel'],
       log: 'lock unlock cancelled',
     },
+    'passes no point of no return after it has caught its cancellation': {
+      async main({ act, book, wait }) {
+        await book('charge')
+        await wait().catch(ignore)
+        await step.pointOfNoReturn()
+        await act('ship')
+      },
+      events: ['cancel'],
+      log: 'charge -charge cancelled',
+    },
+    'passes a point of no return with a late result, also in a replay': {
+      async main({ act, book }) {
+        await book('charge')
+        await act('ship', 3_000)
+        await step.pointOfNoReturn()
+        await step.cleanup(() => step.sleep('pause', 3_000).then(() => act('tidy')))
+      },
+      events: ['cancel'],
+      log: 'charge ship tidy cancelled',
+    },
     'finishes a cleanup that was under way': {
       async main({ act }) {
         await step.cleanup(() => step.sleep('pause', 3_000).then(() => act('tidy')))

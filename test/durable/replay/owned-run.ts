@@ -8,6 +8,7 @@ import type { JobPool } from '../../../src/services/compute/jobs/job-pool.ts'
 export class OwnedRun {
   journal: Entry[] = []
   inbox: Arrival[] = []
+  problem: string | undefined
   execution: Execution | undefined
   commitCount = 0
   /** Called after a batch was appended. */
@@ -33,6 +34,7 @@ export class OwnedRun {
     }
     return new Promise((resolve) => {
       this.execution = this.#pool.execute(request, {
+        onProblem: (problem) => (this.problem = problem),
         onEntries: (entries) => {
           this.#commit(entries)
           this.onBatch()

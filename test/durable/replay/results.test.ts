@@ -61,6 +61,16 @@ describe('the copy of a result', () => {
     assert.deepEqual([answer instanceof Answer, answer.id, answer.text], [true, 7, 'hello,again'])
   })
 
+  it('makes a DTO plain, unless its class is listed', () => {
+    class Line {
+      price: unknown = 5
+    }
+    assert.deepEqual(roundTrip([new Line()]), [[{ price: 5 }], undefined])
+    assert.deepEqual(roundTrip([new Line()], { Line }), [[new Line()], undefined])
+    const price = new Decimal('5')
+    assert.deepEqual(roundTrip(Object.assign(new Line(), { price }), { Decimal }), [{ price }, undefined])
+  })
+
   it('reports a listed class that cannot reverse its toJSON', () => {
     class Euros extends Decimal {
       override toJSON(): string {

@@ -93,6 +93,20 @@ describe('the rules of a run', () => {
       }
     })
 
+    it('is the problem of a function that awaits it for long, until it ends', async () => {
+      const run = new VirtualRun(async (work) => {
+        const steps = [step('upload', () => work(100_000, 'uploaded')), fail('preview')]
+        await Promise.all(steps).catch(() => Promise.allSettled(steps))
+        await step('next', hang)
+      })
+      await run.executeFor(29_000)
+      assert.equal(run.problem, undefined)
+      await run.pass(2_000)
+      assert.match(run.problem ?? '', /step "upload" is still running 30 s after the step "preview"/)
+      await run.pass(70_000)
+      assert.equal(run.problem, undefined)
+    })
+
     it('is aborted and awaited before the run fails', async () => {
       const run = new VirtualRun((work) => Promise.all([slow(work, 'book', 9_000), fail('car')]))
       assert.equal(await run.executeFor(8_000), undefined)

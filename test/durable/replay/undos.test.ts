@@ -90,3 +90,24 @@ it('a step that gets the record of its namesake in catch is reported', () => {
   }
   return play(main, (run) => assertEnd(run, 'pay sorry done', /did not repeat step "notify"/), { attempts: 2 })
 })
+
+it('a failed run owes the undos of a child that succeeds later, until a retry takes its result', () => {
+  log.length = 0
+  const work = defineWork('trips', {
+    stay: async () => [await step.sleep('pause', 5_000), await book('a')],
+    main: (): Promise<unknown> => Promise.all([step.call('stay', work.stay), pay()]),
+  })
+  return playOnHosts(
+    (world) =>
+      world.on('m1', async (system) => {
+        await system.serve(work)
+        const run = await system.open(work).main.with({ key: 'trip' }).start()
+        await assertEnd(run, 'pay failed')
+        await system.runs.get('trip/stay').result()
+        await assertEnd(run, 'pay a failed', /call "stay" was not undone/)
+        assert.equal(await run.retry(), true)
+        await assertEnd(run, 'pay a done')
+      }),
+    { members: 1 },
+  )
+})

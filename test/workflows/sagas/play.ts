@@ -1,45 +1,37 @@
-/** Plays a saga in a simulated world, and checks each end of its run against the ledger. */
-import { compileFunction } from 'node:vm'
+/** Plays a saga in a simulated world. The client is both the operator and the customer who sends the messages. */
 import { isCardumenError } from '../../../src/base/cardumen-error.ts'
 import { messageOf } from '../../../src/base/thrown.ts'
-import { sleep } from '../../../src/kernel/sleep.ts'
-import { step } from '../../../src/node/jobs/step.ts'
-import { type ActivityListener, onActivityKey } from '../../../src/services/durable/replay/activities.ts'
-import { sharedByCopies, stepScopeKey } from '../../../src/services/durable/replay/step.ts'
-import type { RunHandle } from '../../../src/services/durable/types.ts'
+import type {
+  RunDescription,
+  RunHandle,
+  StartedRun,
+  StartOptions,
+  UnchangedRun,
+} from '../../../src/services/durable/types.ts'
 import { defineWork } from '../../../src/services/durable/work/interface.ts'
 import type { System } from '../../../src/services/system.ts'
 import { memberScenario } from '../../../src/simulator/members/member-scenario.ts'
 import type { World } from '../../../src/simulator/members/world.ts'
 import { nodeSurroundings } from '../../../src/simulator/node/surroundings.ts'
+import { Checks, hasEnded } from './checks.ts'
 import { SagaLedger } from './ledger.ts'
-import { flat, type Incident, type Saga, simplerThan, sourceOf } from './programs.ts'
+import { type Action, depthMax, type Edit, type Saga, simplerThan } from './programs.ts'
+import type { SagaResult } from './source.ts'
+import { type Functions, type Release, serve } from './worker.ts'
 
-interface Functions {
-  main(this: void): Promise<string[]>
-}
-
-const key = 'saga'
+const firstKey = 'saga'
 /** Longer than a commit and the messages that follow it. */
 const closeCallMs = 100
+const pollMs = 1_000
 const hangMs = 200_000
 /** Longer than any body. */
 const afterwardsMs = 3_500
+const retentionMs = 30_000
+const sweepMs = 25_000
 const surroundings = nodeSurroundings()
 
-export async function play(saga: Saga): Promise<SagaLedger> {
-  const ledger = new SagaLedger()
-  const scenario = memberScenario(
-    {
-      name: 'saga',
-      members: ['client', 'worker'],
-      program: (system) => (system.name === 'worker' ? serve(system, saga, ledger) : undefined),
-    },
-    (world) => world.on('client', (system) => direct(world, system, saga, ledger)),
-  )
-  const report = await scenario.run({ seed: 1, members: 2, durationMs: 3 * hangMs, faults: [] }, surroundings)
-  ledger.violations.push(...report.violations)
-  return ledger
+export function play(saga: Saga): Promise<SagaLedger> {
+  return new Simulation(saga).play()
 }
 
 /** Returns the simplest saga to be found that still breaks the claim. */
@@ -49,103 +41,242 @@ export async function shrink(saga: Saga, claim: string): Promise<Saga> {
   return saga
 }
 
-async function serve(system: System, { program, isDeclared }: Saga, ledger: SagaLedger): Promise<void> {
-  const { clock } = system
-  const scope = {
-    step,
-    act: ledger.act.bind(ledger, clock),
-    undo: ledger.undo.bind(ledger, clock),
-    fetch: () => simulatedFetch(system),
+class Simulation {
+  readonly #ledger = new SagaLedger()
+  readonly #saga: Saga
+  readonly #checks: Checks
+  readonly #forkKeys: string[] = []
+  #world!: World
+  #release: Release = { number: 1, edit: 'none' }
+  #releases = 1
+  #hasCanary = false
+  #isOver = false
+
+  constructor(saga: Saga) {
+    this.#saga = saga
+    this.#checks = new Checks(saga, this.#ledger)
   }
-  const make = compileFunction(`${sourceOf(program)}\nreturn { main, child }`, Object.keys(scope))
-  const functions = Reflect.apply(make, undefined, Object.values(scope)) as Functions
-  await system.serve(defineWork('sagas', functions, isDeclared === true ? { cleanups: 'declared' } : {}))
-}
 
-/** Node's hooks cannot see a simulated timer, so this tells the run of it as they would. */
-async function simulatedFetch({ clock }: System): Promise<void> {
-  let isOver = false
-  const listener = sharedByCopies[stepScopeKey]?.getStore() as ActivityListener
-  listener[onActivityKey]?.({ label: 'a fetch', isLasting: false, isOver: () => isOver })
-  await sleep(clock, 200, undefined)
-  isOver = true
-}
+  async play(): Promise<SagaLedger> {
+    const program = async (system: System): Promise<void> => {
+      if (system.name === 'worker') await serve(system, this.#saga, this.#release, this.#ledger)
+    }
+    const scenario = memberScenario({ name: 'saga', members: ['client', 'worker'], program }, async (world) => {
+      this.#world = world
+      await world.on('client', () => Promise.all([this.#direct(), this.#answerQuestions()]))
+    })
+    const report = await scenario.run({ seed: 1, members: 2, durationMs: 8 * hangMs, faults: [] }, surroundings)
+    this.#ledger.violations.push(...report.violations)
+    return this.#ledger
+  }
 
-async function direct(world: World, system: System, saga: Saga, ledger: SagaLedger): Promise<void> {
-  const main = system.open(defineWork<Functions>('sagas')).main.with({ key, ...saga.options })
-  const run = await main.start()
-  for (const { kind, afterMs } of saga.incidents ?? []) {
-    await world.sleep(afterMs)
-    ledger.history.push(kind)
-    if (kind === 'crash' || kind === 'shutdown') await replaceWorker(world, kind, ledger)
-    else if (await run.cancel()) {
-      await world.sleep(closeCallMs)
-      ledger.isCancelled = true
-      if (kind !== 'restart') continue
-      const { isNew } = await main.with({ replace: 'ended', delayMs: hangMs, timeoutMs: Infinity }).start()
-      return ledger.expect(isNew, 'a cancelled run absorbs nothing', 'a start has joined it')
+  get #client(): System {
+    return this.#world.system('client')
+  }
+
+  async #direct(): Promise<void> {
+    await this.#start({ key: firstKey })
+    for (const action of this.#saga.actions ?? []) {
+      await (action.afterMs === undefined ? this.#judge() : this.#world.sleep(action.afterMs))
+      if (this.#ledger.violations.length > 0) break
+      await this.#take(action).catch(this.#allow('run-unknown'))
+    }
+    if (this.#ledger.violations.length === 0) await this.#finish()
+    this.#isOver = true
+  }
+
+  async #finish(): Promise<void> {
+    let runs = await this.#judge()
+    if (this.#saga.expires === true) {
+      this.#ledger.history.push('the retention ends')
+      await this.#world.sleep(retentionMs + sweepMs)
+      runs = await this.#judge()
+    }
+    const owing = (): RunDescription[] => runs.filter(({ owedUndos }) => owedUndos !== undefined)
+    if (owing().length === 0 || this.#ledger.violations.length > 0) return
+    this.#ledger.history.push('all owed undos are repeated')
+    if (this.#release.edit !== 'none') await this.#deploy('none')
+    for (let depth = 0; depth <= depthMax && owing().length > 0; depth++) {
+      for (const { key } of owing())
+        await this.#retryUndos(this.#client.runs.get(key)).catch(this.#allow('run-unknown'))
+      runs = await this.#judge()
+    }
+    this.#checks.judgeRepair(runs)
+  }
+
+  async #take(action: Action): Promise<void> {
+    const { kind, isOnFork, stepsBack = 0, edit = 'none' } = action
+    const key = isOnFork === true ? (this.#forkKeys.at(-1) ?? firstKey) : firstKey
+    const run = this.#client.runs.get(key)
+    this.#ledger.history.push(`${kind.toUpperCase()} ${key}`)
+    this.#checks.taken.push(action)
+    switch (kind) {
+      case 'crash':
+        return await this.#restartWorker()
+      case 'shutdown':
+        return await this.#restartWorker(1_000)
+      case 'deploy':
+        return await this.#deploy(edit)
+      case 'canary':
+        if (this.#hasCanary) return
+        this.#hasCanary = true
+        return await serve(this.#client, this.#saga, { number: ++this.#releases, edit }, this.#ledger)
+      case 'cancel':
+        if (!(await run.cancel())) return
+        await this.#world.sleep(closeCallMs)
+        this.#ledger.lateLabels.set(key, this.#ledger.lateLabels.get(key) ?? [])
+        return
+      case 'cancelChild':
+        for await (const child of this.#client.runs.list({ prefix: `${key}/` }))
+          await this.#client.runs.get(child.key).cancel()
+        return
+      case 'force':
+        await run.cancel({ force: true })
+        // A forced end waits for no body, so a careful operator does.
+        await this.#world.sleep(afterwardsMs)
+        this.#ledger.interruptions++
+        return
+      case 'restart':
+        if (await run.cancel()) await this.#replace(run, 'ended')
+        return
+      case 'replace':
+        return await this.#replace(run, 'any')
+      case 'retry':
+        return await this.#retry(run)
+      case 'fork':
+        return await this.#fork(run, stepsBack).catch(this.#allow('option-invalid', 'step-unknown'))
+      case 'delete':
+        await this.#client.runs.delete(key)
+        return
+      case 'deleteChildren':
+        await this.#client.runs.delete({ prefix: `${key}/` })
+        return
+      case 'retryUndos':
+        return await this.#retryUndos(run)
+      case 'waiveUndos':
+        this.#checks.onWaived(await run.describe())
+        await run.waiveUndos()
     }
   }
-  await judgeEnd(world, run, saga, ledger)
-  if (saga.isRetried !== true) return
-  ledger.history.push('retry')
-  ledger.isCancelled = false
-  if (await run.retry()) await judgeEnd(world, run, saga, ledger)
-}
 
-async function replaceWorker(world: World, kind: Incident['kind'], ledger: SagaLedger): Promise<void> {
-  if (kind === 'shutdown') await world.on('worker', (system) => system.close({ timeoutMs: 1_000 }))
-  world.crash('worker')
-  ledger.life++
-  await world.restart('worker')
-}
+  #start(options: StartOptions): Promise<StartedRun> {
+    const { main } = this.#client.open(defineWork<Functions>('sagas'))
+    const retention = this.#saga.expires === true && { retentionMs }
+    return main.with({ ...this.#saga.options, ...retention, ...options, timeoutMs: Infinity }).start([])
+  }
 
-async function hasEnded(run: RunHandle): Promise<boolean> {
-  return ['done', 'failed', 'cancelled'].includes((await run.describe()).state)
-}
+  async #replace(run: RunHandle, replace: 'ended' | 'any'): Promise<void> {
+    // The run may yet succeed, and then only a caller who is waiting learns of it.
+    void run.result().then(
+      (result) => this.#checks.onSuccess(run.key, result as SagaResult),
+      () => undefined,
+    )
+    this.#checks.observe(await run.describe())
+    this.#ledger.lateLabels.delete(run.key)
+    const { isNew } = await this.#start({ key: run.key, replace })
+    this.#ledger.expect(isNew, 'a cancelled run absorbs nothing', 'a start has joined it')
+  }
 
-async function judgeEnd(world: World, run: RunHandle<string[]>, saga: Saga, ledger: SagaLedger): Promise<void> {
-  const outcome = await run.result({ timeoutMs: hangMs }).catch((error: unknown) => error)
-  await world.sleep(afterwardsMs)
-  const { state, problem } = await run.describe()
-  const summary = `the run is ${state} with "${messageOf(outcome)}" and the problem "${problem ?? ''}"`
-  const has = (kind: string): boolean => flat(saga.program).some((part) => part.kind === kind)
-  ledger.history.push(summary)
-  ledger.expect(
-    (await hasEnded(run)) || (has('fetch') && state === 'waiting' && problem !== undefined),
-    'no run hangs in silence',
-    summary,
-  )
-  if (!(await hasEnded(run))) return
-  const hasDiverged = isCardumenError(outcome, 'run-diverged') || summary.includes('could not clean up')
-  ledger.expect(!hasDiverged, 'unchanged code fits its records', summary)
-  ledger.expect(state === 'done' || !mustSucceed(saga), 'a run gets its attempts', summary)
-  const late = ledger.lateLabels.splice(0)
-  const isReported = saga.isDeclared !== true && problem !== undefined
-  ledger.expect(late.length === 0 || isReported, 'a stop stays a stop', `${late.join()} began, and ${summary}`)
-  const used = state === 'done' ? (outcome as string[]) : []
-  ledger.expectStanding(used, 'the result')
-  // A function that swallows an error also drops the results that came with it.
-  if (state === 'done' && has('swallow')) return
-  for (const effect of ledger.standing)
-    ledger.expect(effect.hasUndo !== true || used.includes(effect.key), 'what is not used is undone', effect.key)
-}
+  async #retry(run: RunHandle): Promise<void> {
+    this.#ledger.lateLabels.delete(run.key)
+    const before = await run.describe()
+    if (hasEnded(before)) this.#ledger.retries++
+    const onUnchanged = (unchanged: UnchangedRun): void => {
+      this.#ledger.history.push(`refused: ${unchanged.reason}`)
+      this.#checks.onRetryRefused(before, unchanged)
+    }
+    await run.retry({ onUnchanged })
+  }
 
-/** Whether the run has more attempts than failures, and nothing that may cost it the rest. */
-function mustSucceed({ program, incidents = [], isDeclared, options = {} }: Saga): boolean {
-  const { attempts = 1, ...limits } = options
-  const parts = flat(program)
-  if (Object.keys(limits).length > 0 || incidents.some(({ kind }) => kind === 'cancel' || kind === 'restart'))
-    return false
-  if (parts.some(({ fails, timeoutMs }) => fails === 'always' || timeoutMs !== undefined)) return false
-  // A child that fails by itself has used its own attempts.
-  if (parts.some(({ kind, fails }) => kind === 'child' && fails !== undefined)) return false
-  const failures = parts.filter(({ fails }) => fails === 'once').length
-  const mayUndo = parts.some(
-    ({ kind, inner = [] }) =>
-      kind === 'cleanup' ||
-      (isDeclared !== true && (kind === 'alert' || kind === 'swallow')) ||
-      (kind.startsWith('step.') && flat(inner).some(({ hasUndo }) => hasUndo)),
-  )
-  return failures === 0 || (failures < attempts && !mayUndo)
+  async #retryUndos(run: RunHandle): Promise<void> {
+    this.#ledger.isRepaired = true
+    await run.retryUndos()
+  }
+
+  async #fork(run: RunHandle, stepsBack: number): Promise<void> {
+    const names = (await run.describe()).steps.map(({ name }) => name).filter((name) => !name.endsWith('.undo'))
+    const name = names.at(-1 - stepsBack) ?? names[0]
+    if (name === undefined) return
+    this.#ledger.history.push(`at ${name}`)
+    const key = `fork${this.#checks.taken.length}`
+    this.#ledger.onFork(run.key, key)
+    await run.fork(name, { key })
+    this.#forkKeys.push(key)
+  }
+
+  async #deploy(edit: Edit): Promise<void> {
+    this.#release = { number: ++this.#releases, edit }
+    await this.#restartWorker(10_000)
+  }
+
+  /** @param timeoutMs - the time that the worker gets to close. Without it, the worker crashes. */
+  async #restartWorker(timeoutMs?: number): Promise<void> {
+    this.#ledger.interruptions++
+    if (timeoutMs !== undefined) await this.#world.on('worker', (system) => system.close({ timeoutMs }))
+    this.#world.crash('worker')
+    this.#ledger.interruptions++
+    await this.#world.restart('worker')
+  }
+
+  /** Waits until all runs have ended, and checks them. It cancels those that a deployment has stopped. */
+  async #judge(): Promise<RunDescription[]> {
+    const untilMs = this.#world.nowMs + hangMs
+    let wasQuiet = false
+    for (;;) {
+      const runs = await this.#describeAll()
+      const isQuiet = runs.every(hasEnded)
+      if ((isQuiet && wasQuiet) || this.#world.nowMs > untilMs) {
+        this.#checks.judge(runs)
+        return runs
+      }
+      for (const run of runs) {
+        this.#checks.observe(run)
+        if (this.#checks.isStoppedByEdit(run)) await this.#client.runs.get(run.key).cancel()
+      }
+      wasQuiet = isQuiet
+      await this.#world.sleep(afterwardsMs)
+    }
+  }
+
+  async #describeAll(): Promise<RunDescription[]> {
+    const { runs } = this.#client
+    const all = await Array.fromAsync(runs.list(), ({ key }) =>
+      runs.get(key).describe().catch(this.#allow('run-unknown')),
+    )
+    return all.filter((run) => run !== undefined)
+  }
+
+  /** Sends a message to each run that waits for one. */
+  async #answerQuestions(): Promise<void> {
+    while (!this.#isOver) {
+      await this.#world.sleep(pollMs)
+      const latest = new Map(this.#ledger.questions.splice(0).map((each) => [`${each.runKey} ${each.name}`, each]))
+      if (latest.size > 0) await this.#world.sleep(closeCallMs)
+      for (const { runKey, name, seen } of latest.values())
+        await this.#answer(this.#client.runs.get(runKey), name, seen).catch(
+          this.#allow('run-ended', 'run-unknown', 'run-cancelling'),
+        )
+    }
+  }
+
+  async #answer(run: RunHandle, name: string, seen: readonly string[]): Promise<void> {
+    const { steps, messages, isCancelling, continued } = await run.describe()
+    const state = steps.findLast((each) => each.name.split('.').at(-1) === name)?.state
+    // The message would reach the run that takes over the key.
+    if (isCancelling && state !== 'pending') return
+    const isAnswered = state === 'done' || messages.some((each) => each.name === name)
+    const isWithdrawn = !this.#ledger.areStanding(seen) || name < (continued?.functionName ?? '')
+    if (isAnswered || isWithdrawn) return
+    await run.send(name, seen)
+    this.#ledger.hasSentMessage = true
+    this.#ledger.history.push(`${run.key} is sent ${name}`)
+  }
+
+  /** Returns a handler that notes the errors with these codes, and throws all others. */
+  #allow(...codes: string[]): (error: unknown) => undefined {
+    return (error) => {
+      if (!isCardumenError(error) || !codes.includes(error.code)) throw error
+      this.#ledger.history.push(`refused: ${messageOf(error)}`)
+    }
+  }
 }

@@ -4,101 +4,180 @@
  * They have too many outcomes for a reference interpreter, so only their ledger judges them.
  */
 import { fc } from '../../support/seeded-properties.ts'
-import { braces, shown } from '../source.ts'
 
 export interface Body {
   readonly durationMs?: number
   /** The time between its effect and its return. */
   readonly answerMs?: number
   readonly fails?: 'once' | 'always'
+  /** It throws after its effect. Only `undoUnknown` can cover that, so the step gets one. */
+  readonly losesAnswer?: boolean
   readonly heedsSignal?: boolean
   readonly hasUndo?: boolean
+  readonly hasUndoUnknown?: boolean
+  readonly undoAttempts?: number
+  /** `always` lasts until an operator repeats the undo. */
+  readonly undoFails?: 'once' | 'always'
   readonly timeoutMs?: number
+  readonly attempts?: number
 }
 
 export interface Part extends Body {
-  /** `linesOf` shows the code of each kind. */
+  /** `source.ts` has the code of each kind. */
   readonly kind:
-    | ('step' | 'map' | 'sleep' | 'child' | 'fetch')
-    | ('block' | 'swallow' | 'alert' | 'cleanup')
+    | ('step' | 'map' | 'sleep' | 'message' | 'fetch' | 'continueAs' | 'pointOfNoReturn')
+    | ('block' | 'swallow' | 'alert' | 'cleanup' | 'rental' | 'child')
     | ('step.all' | 'step.race' | 'Promise.all')
   readonly inner?: readonly Part[]
 }
 
-export interface Incident {
-  /** `restart` cancels the run, and at once starts one under its key. */
-  readonly kind: 'cancel' | 'restart' | 'crash' | 'shutdown'
-  readonly afterMs: number
+/** How the code of a release differs from the first. */
+export type Edit = 'none' | 'without undos' | 'rewritten'
+
+export interface Action {
+  /**
+   * `restart` cancels the run, and at once starts one under its key. `deploy` replaces the worker, and `canary` adds a worker
+   * beside it.
+   */
+  readonly kind:
+    | ('crash' | 'shutdown' | 'deploy' | 'canary')
+    | ('cancel' | 'cancelChild' | 'force' | 'restart' | 'replace')
+    | ('retry' | 'fork' | 'delete' | 'deleteChildren' | 'retryUndos' | 'waiveUndos')
+  /** The time since the previous action. Default: it waits until all runs have ended. */
+  readonly afterMs?: number
+  /** It is aimed at the latest fork, if there is one. */
+  readonly isOnFork?: boolean
+  /** A fork begins so many steps before the last. */
+  readonly stepsBack?: number
+  readonly edit?: Edit
 }
 
 export interface Saga {
   readonly program: readonly Part[]
-  readonly incidents?: readonly Incident[]
+  readonly actions?: readonly Action[]
   readonly isDeclared?: boolean
-  /** The run is retried after its end. */
-  readonly isRetried?: boolean
+  /** The retention of its runs ends before the last check. */
+  readonly expires?: boolean
   readonly options?: { readonly attempts?: number; readonly attemptTimeoutMs?: number; readonly deadlineMs?: number }
 }
 
-function oneOfEach(kind: Part['kind'], ...choices: readonly Body[][]): fc.Arbitrary<Part> {
+function oneOfEach<Whole>(...choices: readonly (readonly Partial<Whole>[])[]): fc.Arbitrary<Whole> {
   const fields = fc.tuple(...choices.map((each) => fc.constantFrom(...each)))
-  return fields.map((drawn) => Object.assign({ kind }, ...drawn) as Part)
+  return fields.map((drawn) => Object.assign({}, ...drawn) as Whole)
+}
+
+function times<Value>(count: number, value: Value): Value[] {
+  return Array.from({ length: count }, () => value)
+}
+
+function kinds<const Kind extends string>(...names: Kind[]): { kind: Kind }[] {
+  return names.map((kind) => ({ kind }))
 }
 
 /** Each body ends within the 5 s for which an abort waits. */
 const timings: Body[] = [
-  {},
+  ...times(3, {}),
   { durationMs: 300 },
   { answerMs: 700 },
   { answerMs: 3_000 },
+  { answerMs: 3_000, heedsSignal: true },
   { durationMs: 3_000 },
   { durationMs: 3_000, heedsSignal: true },
 ]
 const failures: Body[] = [
-  {},
-  {},
-  {},
-  {},
+  ...times(8, {}),
   { fails: 'once' },
   { fails: 'once' },
   { fails: 'always' },
   { timeoutMs: 1_000 },
 ]
-const undos: Body[] = [{}, { hasUndo: true }, { hasUndo: true }]
+const undos: Body[] = [
+  ...times(4, {}),
+  ...times(6, { hasUndo: true }),
+  ...times(2, { hasUndo: true, hasUndoUnknown: true }),
+  { hasUndo: true, losesAnswer: true },
+  { hasUndo: true, undoFails: 'once', undoAttempts: 2 },
+  { hasUndo: true, undoFails: 'once' },
+  { hasUndo: true, undoFails: 'always' },
+]
+const attempts: Body[] = [...times(4, {}), { attempts: 2 }]
+/** This body takes effect after its run has stopped waiting for it, so it can only be reported. */
+export const overdueBody = { durationMs: 6_200, timeoutMs: 1_000, hasUndo: true, hasUndoUnknown: true } satisfies Body
 const task = fc.oneof(
-  { weight: 7, arbitrary: oneOfEach('step', timings, failures, undos) },
-  oneOfEach('map', timings, failures, undos),
-  oneOfEach('child', timings, failures),
-  oneOfEach('sleep'),
+  fc.constant<Part>({ kind: 'step', ...overdueBody }),
+  { weight: 14, arbitrary: oneOfEach<Part>(kinds('step'), timings, failures, undos, attempts) },
+  { weight: 2, arbitrary: oneOfEach<Part>(kinds('map'), timings, failures, undos) },
+  { weight: 4, arbitrary: oneOfEach<Part>(kinds('sleep', 'message')) },
 )
+
+export const depthMax = 2
 
 function partOf(depth: number): fc.Arbitrary<Part> {
   if (depth === 0) return task
   const inner = partOf(depth - 1)
-  const around = (minLength: number, ...kinds: Part['kind'][]): fc.Arbitrary<Part> =>
-    fc.record({ kind: fc.constantFrom(...kinds), inner: fc.array(inner, { minLength, maxLength: 2 }) })
+  const around = (minLength: number, heads: Part[]): fc.Arbitrary<Part> =>
+    fc
+      .tuple(fc.constantFrom(...heads), fc.array(inner, { minLength, maxLength: 2 }))
+      .map(([head, parts]) => ({ ...head, inner: parts }))
   return fc.oneof(
-    task,
-    around(1, 'swallow', 'alert', 'cleanup'),
-    around(2, 'block', 'step.all', 'step.race', 'Promise.all'),
+    { weight: 2, arbitrary: task },
+    around(1, [
+      ...kinds('swallow', 'alert', 'cleanup', 'rental', 'child'),
+      { kind: 'child', hasUndo: true },
+      { kind: 'child', attempts: 2 },
+    ]),
+    around(2, kinds('block', 'step.all', 'step.race', 'Promise.all')),
   )
 }
 
-const incident = fc.record({
-  kind: fc.constantFrom('cancel', 'cancel', 'restart', 'crash', 'crash', 'shutdown'),
-  afterMs: fc.constantFrom(150, 450, 900, 1_500, 3_300, 4_000),
-})
+const outermost = fc.oneof(
+  { weight: 6, arbitrary: partOf(depthMax) },
+  oneOfEach<Part>(kinds('fetch', 'continueAs', 'pointOfNoReturn')),
+)
+/** Many programs begin with something to undo, and end with a reason to undo it. */
+const programs = fc
+  .tuple(
+    fc.array(oneOfEach<Part>(kinds('step'), undos), { maxLength: 1 }),
+    fc.array(outermost, { minLength: 1, maxLength: 3 }),
+    fc.array(oneOfEach<Part>(kinds('step'), [{ fails: 'once' }, { fails: 'once' }, { fails: 'always' }]), {
+      maxLength: 1,
+    }),
+  )
+  .map((blocks) => blocks.flat())
+
+const moments = [150, 450, 900, 1_500, 3_300, 4_000].map((afterMs) => ({ afterMs }))
+const targets = [{}, { isOnFork: true }]
+const forks = [0, 1, 2, 3].map((stepsBack): Action => ({ kind: 'fork', stepsBack }))
+const deployments = oneOfEach<Action>(kinds('deploy', 'canary'), moments, [
+  {},
+  { edit: 'without undos' },
+  { edit: 'rewritten' },
+])
+const incident = fc.oneof(
+  { weight: 2, arbitrary: oneOfEach<Action>(kinds('crash', 'crash', 'shutdown'), moments) },
+  { weight: 2, arbitrary: oneOfEach<Action>(kinds('cancel'), moments, targets) },
+  oneOfEach<Action>(kinds('cancelChild', 'force', 'restart', 'replace', 'retry'), moments, targets),
+  oneOfEach<Action>(forks, moments, targets),
+  deployments,
+)
+const reaction = fc.oneof(
+  { weight: 2, arbitrary: oneOfEach<Action>(kinds('retry'), targets) },
+  oneOfEach<Action>(forks, targets),
+  oneOfEach<Action>(kinds('replace', 'delete', 'deleteChildren', 'retryUndos', 'waiveUndos'), targets),
+)
+
+const repair: Action[] = kinds('retryUndos', 'retry')
 
 export const sagas: fc.Arbitrary<Saga> = fc.record({
-  program: fc.array(fc.oneof({ weight: 12, arbitrary: partOf(2) }, oneOfEach('fetch')), { minLength: 1, maxLength: 3 }),
-  incidents: fc.array(incident, { maxLength: 2 }),
+  program: programs,
+  actions: fc
+    .tuple(...[incident, reaction, fc.oneof(incident, reaction)].map((each) => fc.array(each, { maxLength: 2 })))
+    .chain((phases) => fc.constantFrom([], [], repair).map((last) => [...phases.flat(), ...last])),
   isDeclared: fc.boolean(),
-  isRetried: fc.boolean(),
+  expires: fc.constantFrom(false, false, false, true),
   options: fc.constantFrom(
-    {},
-    {},
-    { attempts: 3 },
-    { attempts: 3 },
+    ...times(3, {}),
+    ...times(2, { attempts: 3 }),
     { attempts: 2, attemptTimeoutMs: 2_000 },
     { deadlineMs: 2_000 },
   ),
@@ -108,25 +187,40 @@ export function flat(parts: readonly Part[]): Part[] {
   return parts.flatMap((each) => [each, ...flat(each.inner ?? [])])
 }
 
+/** All parts with their labels. A label is a position, so `s10` is the first part inside of `s1`. */
+export function labelled(parts: readonly Part[], prefix = 's'): [string, Part][] {
+  return parts.flatMap((part, index): [string, Part][] => [
+    [`${prefix}${index}`, part],
+    ...labelled(part.inner ?? [], `${prefix}${index}`),
+  ])
+}
+
+export function hasPart({ program }: Saga, ...wanted: Part['kind'][]): boolean {
+  return flat(program).some(({ kind }) => wanted.includes(kind))
+}
+
 export function simplerThan(saga: Saga): Saga[] {
-  const { program, incidents = [] } = saga
+  const { program, actions = [] } = saga
+  const simplerActions = actions.flatMap((action, index) => [
+    actions.toSpliced(index, 1),
+    ...withoutOneOf(action, ['isOnFork', 'edit']).map((simpler) => actions.with(index, simpler)),
+  ])
   return [
+    ...withoutOneOf(saga, ['expires', 'options']),
+    ...simplerActions.map((simpler) => ({ ...saga, actions: simpler })),
     ...simplerBlocks(program).map((simpler) => ({ ...saga, program: simpler })),
-    ...incidents.map((_, index) => ({ ...saga, incidents: incidents.toSpliced(index, 1) })),
-    ...withoutOneOf(saga, ['options', 'isRetried']),
   ]
 }
 
 function simplerBlocks(block: readonly Part[]): Part[][] {
-  const replacementsOf = (part: Part): (readonly Part[])[] => [
-    [],
-    ...(part.inner === undefined
-      ? []
-      : [part.inner, ...simplerBlocks(part.inner).map((inner) => [{ ...part, inner }])]),
-    ...withoutOneOf(part, ['fails', 'timeoutMs', 'hasUndo', 'heedsSignal', 'durationMs', 'answerMs']).map((each) => [
-      each,
-    ]),
-  ]
+  const replacementsOf = (part: Part): (readonly Part[])[] => {
+    const { kind: _, inner, ...body } = part
+    return [
+      [],
+      ...(inner === undefined ? [] : [inner, ...simplerBlocks(inner).map((simpler) => [{ ...part, inner: simpler }])]),
+      ...withoutOneOf(part, Object.keys(body) as (keyof Body)[]).map((each) => [each]),
+    ]
+  }
   return block
     .flatMap((part, index) => replacementsOf(part).map((others) => block.toSpliced(index, 1, ...others)))
     .filter(({ length }) => length > 0)
@@ -136,73 +230,4 @@ function withoutOneOf<Whole extends object>(whole: Whole, fields: readonly (keyo
   return fields
     .filter((field) => field in whole)
     .map((field) => Object.fromEntries(Object.entries(whole).filter(([name]) => name !== field)) as Whole)
-}
-
-/** `seen` holds the results that the code has got. Each body tells the ledger that it builds on them. */
-export function sourceOf(program: readonly Part[]): string {
-  return [
-    ...braces('async function main()', ['const seen = []', ...blockOf(program, 's'), 'return seen']),
-    ...braces('async function child(label, body)', [
-      'return await step(label, (context) => act(context, label, [], body))',
-    ]),
-  ].join('\n')
-}
-
-function blockOf(parts: readonly Part[], prefix: string): string[] {
-  return parts.flatMap((part, index) => linesOf(part, `${prefix}${index}`))
-}
-
-function linesOf({ kind, inner = [], ...body }: Part, name: string): string[] {
-  const limit = body.timeoutMs === undefined ? '' : `timeoutMs: ${body.timeoutMs}, `
-  const options = `${limit}${body.hasUndo === true ? 'undo' : ''}`
-  const stepOf = (act: object): string =>
-    `step('${name}', (context) => act(context, '${name}', seen, ${shown(act)}), { ${options} })`
-  const tried = (handler: string, ...lines: string[]): string[] => [
-    ...braces('try', blockOf(inner, name)),
-    ...braces(handler, lines),
-  ]
-  const branches = (headOf: (index: number) => string): string[] =>
-    inner.flatMap((part, index) =>
-      braces(
-        `${headOf(index)}(async (seen) =>`,
-        [...linesOf(part, `${name}${index}`), 'return seen'],
-        '})([...seen]),',
-      ),
-    )
-  switch (kind) {
-    case 'step':
-      return [`seen.push(await ${stepOf(body)})`]
-    case 'map': {
-      const each = `(item, context) => act(context, '${name}' + item, seen, { ...${shown(body)}, ...(item !== 'b' && { fails: undefined }) })`
-      return [`seen.push(...await step.map('${name}', ['a', 'b', 'c'], ${each}, { concurrency: 2, ${options} }))`]
-    }
-    case 'sleep':
-      return [`await step.sleep('${name}', 1200)`]
-    case 'child':
-      return [`seen.push(await step.call('${name}', child, '${name}', ${shown({ ...body, role: 'child' })}))`]
-    case 'fetch':
-      return [`await Promise.race([fetch().then(() => ${stepOf({})}), step.sleep('limit ${name}', 3600000)])`]
-    case 'block':
-      return blockOf(inner, name)
-    case 'swallow':
-      return tried('catch')
-    case 'alert':
-      return tried('catch (error)', `await ${stepOf({ role: 'alert' })}`, 'throw error')
-    case 'cleanup':
-      return tried('finally', `await step.cleanup(() => ${stepOf({ role: 'cleanup', durationMs: 300 })})`)
-    case 'step.all':
-      return braces(
-        `seen.push(...Object.values(await step.all('${name}',`,
-        branches((index) => `b${index}: () => `),
-        '})).flat())',
-      )
-    case 'step.race':
-      return braces(
-        `seen.push(...(await step.race('${name}',`,
-        branches((index) => `b${index}: () => `),
-        '})).value)',
-      )
-    case 'Promise.all':
-      return ['seen.push(...(await Promise.all([', ...branches(() => ''), '])).flat())']
-  }
 }

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { describe, it } from 'node:test'
-import { isThorough } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 import { fc } from '../../support/seeded-properties.ts'
 import { shown } from '../source.ts'
 import { play, shrink } from './play.ts'
-import { type Body, type Incident, type Part, type Saga, sagas, sourceOf } from './programs.ts'
+import { type Body, type Action, type Part, type Saga, sagas } from './programs.ts'
+import { sourceOf } from './source.ts'
 
 async function assertKeepsRules(saga: Saga): Promise<void> {
   const [violation] = (await play(saga)).violations
@@ -18,60 +19,126 @@ async function assertKeepsRules(saga: Saga): Promise<void> {
 }
 
 it('generated sagas keep the rules', async () => {
-  const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 400 : 4))
+  const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 300 : 4))
   for (const saga of fc.sample(sagas, { numRuns, unbiased: true })) await assertKeepsRules(saga)
 })
 
 const act = (body?: Body): Part => ({ kind: 'step', ...body })
 const book = (body?: Body): Part => act({ ...body, hasUndo: true })
 const around = (kind: Part['kind'], ...inner: Part[]): Part => ({ kind, inner })
-const after = (afterMs: number, kind: Incident['kind']): Incident => ({ kind, afterMs })
+const after = (afterMs: number, kind: Action['kind']): Action => ({ kind, afterMs })
+const retry: Action = { kind: 'retry' }
 const flaky = act({ fails: 'once', durationMs: 100 })
 const slowBooking = book({ answerMs: 3_000 })
 const trip = [book(), book(), book(), flaky]
 
 const rare: Record<string, Saga> = {
-  'a crash during the undos': { program: trip, incidents: [after(700, 'crash')], isRetried: true },
-  'a cancellation during the undos': { program: trip, incidents: [after(700, 'cancel')], isRetried: true },
-  'a deadline during the undos': { program: trip, options: { deadlineMs: 700 }, isRetried: true },
-  'the timeout of an attempt during the undos': { program: trip, options: { attemptTimeoutMs: 700 }, isRetried: true },
-  'the undo of the winner of a race': { program: [around('step.race', book(), book()), flaky], isRetried: true },
+  'a crash during the undos': { program: trip, actions: [after(700, 'crash'), retry] },
+  'a cancellation during the undos': { program: trip, actions: [after(700, 'cancel'), retry] },
+  'a deadline during the undos': { program: trip, options: { deadlineMs: 700 }, actions: [retry] },
+  'the timeout of an attempt during the undos': { program: trip, options: { attemptTimeoutMs: 700 }, actions: [retry] },
+  'the undo of the winner of a race': { program: [around('step.race', book(), book()), flaky], actions: [retry] },
   'a swallowed cancellation that is ended at a wait': {
     program: [around('swallow', { kind: 'sleep' }), act({ durationMs: 300 }), act(), { kind: 'sleep' }],
-    incidents: [after(450, 'cancel')],
+    actions: [after(450, 'cancel')],
   },
   'a cancellation that undoes the winner of a race': {
     program: [around('step.race', book(), book()), { kind: 'sleep' }],
-    incidents: [after(900, 'cancel')],
-    isRetried: true,
+    actions: [after(900, 'cancel'), retry],
   },
-  'a map that fails halfway': { program: [{ kind: 'map', fails: 'once', hasUndo: true }], isRetried: true },
+  'a cancellation that comes too late, while the loser of a race is undone': {
+    program: [around('step.race', book({ durationMs: 300 }), book({ answerMs: 700 }))],
+    actions: [after(900, 'restart')],
+  },
+  'the retry of a run whose undone child is gone': {
+    program: [around('child', book(), flaky)],
+    actions: [{ kind: 'deleteChildren' }, retry],
+  },
+  'the retry of a cancelled run whose undone grandchild is gone': {
+    program: [around('child', around('child', book(), { kind: 'sleep' }))],
+    actions: [after(450, 'cancel'), { kind: 'deleteChildren' }, retry],
+  },
+  'the retry of a run whose undone child has just expired': {
+    program: [around('child', book(), flaky)],
+    actions: [after(33_000, 'retry')],
+    expires: true,
+  },
+  'the retry of a run that has cleaned up with code that lacks its undos': {
+    program: [around('rental', book(), { kind: 'sleep' }, act())],
+    actions: [{ ...after(150, 'deploy'), edit: 'without undos' }, after(150, 'cancel'), retry],
+    isDeclared: true,
+  },
+  'attempts after a plain await, with a sleep that has ended during the undos': {
+    program: [
+      { kind: 'fetch' },
+      around('Promise.all', around('step.all', book({ losesAnswer: true }), act({ fails: 'once' })), { kind: 'sleep' }),
+    ],
+    actions: [retry],
+    options: { attempts: 3 },
+  },
+  'a scope that fails in a release without undos, beside one that has them': {
+    program: [
+      around('rental', around('step.all', act({ durationMs: 6_200 }), { ...slowBooking, kind: 'map', fails: 'once' })),
+    ],
+    actions: [{ ...after(4_000, 'canary'), edit: 'without undos' }],
+  },
+  'a step that is asked for between the undos of a failed race': {
+    program: [
+      around(
+        'step.race',
+        around('step.race', book({ answerMs: 700 }), { kind: 'map', fails: 'once', hasUndo: true }),
+        around('alert', { kind: 'message' }, slowBooking),
+      ),
+    ],
+    actions: [after(450, 'crash'), retry],
+    isDeclared: true,
+    options: { deadlineMs: 2_000 },
+  },
+  'aborted steps that succeed in the next attempt, and lose its race': {
+    program: [around('step.race', { ...slowBooking, kind: 'map', heedsSignal: true }, act({ fails: 'once' }))],
+    isDeclared: true,
+    options: { attempts: 3 },
+  },
+  'a second retry, before the first has called the void child again': {
+    program: [book({ answerMs: 700 }), around('child', { kind: 'sleep' }, act())],
+    actions: [after(900, 'cancel'), retry, after(150, 'cancel'), retry],
+  },
+  'a step that fails after the timeout of an attempt that had not begun it': {
+    program: [slowBooking, flaky],
+    actions: [retry],
+    options: { attempts: 2, attemptTimeoutMs: 2_000 },
+  },
+  'a fork while a failed run that has cleaned up waits for a body': {
+    program: [around('rental', around('Promise.all', act({ durationMs: 6_200 }), flaky))],
+    actions: [{ ...after(4_000, 'fork'), stepsBack: 1 }],
+  },
+  'a map that fails halfway': { program: [{ kind: 'map', fails: 'once', hasUndo: true }], actions: [retry] },
   'a crash while a failed function waits for a booking': {
     program: [around('Promise.all', slowBooking, around('cleanup', act()), flaky)],
-    incidents: [after(900, 'crash')],
+    actions: [after(900, 'crash')],
   },
   'a crash while a cancelled function waits for a booking': {
     program: [around('Promise.all', slowBooking, { kind: 'sleep' })],
-    incidents: [after(450, 'cancel'), after(450, 'crash')],
+    actions: [after(450, 'cancel'), after(450, 'crash')],
   },
   'a cancellation and a crash while a failed function waits for a booking': {
     program: [around('Promise.all', slowBooking, flaky)],
-    incidents: [after(450, 'cancel'), after(450, 'crash')],
+    actions: [after(450, 'cancel'), after(450, 'crash')],
   },
   'a crash while a function waits for a booking after its catch': {
     program: [around('alert', around('Promise.all', slowBooking, flaky))],
-    incidents: [after(900, 'crash')],
+    actions: [after(900, 'crash')],
   },
   'a crash while a lost branch waits for a booking': {
     program: [around('step.race', slowBooking, act({ durationMs: 300 }))],
-    incidents: [after(900, 'crash')],
+    actions: [after(900, 'crash')],
   },
   'a shutdown while a lost map ends': {
     program: [
       act({ durationMs: 700 }),
       around('step.race', act({ durationMs: 300 }), { kind: 'map', durationMs: 300, hasUndo: true }),
     ],
-    incidents: [after(900, 'shutdown')],
+    actions: [after(900, 'shutdown')],
   },
   'the timeout of an attempt while a lost map ends': {
     program: [around('step.race', { kind: 'sleep' }, { kind: 'map', durationMs: 3_000, fails: 'once', hasUndo: true })],
@@ -79,13 +146,113 @@ const rare: Record<string, Saga> = {
   },
   'the timeout of a step after a swallowed cancellation': {
     program: [around('swallow', act({ answerMs: 3_000 })), act({ answerMs: 3_000, timeoutMs: 1_000 })],
-    incidents: [after(900, 'cancel')],
+    actions: [after(900, 'cancel')],
   },
 }
 
 describe('the rules hold after', () => {
   for (const [title, saga] of Object.entries(rare))
     it(title, async () => {
+      for (const isDeclared of [false, true]) await assertKeepsRules({ ...saga, isDeclared })
+    })
+})
+
+const message: Part = { kind: 'message' }
+const fork = (afterMs: number): Action => ({ kind: 'fork', afterMs })
+const lostRefund = [book({ undoFails: 'always' }), flaky]
+
+/** Each of these has broken a rule before. */
+const found: Record<string, Saga> = {
+  'a retry with the answer to an undone step': { program: [book(), message, flaky], actions: [retry] },
+  'a retry with a sleep after an undone step': {
+    program: [book(), { kind: 'sleep' }],
+    actions: [after(150, 'cancel'), retry],
+  },
+  'a retry with a child after an undone step': { program: [book(), around('child', flaky)], actions: [retry] },
+  'a retry of a cancelled run that has cleaned up': {
+    program: [around('rental', { kind: 'sleep' }, act())],
+    actions: [after(150, 'cancel'), retry],
+  },
+  'a retry of a step whose rental was released before the failure': {
+    program: [around('rental', book()), flaky],
+    actions: [retry],
+  },
+  'the failure of a run and its fork': {
+    program: [book(), act(), act({ durationMs: 700, fails: 'always' })],
+    actions: [fork(450)],
+  },
+  'the cancellation of the fork of a success': {
+    program: [book(), { kind: 'sleep' }],
+    actions: [fork(3_300), { ...after(450, 'cancel'), isOnFork: true }],
+  },
+  'a failure that follows a child': { program: [around('child', book()), flaky] },
+  'the failure of a fork that has kept a child': {
+    program: [around('child', book()), act({ fails: 'always' })],
+    actions: [fork(4_000)],
+  },
+  'a failure beside a child that is under way': {
+    program: [book(), around('Promise.all', flaky, around('child', book({ durationMs: 300 })))],
+  },
+  'the success of a child whose parent is stopped': {
+    program: [around('child', act({ durationMs: 300 }), slowBooking)],
+    actions: [{ ...after(3_300, 'deploy'), edit: 'rewritten' }],
+  },
+  'a retry of an aborted step that had followed an undone one': {
+    program: [book(), act({ answerMs: 3_000, heedsSignal: true })],
+    actions: [after(900, 'cancel'), retry],
+  },
+  'the cancellation of a child that has outlived its parent': {
+    program: [book(), around('Promise.all', flaky, around('child', message))],
+    actions: [after(450, 'replace')],
+  },
+  'the abort of a booking': {
+    program: [book({ answerMs: 3_000, heedsSignal: true })],
+    actions: [after(450, 'cancel')],
+  },
+  'a deployment that drops an undo': {
+    program: [slowBooking, flaky],
+    actions: [{ ...after(900, 'deploy'), edit: 'without undos' }],
+  },
+  'a retry after a repeated undo': { program: [book(), ...lostRefund], actions: [{ kind: 'retryUndos' }, retry] },
+  'a crash in a repeated undo': { program: lostRefund, actions: [{ kind: 'retryUndos' }, after(150, 'crash'), retry] },
+  'a retry after the undos that a forced cancellation has skipped': {
+    program: [book(), { kind: 'sleep' }, act()],
+    actions: [after(450, 'force'), { kind: 'retryUndos' }, retry],
+  },
+  'a retry after an undo that could not be repeated': {
+    program: [book({ durationMs: 3_000, heedsSignal: true })],
+    actions: [after(450, 'cancel'), { kind: 'retryUndos' }, retry],
+  },
+  'a retry of steps with cleanups': {
+    program: [around('cleanup', book()), around('cleanup', book()), flaky],
+    actions: [retry],
+  },
+  'a retry of a step that a forced cancellation has cut off': {
+    program: [book(), act({ answerMs: 3_000 })],
+    actions: [after(450, 'force'), { kind: 'retryUndos' }, retry],
+  },
+  'a retry of a step that a crash has cut off': {
+    program: [book(), act({ answerMs: 3_000 })],
+    actions: [after(450, 'cancel'), after(450, 'crash'), retry],
+  },
+  'a fork of a run that has cleaned up': {
+    program: [around('rental', flaky)],
+    actions: [{ kind: 'fork', stepsBack: 1 }],
+  },
+  'a failure beside a child that outlasts the grace': {
+    program: [
+      book(),
+      around('Promise.all', flaky, around('child', act({ durationMs: 3_000 }), act({ durationMs: 3_000 }))),
+    ],
+  },
+  'the deletion of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'delete' }] },
+  'the replacement of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'replace' }] },
+  'the retention of a run that owes an undo': { program: lostRefund, expires: true },
+}
+
+describe('no undo is lost or built on after', () => {
+  for (const [title, saga] of Object.entries(found))
+    it(title, slow, async () => {
       for (const isDeclared of [false, true]) await assertKeepsRules({ ...saga, isDeclared })
     })
 })

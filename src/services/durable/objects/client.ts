@@ -46,6 +46,7 @@ import { type OwnerParts, serveObjects } from './server.ts'
 import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './types.ts'
 import { WaitingCalls } from './waiting-calls.ts'
+import { noteWrite } from '../replay/step.ts'
 
 export { objectKeyOf } from './rows.ts'
 export type { ObjectHandlers, ObjectServeOptions } from './types.ts'
@@ -164,6 +165,7 @@ export class Objects {
     given: ObjectCallOptions,
   ): Promise<unknown> {
     if (given !== noOptions) checkCallOptions(subject, given)
+    if (!operation.reads && given.key === undefined) noteWrite('object', operation.operation)
     const input = encode(argument)
     let resource = this.#parts.resources.cached(target, 'object', operation)
     let options: CallOptions = given

@@ -283,7 +283,7 @@ function wakeOnAlarms(owners: ObjectOwners, service: string, closing: Signal): v
   const offer = async (ids: readonly string[]): Promise<number> =>
     (await Promise.all(ids.map(wake))).filter(Boolean).length
   const setIndexes = dutySetter((prefix, signal) =>
-    new DueIndex(member, { task: 'ring alarms', prefix, skipsRefused: true, signal, offer }).start(),
+    new DueIndex(member, { task: 'ring alarms', prefix, signal, offer }).start(),
   )
   const review = (): void => {
     const hasElder = owners.offers().some(({ address }) => incarnationOf(address) < incarnationOf(member.address))

@@ -5,9 +5,11 @@
  * A claimer knows only whether another claim may be worthwhile. After a claim that has left slots free, it waits until
  * the store, a timer or the end of one of its own jobs says so.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { backoffMs } from '../../../base/backoff.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
+import { isAmong } from '../../../platform/claims/lines.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import type { Claimed, Offer } from '../../../platform/run-store.ts'
 import { atWallTime } from '../../../store/wall-timer.ts'
@@ -27,16 +29,10 @@ interface Terms {
   readonly hasPeers: boolean
 }
 
-/** Both methods have `claimIfDue` called. */
-interface Turns {
-  claimNow(): void
-  claimSoon(): void
-}
-
 export class Claimer {
   readonly #context: RunContext
   readonly #table: RunTable
-  readonly #turns: Turns
+  readonly #claimSoon: () => void
   /** Undefined once the member no longer has this scope. */
   #terms: Terms | undefined
   /** Whether a claim may find a run. */
@@ -47,8 +43,10 @@ export class Claimer {
   /** A signal is costly, so one serves all waits for the store until a wait has to be cut short. */
   #waits = signalSource()
   #isWaitingForStore = false
-  /** It waits for new runs, and no limit holds any back. */
+  /** The latest answer has left slots free, and no limit has held a run back. */
   #isOutOfWork = false
+  /** A job has ended since the latest claim was sent. */
+  #hasJobEnded = false
   #lastQueue = ''
   /** The queues that the latest offer has left out, because they fill too much of the table. */
   #fullQueues: readonly string[] = []
@@ -58,12 +56,14 @@ export class Claimer {
    */
   #lastCount = 0
   #failures = 0
+  #isSearching = false
   readonly #refusedRoutes = new Set<string>()
 
-  constructor(context: RunContext, table: RunTable, turns: Turns) {
+  /** @param claimSoon - has `claimIfDue` called. */
+  constructor(context: RunContext, table: RunTable, claimSoon: () => void) {
     this.#context = context
     this.#table = table
-    this.#turns = turns
+    this.#claimSoon = claimSoon
   }
 
   setTerms(terms: Terms | undefined): void {
@@ -73,8 +73,12 @@ export class Claimer {
 
   /** The end of a job may make room under the limits of its queue. */
   onRoom(jobModule: string | undefined): void {
-    const mayHelp = jobModule === this.#terms?.scope.module && !this.#isOutOfWork
-    if (this.#isDue || mayHelp || this.#hasRoomForFullQueue()) this.#wake()
+    this.#hasJobEnded ||= jobModule === this.#terms?.scope.module
+    if (this.#mayFindRun || this.#hasRoomForFullQueue()) this.#wake()
+  }
+
+  get #mayFindRun(): boolean {
+    return this.#isDue || (this.#hasJobEnded && !this.#isOutOfWork)
   }
 
   #hasRoomForFullQueue(): boolean {
@@ -90,12 +94,30 @@ export class Claimer {
       this.#rest(obstacleRetryMs)
       return false
     }
+    if (this.#table.pause !== undefined) {
+      if (!this.#isSearching) void this.#claimAwaited(terms)
+      return false
+    }
     const isUnbounded = (code.workOf(terms.scope.module, terms.scope.queue)?.slots.count ?? Infinity) === Infinity
     if (isUnbounded && this.#unanswered !== undefined) return false
     const offer = this.#offerOf(terms, isUnbounded)
     if (offer.runsMax <= 0) return false
     void this.#claim(offer, terms.scope.queue)
     return true
+  }
+
+  /** The store cannot say when an awaited run is next, so a claimer polls while claims are paused. */
+  async #claimAwaited(terms: Terms): Promise<void> {
+    const { module, queue } = terms.scope
+    const onError = reportAs(this.#context.member, 'find awaited runs', anyOutage)
+    this.#isSearching = true
+    const open = (await this.#table.pause?.openQueues(module).catch(onError)) ?? []
+    const offer = this.#offerOf(terms, false)
+    const only = open.filter((id) => isAmong(offer.queues, id))
+    if (terms === this.#terms && only.length > 0 && offer.runsMax > 0)
+      await this.#claim({ ...offer, queues: { only } }, queue)
+    this.#isSearching = false
+    this.#rest(obstacleRetryMs)
   }
 
   #offerOf(
@@ -123,6 +145,7 @@ export class Claimer {
   async #claim(offer: Offer, queue: string | undefined): Promise<void> {
     const { member } = this.#context
     this.#isDue = false
+    this.#hasJobEnded = false
     this.#unanswered = offer
     try {
       this.#onClaimed(offer, await this.#table.claim(offer, queue, (refusal) => this.#onRefused(refusal)))
@@ -140,31 +163,34 @@ export class Claimer {
     this.#lastCount = runs.length
     this.#failures = 0
     if (this.#unanswered !== offer) return
-    if (this.#isDue || runs.length === offer.runsMax || retryInMs <= 0) this.#wake()
-    else this.#waitForWork(offer, offer.nowMs + retryInMs, isUnlimited === true)
+    const isFull = runs.length === offer.runsMax
+    this.#isOutOfWork = isUnlimited === true && !isFull && retryInMs > 0
+    if (isFull || this.#mayFindRun) this.#wake()
+    // A store may answer from memory, and must not keep the event loop from turning.
+    else if (retryInMs <= 0) this.#context.member.clock.soon(() => this.#wake())
+    else this.#waitForWork(offer, retryInMs)
   }
 
-  #waitForWork(offer: Offer, untilMs: number, isUnlimited: boolean): void {
+  #waitForWork(offer: Offer, retryInMs: number): void {
     const { engine, clock } = this.#context.member
     const waits = this.#waits
-    if (untilMs < Infinity) this.#cancelTimer = atWallTime(clock, untilMs, () => this.#wake())
-    this.#isOutOfWork = isUnlimited
+    if (retryInMs < Infinity) {
+      // The clock may have been set back since the offer.
+      const untilMs = Math.min(offer.nowMs, clock.wallMs()) + retryInMs
+      this.#cancelTimer = atWallTime(clock, untilMs, () => this.#wake())
+    }
     this.#isWaitingForStore = true
     void engine.runs.until({ kind: 'work', offer }, waits.signal).then(() => {
       if (waits === this.#waits) this.#onWork()
     })
   }
 
-  /** The slots are free already, so the claim has no outcome to wait for. */
   #onWork(): void {
     this.#isWaitingForStore = false
-    this.#stopWaiting()
-    this.#isDue = true
-    this.#turns.claimNow()
+    this.#wake()
   }
 
   #stopWaiting(): void {
-    this.#isOutOfWork = false
     this.#cancelTimer?.()
     this.#cancelTimer = undefined
     if (!this.#isWaitingForStore) return
@@ -176,6 +202,8 @@ export class Claimer {
 
   #rest(ms: number): void {
     this.#isDue = false
+    this.#hasJobEnded = false
+    this.#isOutOfWork = false
     this.#stopWaiting()
     this.#cancelTimer = this.#context.member.clock.after(ms, () => this.#wake(), { background: true })
   }
@@ -183,7 +211,7 @@ export class Claimer {
   #wake(): void {
     this.#stopWaiting()
     this.#isDue = true
-    if (this.#terms !== undefined) this.#turns.claimSoon()
+    if (this.#terms !== undefined) this.#claimSoon()
   }
 
   #onRefused(refusal: Refusal): void {

@@ -103,7 +103,13 @@ export async function enterQueue(engine: Engine, { id, path }: ListedQueue): Pro
   await engine.put(key, encodeRow({ path }))
 }
 
-const finders = new WeakMap<object, Finder>()
+interface Opened {
+  readonly find: Finder
+  /** Undefined if `find` would have to wait. */
+  cached(use: ResourceUse): Resource | undefined
+}
+
+const opened = new WeakMap<object, Opened>()
 
 export class Queues {
   readonly #parts: Parts
@@ -129,14 +135,19 @@ export class Queues {
       return resource
     }
     const queue = new QueueClient(() => this.#parts.latest().#parts, find)
-    finders.set(queue, find)
+    const cached: Opened['cached'] = (use) =>
+      limits === undefined ? this.#parts.latest().#cached(target, use) : undefined
+    opened.set(queue, { find, cached })
     return queue
   }
 
   /** Checks that this process may add jobs, and makes sure that the queue is listed. */
   async idOf(target: Queue | ResourceTarget, options: RunCallOptions = {}): Promise<string> {
-    const find = finders.get(originalOf(target) as object)
-    return (await (find?.(enqueue, options) ?? this.#findDeclared(target as ResourceTarget, enqueue, options))).id
+    if (options.timeoutMs !== undefined) checkDuration('timeoutMs', options.timeoutMs)
+    const handle = opened.get(originalOf(target) as object)
+    if (handle !== undefined) return (handle.cached(enqueue) ?? (await handle.find(enqueue, options))).id
+    const named = target as ResourceTarget
+    return (this.#cached(named, enqueue) ?? (await this.#findDeclared(named, enqueue, options))).id
   }
 
   /** For the command line: every queue, including queues whose name was removed. */
@@ -178,6 +189,12 @@ export class Queues {
       })
     await engine.runs.changeQueue(id, { kind: 'forget' })
     await engine.delete(registryPrefix + id)
+  }
+
+  /** The result of `#findDeclared`, if that has nothing to wait for. */
+  #cached(target: ResourceTarget, use: ResourceUse): Resource | undefined {
+    const resource = this.#parts.resources.cached(target, 'queue', use)
+    return resource !== undefined && this.#entered.has(resource) && !this.#declaring.has(target) ? resource : undefined
   }
 
   async #findDeclared(target: ResourceTarget, use: ResourceUse, options: RunCallOptions): Promise<Resource> {
@@ -253,10 +270,12 @@ class QueueClient implements Queue {
 
   async pause(given: QueuePauseOptions = {}): Promise<void> {
     warnOfUnknownOptions(anyMethod, given, ['forMs', 'untilMs', 'signal', 'timeoutMs'])
-    const untilMs = endOfPause(given, this.#parts().member.clock.wallMs())
+    checkPause(given)
     const { id, ask } = await this.#open(steer, given)
     const { member } = this.#parts()
+    let untilMs: number | undefined
     await ask(async (guard) => {
+      untilMs ??= endOfPause(given, member.clock.wallMs())
       if (untilMs <= member.clock.wallMs()) return
       await this.#change(id, { kind: 'pause', untilMs: Math.ceil(untilMs) }, guard)
       guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
@@ -453,17 +472,21 @@ async function countJobs(engine: Engine, queue: string): Promise<QueueCounts & P
   return owner === undefined ? counts : { ...counts, owner: memberOf(owner as Address) }
 }
 
+/** If the queue keeps no job, any worker that takes jobs from it will do. */
 async function workerOfLatestJob(engine: Engine, queue: string): Promise<Address | undefined> {
   const [latest] = await engine.runs.find({ queue }, { by: 'atMs', isReversed: true, runsMax: 1 })
-  return latest && (await anyWorkerOf(engine, latest.facts.module, queue))
+  return await anyWorkerOf(engine, latest?.facts.module, queue)
 }
 
 /** Infinity for a pause without an end. @throws CardumenError `option-invalid`. */
-function endOfPause({ forMs, untilMs }: QueuePauseOptions, nowMs: number): number {
+function checkPause({ forMs, untilMs }: QueuePauseOptions): void {
   if (forMs !== undefined && untilMs !== undefined)
     throw new CardumenError('option-invalid', 'Give a pause either "forMs" or "untilMs", not both.')
   if (forMs !== undefined) checkDuration('forMs', forMs)
   if (untilMs !== undefined) checkNumber('untilMs', untilMs, { kind: 'instant', allowsInfinity: true })
+}
+
+function endOfPause({ forMs, untilMs }: QueuePauseOptions, nowMs: number): number {
   const endMs = untilMs ?? nowMs + (forMs ?? Infinity)
   return endMs > timeMsMax ? Infinity : endMs
 }

@@ -111,7 +111,9 @@ export class Removal {
     let count = 0
     return this.#ask(async (guard) => {
       for (;;) {
-        const runs = (await readableRunsAt(engine, keys)).filter(({ row }) => this.#isOwn(row) && isChosen(row))
+        const runs = (await readableRunsAt(engine, keys)).filter(
+          ({ row }) => this.#isOwn(row) && row.owedUndos === undefined && isChosen(row),
+        )
         const purged = runs.length === 0 ? 0 : await guard.write(() => purgeRuns(engine, runs))
         count += purged
         if (purged === runs.length) return count

@@ -1,15 +1,17 @@
 /** Finds work for this member's free slots, with a claimer for each of its scopes. It does nothing until the member has code for runs. */
+import { Wakeup } from '../../../base/wakeup.ts'
 import { liveScopes, ownScopes, type RunContext, type RunTable } from '../runs/client.ts'
 import { Claimer } from './claimer.ts'
 
 export class QueueServer {
   readonly #context: RunContext
   readonly #table: RunTable
-  /** By module and queue. A claimer outlives changes of its scope, so that it keeps its place in the turns of the queues. */
+  /** The claimers by module and queue. Each outlives changes of its scope, and so remembers which queue is next. */
   #claimers = new Map<string, Claimer>()
   /** The same claimers. When places are scarce they take turns, so the last to have claimed is at the end. */
   #inTurn: readonly Claimer[] = []
-  #isClaimDue = false
+  readonly #claimDue = new Wakeup()
+  #isStarted = false
   #isClosed = false
 
   constructor({ context, table }: { readonly context: RunContext; readonly table: RunTable }) {
@@ -24,6 +26,7 @@ export class QueueServer {
   close(): Promise<void> {
     this.#isClosed = true
     this.#onWorkersChanged()
+    this.#claimDue.wake()
     return Promise.resolve()
   }
 
@@ -42,7 +45,7 @@ export class QueueServer {
         version: own?.code.get(scope.module)?.version ?? '',
         hasPeers: workers.claimersOf(scope.module, scope.queue).length > 1,
       }
-      const claimer = former.get(id) ?? new Claimer(this.#context, this.#table, this)
+      const claimer = former.get(id) ?? new Claimer(this.#context, this.#table, () => this.#claimSoon())
       former.delete(id)
       this.#claimers.set(id, claimer)
       claimer.setTerms(terms)
@@ -51,19 +54,23 @@ export class QueueServer {
     for (const claimer of former.values()) claimer.setTerms(undefined)
   }
 
-  /** Waits for the end of this turn of the event loop, so that one claim follows all outcomes of the turn, in their commit. */
-  claimSoon(): void {
-    if (this.#isClaimDue) return
-    this.#isClaimDue = true
-    this.#context.member.clock.soon(() => {
-      this.#isClaimDue = false
-      this.#claimInTurn()
-    })
+  /**
+   * Claims after the promises that are due now, so that one claim follows the outcomes of a turn, in their commit. The
+   * next turn of the event loop would be too late, since the engine may send those outcomes in this one.
+   */
+  #claimSoon(): void {
+    if (this.#isStarted) return this.#claimDue.wake()
+    this.#isStarted = true
+    // The clock keeps the loop out of the asynchronous context of its first caller.
+    this.#context.member.clock.soon(() => void this.#claimUntilClosed())
   }
 
-  /** Claims at once, unless a claim at the end of this turn is due anyway. */
-  claimNow(): void {
-    if (!this.#isClaimDue) this.#claimInTurn()
+  async #claimUntilClosed(): Promise<void> {
+    while (!this.#isClosed) {
+      const due = this.#claimDue.next()
+      this.#claimInTurn()
+      await due
+    }
   }
 
   #claimInTurn(): void {

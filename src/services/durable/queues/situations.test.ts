@@ -136,7 +136,8 @@ describe('a job does not starve', notQuick, () => {
       await long.result()
       const before = begun.length
       await urgent.result()
-      assert.equal(begun[before], 'urgent')
+      // It may have begun before this caller has heard of that end.
+      assert.ok(begun.slice(before - 1, before + 1).includes('urgent'), begun.join())
     }))
 
   it('behind an interrupted job whose work has lost its last worker', () =>

@@ -5,6 +5,8 @@ export interface Activity {
   readonly label: string
   /** The activity may never end, like an interval, so it does not keep a run awake. */
   readonly isLasting: boolean
+  /** How long it takes, if that is known. */
+  readonly durationMs?: number
   isOver(): boolean
 }
 
@@ -14,7 +16,8 @@ export const awakeMsMax = 60_000
 export const onActivityKey: unique symbol = Symbol.for('cardumen.step.activity')
 export type ActivityListener = { readonly [onActivityKey]?: (activity: Activity) => void }
 
-const unprunedMin = 64
+/** A timer that has fired still retains its arguments and its closure, which may be large. */
+const unprunedMin = 1
 
 interface OwnedActivity<Owner> {
   readonly activity: Activity

@@ -5,6 +5,8 @@ import type { StepIdentity } from '../../../platform/journal.ts'
 export interface Cancellable {
   /** Set once the run or branch has been cancelled. */
   cancellation?: Error
+  /** Its latest step has succeeded despite the cancellation, so its code may still pass a point of no return. */
+  hasLateSuccess?: boolean
   /** Created when its code reads `step.signal`. */
   source?: SignalSource
   /** The first step with an effect that was requested after the cancellation, outside of `step.cleanup`. */

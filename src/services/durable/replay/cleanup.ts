@@ -1,6 +1,7 @@
 /** Tracks what a function does after it has been cancelled. */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
+import type { Located } from './step-locations.ts'
 import { hasEffect, labelOf, listOf } from './step-requests.ts'
 
 /**
@@ -15,8 +16,12 @@ export class Cleanup {
   repeated: StepIdentity | undefined
   /** Set if the run ends although its function has not. */
   cutShort: { readonly remark: string | undefined } | undefined
-  /** The function has asked for a step with an effect since it was cancelled. */
-  mayHaveUndone = false
+  /** How many steps the function had asked for when it was cancelled. */
+  readonly from: number
+  /** The first step with an effect that it has asked for since. */
+  firstEffect: StepIdentity | undefined
+  /** The steps of `step.cleanup` since the cancellation. */
+  readonly steps: Located[] = []
   /** `overdue`: the cancelled code has used up its grace. `reported`: the run's owner has been told so. */
   #stopping: 'due' | 'overdue' | 'reported' | 'over' = 'due'
   #repetitions = 0
@@ -27,10 +32,12 @@ export class Cleanup {
   /** @param names - the names of the steps that were cancelled. */
   constructor(
     names: readonly string[],
+    from: number,
     clock: Clock,
     report: (problem: string | undefined) => void,
     onOverdue: () => void,
   ) {
+    this.from = from
     this.#stems = new Set(names.map(stemOf))
     this.#report = report
     this.close = clock.after(graceMs, () => {
@@ -44,8 +51,10 @@ export class Cleanup {
   }
 
   /** A loop without a wait cannot be told from a cleanup of many items, so it is only reported. */
-  onAsked(step: StepIdentity, isMarked: boolean): void {
-    this.mayHaveUndone ||= hasEffect(step)
+  onAsked(asked: Located, isMarked: boolean): void {
+    const step = asked.identity
+    if (isMarked) this.steps.push(asked)
+    if (hasEffect(step)) this.firstEffect ??= step
     if (isMarked || !this.#stems.has(stemOf(step.name))) return
     this.repeated ??= step
     if (++this.#repetitions !== repetitionsReported) return

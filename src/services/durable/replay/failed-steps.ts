@@ -7,7 +7,7 @@
  *
  * If the work declares its cleanups, only the steps of `step.cleanup` count as such. Other successes are kept.
  */
-import type { StepIdentity } from '../../../platform/journal.ts'
+import type { RetryObstacle, StepIdentity } from '../../../platform/journal.ts'
 import { isOnce, type PendingStep } from './live-steps.ts'
 import { hasLost, mayHaveLost, type TrackedStep } from './races.ts'
 import { hasEffect } from './step-requests.ts'
@@ -48,6 +48,8 @@ export interface NextAttempt {
    * why the child failed.
    */
   readonly kind: 'sound' | 'manual' | 'unsound'
+  /** Set if it is unsound. */
+  readonly obstacle?: RetryObstacle
   /** The step whose error was thrown comes last. */
   readonly repeated: readonly StepIdentity[]
   /** How many steps the function had asked for before the failure. */
@@ -153,8 +155,10 @@ export class FailedSteps {
       this.#successes.some((step) => step.number < from && (hasEffect(step.identity) || step.askedCount >= from))
     const others = [...(hasEarlier ? [] : cleanup), ...together].filter((step) => !step.isOnce)
     const repeated = [...others, ...(own ? [own] : [])].map(({ identity }) => identity)
-    const hasCleanedUp = cleanup.some(({ identity }) => hasEffect(identity))
-    if (hasEarlier && hasCleanedUp) return { kind: 'unsound', repeated, from }
+    const cleaner = cleanup.find(({ identity }) => hasEffect(identity))
+    const hasCleanedUp = cleaner !== undefined
+    if (hasEarlier && hasCleanedUp)
+      return { kind: 'unsound', obstacle: { reason: 'cleanup', step: cleaner.identity.name }, repeated, from }
     // The parent's own cleanup may have undone what a cancelled child had done so far.
     const mayResume = (step: Failure): boolean => step.isCollateral && step.isResumable && !hasCleanedUp
     const hasCall = [...together, own].some((step) => step?.identity.type === 'call' && !mayResume(step))

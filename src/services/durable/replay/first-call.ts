@@ -14,16 +14,11 @@ import { isPinned } from './marks.ts'
 import { OutputWriter } from './output-writer.ts'
 import { wrapRaces } from './races.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
-import { type Step, type StepContext, stepOutputKey, withStep } from './step.ts'
+import { inSharedTurn } from './shared-turn.ts'
+import { type Step, type StepContext, stepOutputKey, type StepWrapper, withStep } from './step.ts'
 
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
-
-/**
- * The calls that have returned in this turn, keyed by their thread's clock. They share one timer, because a timer per
- * call would add a tenth to the cost of an empty job.
- */
-const returnedCalls = new WeakMap<object, FirstCall[]>()
 
 const lazyStep: ProxyHandler<() => FirstCall> = {
   get(callOf, name) {
@@ -51,6 +46,8 @@ class FirstCall implements ThreadExecution {
   #returned: Returned | undefined
   /** Activities that began before the replayer was created. */
   #activities: Activities<undefined> | undefined
+  /** Likewise for writes. */
+  #writes: Set<string> | undefined
   #output: OutputWriter | undefined
   #isEnded = false
 
@@ -74,6 +71,15 @@ class FirstCall implements ThreadExecution {
         if (!this.#isEnded) this.#thread.send({ kind: 'output', item }, isUrgent)
       },
     }))
+  }
+
+  get wrapStep(): StepWrapper | undefined {
+    return this.#thread.wrapStep
+  }
+
+  onWrite(name: string): void {
+    if (this.#replayer === undefined) (this.#writes ??= new Set()).add(name)
+    else this.#replayer.onWrite(name)
   }
 
   /** Without a replayer, no step can have caused the rejection. */
@@ -118,20 +124,12 @@ class FirstCall implements ThreadExecution {
     }
     if (this.#replayer !== undefined) this.#replayer.onReturned(this.#returned)
     // Code that the function has not awaited may still ask for a step in this turn.
-    else this.#concludeSoon()
+    else inSharedTurn(this.#thread.clock, () => this.#conclude())
   }
 
   onActivity(activity: Activity): void {
     if (this.#replayer === undefined) (this.#activities ??= new Activities()).add(activity, undefined)
     else (this.#replayer.step as ActivityListener)[onActivityKey]?.(activity)
-  }
-
-  #concludeSoon(): void {
-    const { clock } = this.#thread
-    const known = returnedCalls.get(clock)
-    const calls = known ?? []
-    if (known === undefined) returnedCalls.set(clock, calls)
-    if (calls.push(this) === 1) clock.soon(() => calls.splice(0).forEach((call) => call.#conclude()))
   }
 
   #conclude(): void {
@@ -153,6 +151,7 @@ class FirstCall implements ThreadExecution {
     if (this.#isEnded) replayer.close()
     for (const { activity } of this.#activities?.open() ?? []) this.onActivity(activity)
     if (this.#called !== undefined) replayer.onCalled(this.#called, this.#timer)
+    for (const name of this.#writes ?? []) replayer.onWrite(name)
     if (this.#output !== undefined) replayer.adoptOutput(this.#output)
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)
     return replayer

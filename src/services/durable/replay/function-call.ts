@@ -6,13 +6,17 @@ import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { type AwaitedBodies, entriesMax, type RunHistory, type StepIdentity } from '../../../platform/journal.ts'
+import type { WorkTarget } from '../../../platform/work-targets.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
-import { cancellationId, idOf } from './recorded-steps.ts'
+import { graceMs } from './cleanup.ts'
+import { cancellationId, idOf, type RecordedSteps } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
 import {
   type Branch,
+  dueMsOf,
   hasUndo,
   isFailure,
+  isWithheld,
   type LiveContext,
   LiveSteps,
   type Outcome,
@@ -20,15 +24,16 @@ import {
 } from './live-steps.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { type AwaitClocks, PlainAwaits, subjectOf } from './plain-awaits.ts'
+import { PlainWrites } from './plain-writes.ts'
 import { RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
 import type { KnownClasses } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, hasEffect, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
-import { currentRunOf, interceptRejectionsKey, sharedByCopies, type Step, withStep } from './step.ts'
+import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
-import { type Undoable, undoDepth, undoNameOf, Undos } from './undos.ts'
+import { type StepPosition, precedes, type Undoable, undoDepth, undoNameOf, Undos } from './undos.ts'
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
 export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
@@ -46,8 +51,11 @@ export interface CallThread extends KnownClasses, AwaitClocks {
 
 export interface Caller extends LiveContext {
   thread(): CallThread
-  repeatsOf(id: string): number | undefined
+  recorded(): RecordedSteps
+  /** Whether the function could soon be replayed without cutting off a body. */
+  mayReplay(): boolean
   patched(name: string): boolean
+  nowMs(): number
   onAsked(step: PendingStep): void
 }
 
@@ -59,6 +67,12 @@ export function callDurableFunction(target: DurableFunction, input: Uint8Array):
 /** Where a step is asked for. */
 type Site = Pick<PendingStep, 'branch' | 'cleanupDepth'>
 
+const owedTexts = {
+  open: 'was not undone.',
+  unknown: 'may have taken effect, and was not undone.',
+  child: 'has a child that was not undone: give the call an undo.',
+}
+
 export class FunctionCall {
   readonly step: Step
   readonly live: LiveSteps
@@ -66,6 +80,9 @@ export class FunctionCall {
   readonly plainAwaits: PlainAwaits
   readonly locations = new StepLocations<PendingStep>()
   readonly failed = new FailedSteps()
+  /** Set for a function of a work. */
+  target: WorkTarget | undefined
+  name = ''
   returned: Returned | undefined
   askedCount = 0
   /** How far the function has got: the number of steps that it has asked for, and of branches that have ended. */
@@ -73,8 +90,20 @@ export class FunctionCall {
   /** How many steps the function had asked for when it ended. */
   askedAtReturn = Infinity
   scopes: Scopes | undefined
-  /** Created by the first success of a step with an `undo`. */
+  /** Created on first use, since most runs have no undo. */
   undos: Undos | undefined
+  /** The number of the first step that has taken effect. */
+  #firstEffect = Infinity
+  /** By branch, the number of the first effect that no undo takes back. Cleanups are left out. */
+  readonly #firstLasting = new Map<Branch | undefined, number>()
+  /** The number of the first step with an effect or a message that no undo takes back. */
+  firstKept = Infinity
+  /** The steps whose results a scope wants delivered in a replay. The replayer resets it in each turn. */
+  toDeliver: StepIdentity[] | undefined
+  /** The steps that the cancellation has rejected, each with its success if that came all the same. */
+  rejected: Map<PendingStep, Outcome | undefined> | undefined
+  /** The calls that were still pending at `noteLeftOvers`. */
+  #leftCalls: readonly PendingStep[] | undefined
   /** The function gets no more steps or outcomes. Only its undos still run. */
   isLeft = false
   /** Sentences that the run reports as its problem after its end. */
@@ -82,7 +111,9 @@ export class FunctionCall {
   /** Whether the function or one of its branches has read `step.signal`. */
   hasSignal = false
   readonly #root: Cancellable = {}
+  #writes: PlainWrites | undefined
   #refusals = 0
+  #latestOutcomeAtMs = 0
   readonly #races = new RaceTracker()
   readonly #run: Step['run']
   readonly #caller: Caller
@@ -113,9 +144,20 @@ export class FunctionCall {
     if (this.returned === undefined) {
       this.returned = returned
       this.askedAtReturn = this.askedCount
+      if ('error' in returned && this.askedCount > 0) this.#reportWrites()
       this.#noteSwallowed('Its function', this.#root, returned)
     }
     this.#caller.onChange()
+  }
+
+  onWrite(name: string): void {
+    this.#writes ??= new PlainWrites()
+    this.#writes.add(name)
+    if (this.pending.size > 0) this.#reportWrites()
+  }
+
+  #reportWrites(): void {
+    if (this.#writes !== undefined) this.remarks.push(...this.#writes.report(this.name, this.#run.key))
   }
 
   onBranchEnded(branch: Branch, end: Returned): void {
@@ -151,6 +193,66 @@ export class FunctionCall {
     this.remarks.push(
       `The undos of ${labelOf(latest.step.identity)} and earlier steps have not run, since its function did not throw: fix the cause and retry the run.`,
     )
+  }
+
+  /** Reports the effects that no undo has dealt with. Call this when the run ends for good. */
+  noteOwed(hasSucceeded: boolean): void {
+    this.live.withdrawAnnounced()
+    for (const { step, reason } of this.#caller.writer.ledger?.owed(hasSucceeded) ?? [])
+      if (reason !== 'failed') this.remarks.push(`The ${labelOf(step)} ${owedTexts[reason]}`)
+    this.remarks.push(...this.remarksOnRestartedUndos)
+  }
+
+  /** The body of a transaction need not be idempotent, so its author may expect the same of its plain `undo`. */
+  get remarksOnRestartedUndos(): string[] {
+    return [...(this.#caller.writer.ledger?.restarted ?? [])].flatMap((id) => {
+      const step = this.undos?.offered.get(id)?.step
+      if (step?.request.type !== 'step' || step.request.isTransaction !== true || step.request.hasUndoTransaction)
+        return []
+      return `The undo of ${labelOf(step.identity)} was interrupted, and may have written twice: use undoTransaction.`
+    })
+  }
+
+  /** When the undos of a failed function may begin. A child that may still use their steps gets the grace of a body. */
+  get undosDueAtMs(): number {
+    const isAwaited = (step: PendingStep): boolean =>
+      this.live.childOutcomeOf(step) === undefined && this.undos?.followsOpen(step) === true
+    return !this.isLeft && this.#leftCalls?.some(isAwaited) === true ? this.#latestOutcomeAtMs + graceMs : 0
+  }
+
+  /** Notes the children that a failed run leaves behind: those with undos, and those that may build on its undone steps. */
+  noteLeftChildren(): void {
+    const { writer, clock } = this.#caller
+    for (const step of this.#leftCalls ?? []) {
+      const arrival = this.live.childOutcomeOf(step)
+      const isOwed =
+        arrival === undefined
+          ? this.undos?.followsOpen(step) === true || this.undos?.followsUndone(step)
+          : arrival.hasOpenUndos
+      if (isOwed === true && writer.ledger?.get(step.id)?.reason !== 'child')
+        writer.note(step.identity, 'child', clock.wallMs())
+    }
+  }
+
+  /** Notes the bodies that an earlier execution may have been running when it was cut off. */
+  noteCutOff(): void {
+    const nowMs = this.#caller.clock.wallMs()
+    const rejected = [...(this.rejected ?? [])].flatMap(([step, success]) => (success === undefined ? step : []))
+    for (const step of [...this.live.waiting, ...rejected]) if (dueMsOf(step) <= nowMs) this.live.noteDoubt(step, true)
+  }
+
+  /** Whether a retry would keep an effect that a cleanup at this position may have undone. */
+  keepsEffectBefore(position: StepPosition): boolean {
+    if (this.undos?.hasOpenBefore(position) === true) return true
+    return [...this.#firstLasting].some(([branch, number]) => precedes({ branch, number }, position))
+  }
+
+  #noteLasting({ branch, number }: StepPosition): void {
+    if (number < (this.#firstLasting.get(branch) ?? Infinity)) this.#firstLasting.set(branch, number)
+  }
+
+  hasRecordedUndo(id: string): boolean {
+    return this.#caller.recorded().hasUndoOf(id)
   }
 
   /** Reports code that swallowed its cancellation. If the code rethrows it, the later steps count as a cleanup. */
@@ -189,7 +291,9 @@ export class FunctionCall {
       log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
       onRefused: () => this.#expectRejections(),
       askedCount: () => this.askedCount,
+      dropUndos: () => this.#askPointOfNoReturn(site),
       patched: (name) => caller.patched(name),
+      now: () => Math.floor(isInBody() ? caller.clock.wallMs() : caller.nowMs()),
       mapBodyOf: (name) => caller.thread().mapBodyOf?.(prefix + name),
       openScope: (request) => {
         this.scopes ??= new Scopes(this, () => caller.onChange())
@@ -202,6 +306,7 @@ export class FunctionCall {
         return tokenTextOf(this.#run.key, clock.wallMs() + lifeMs, crypto.randomBytes(tokenSecretBytes))
       },
       continueAs: (continuation) => this.onReturned({ continuation }),
+      ownTarget: () => this.target,
       exportNameOf: (target) => caller.thread().exportNameOf(target),
       encode: (value, subject) => this.live.values.encodeArguments(value, subject),
     })
@@ -222,14 +327,26 @@ export class FunctionCall {
     if (this.isLeft) return never()
     const cancelled = this.#cancelledAround(site)
     const cancellation = cancelled[0]?.cancellation
-    if (cancellation !== undefined && this.live.areCleanupsDeclared) return this.#refuse(name, cancellation)
+    if (cancellation !== undefined && this.live.areCleanupsDeclared) {
+      this.#cancellableOf(site).hasLateSuccess = false
+      return this.#refuse(name, cancellation)
+    }
     if (cancellation !== undefined && site.branch?.isUnaware === true && site.branch.state === 'running')
       return this.#tellCancelled(site.branch, name, cancellation)
+    const late = cancellation && site.branch?.lineage.find(({ hasLateResult }) => hasLateResult)
+    if (cancellation !== undefined && late !== undefined) {
+      late.cancelled?.add(name)
+      void Promise.resolve().then(() => (late.hasLateResult = false))
+      return this.#refuse(name, cancellation)
+    }
     const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
     if (hasEffect(step.identity)) for (const each of cancelled) each.wentOnWith ??= step.identity
     if (this.returned === undefined) this.failed.onAsked()
+    for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
+    this.undos?.onAsked(step)
+    this.#reportWrites()
     this.askedCount++
     this.progress++
     return promise
@@ -249,7 +366,7 @@ export class FunctionCall {
    * Rejects a step of cancelled code. After `entriesMax` refusals the step hangs instead, which stops a loop that
    * swallows every error.
    */
-  #refuse(name: string, cancellation: Error): Promise<unknown> {
+  #refuse(name: string, cancellation: Error): Promise<never> {
     if (++this.#refusals === entriesMax)
       this.remarks.push(`It was left at "${name}", in a loop that kept catching its cancellation: throw that error on.`)
     if (this.#refusals >= entriesMax) return never()
@@ -260,11 +377,55 @@ export class FunctionCall {
     return refusal
   }
 
+  /**
+   * A step that succeeds in a cancelled branch throws first, since a cleanup of the branch may rely on that. If the branch
+   * then takes no step, a replay gives it the result, which the function needs to undo the step. The scope waits for that.
+   */
+  awaitsWithheld(branches: readonly Branch[]): boolean {
+    const steps = branches.flatMap(({ withheld = [], hasReacted }) => (hasReacted ? [] : withheld))
+    if (steps.length > 0 && this.#caller.mayReplay()) {
+      this.toDeliver = [...(this.toDeliver ?? []), ...steps]
+      return true
+    }
+    for (const step of branches.flatMap(({ withheld = [] }) => withheld.splice(0)))
+      this.remarks.push(
+        `The ${labelOf(step)} has succeeded, but its cancelled branch did not get the result: give it an undo.`,
+      )
+    return false
+  }
+
+  #needUndos(): Undos {
+    return (this.undos ??= new Undos(this.#caller.writer, this))
+  }
+
+  #cancellableOf({ branch }: Site): Cancellable {
+    return branch ?? this.#root
+  }
+
+  /** Code that has swallowed its cancellation would drop the undos, and then have all its steps refused. */
+  #askPointOfNoReturn(site: Site): Promise<void> {
+    const cancellation = this.live.areCleanupsDeclared ? this.#cancelledAround(site)[0]?.cancellation : undefined
+    if (cancellation !== undefined && this.#cancellableOf(site).hasLateSuccess !== true)
+      return this.#refuse('step.pointOfNoReturn', cancellation)
+    this.#dropUndos(site.branch)
+    return Promise.resolve()
+  }
+
+  #dropUndos(branch: Branch | undefined): void {
+    if (this.isLeft) return
+    this.firstKept = Math.min(this.firstKept, this.#firstEffect)
+    this.#noteLasting({ branch: undefined, number: this.#firstEffect })
+    this.#needUndos().drop(branch)
+    this.#caller.onChange()
+  }
+
   /** Asks for the undo of the latest step that has succeeded in these branches. Returns false if there is none. */
   undoLatestIn(branches: readonly Branch[], from: number, areLosers: boolean): boolean {
-    const undoable = this.undos?.latestIn(new Set(branches), from)
-    if (undoable !== undefined) this.undo(undoable, areLosers)
-    return undoable !== undefined
+    const undoable = this.undos?.nextIn(new Set(branches), from)
+    if (undoable === undefined) return false
+    undoable.scope = branches
+    this.undo(undoable, areLosers)
+    return true
   }
 
   undo(undoable: Undoable, isLoser = false): void {
@@ -273,9 +434,19 @@ export class FunctionCall {
     const { step, promise } = this.#add(undoNameOf(undoable), undoable.request, { branch, cleanupDepth: undoDepth })
     step.location.undoes = id
     promise.catch((error: unknown) => {
-      undoable.hasFailed = true
+      this.undos?.onUndoFailed(undoable)
       this.remarks.push(`The undo of ${labelOf(identity)} has failed: ${messageOf(error)}`)
     })
+  }
+
+  /** Asks for an undo on behalf of an operator. */
+  undoOnRequest(undoable: Undoable, occurrence: number): PendingStep {
+    this.#races.onOutcome()
+    const site = { branch: undefined, cleanupDepth: undoDepth }
+    const { step } = this.#add(undoNameOf(undoable), undoable.request, site, occurrence)
+    step.location.undoes = undoable.step.id
+    step.location.isRequested = true
+    return step
   }
 
   /** Aborts `step.signal` without a record, for a function that has no steps or gets no more. */
@@ -296,12 +467,13 @@ export class FunctionCall {
     name: string,
     request: StepRequest,
     { branch, cleanupDepth }: Site,
+    occurrence = this.locations.countOf(name),
   ): { step: PendingStep; promise: Promise<unknown> } {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
-    const position = { type: request.type, name, occurrence: this.locations.countOf(name) }
+    const position = { type: request.type, name, occurrence }
     const id = idOf(position)
     if ('key' in request) this.#useKey(request.key, request.type === 'call' ? id : undefined)
-    const repeats = this.#caller.repeatsOf(id)
+    const repeats = this.#caller.recorded().repeatsOf(id, request)
     const identity = repeats === undefined ? position : { ...position, repeats }
     const step: PendingStep = {
       id,
@@ -327,6 +499,9 @@ export class FunctionCall {
       cancellation: undefined,
       abortedCount: 0,
     }
+    if (hasUndo(step) && cleanupDepth === undefined) step.location.hasUndo = true
+    if (cleanupDepth !== undefined && cleanupDepth !== undoDepth) step.location.isCleanup = true
+    if (request.type === 'step' && this.#caller.writer.ledger?.get(id) !== undefined) step.mayHaveEffect = true
     this.pending.set(id, step)
     branch?.lineage.forEach(({ steps }) => steps.add(step))
     this.locations.onAsked(step)
@@ -347,6 +522,7 @@ export class FunctionCall {
   settle(step: PendingStep, outcome: Outcome): void {
     this.pending.onDelivered(step, outcome, this.askedCount)
     this.locations.after = step.id
+    this.#latestOutcomeAtMs = outcome.atMs
     this.#races.onOutcome(step.tracked)
     if (step.location.undoes === undefined) this.#note(step, outcome)
     const { standIns } = this.#caller.thread()
@@ -361,7 +537,7 @@ export class FunctionCall {
       this.remarks.push(`It went on with an incomplete result. ${problem}`)
     let result: unknown
     try {
-      result = step.identity.type === 'call' ? decodeCopy(value) : this.live.values.resultOf(value, onIncomplete)
+      result = this.#resultOf(step, value, onIncomplete)
     } catch (cause) {
       const message = `The result of ${labelOf(step.identity)} cannot be restored: ${messageOf(cause)}`
       this.#expectRejections()
@@ -370,12 +546,27 @@ export class FunctionCall {
     step.resolve(standIns === undefined ? result : standIns.resultOf(step, result))
   }
 
+  #resultOf({ identity }: PendingStep, value: Uint8Array, onIncomplete?: (problem: string) => unknown): unknown {
+    return identity.type === 'call' ? decodeCopy(value) : this.live.values.resultOf(value, onIncomplete)
+  }
+
   /** Notes what the undos and another attempt must know of an outcome. */
   #note(step: PendingStep, outcome: Outcome): void {
     const hasResult = outcome.kind === 'done'
     const isAfterReturn = this.returned !== undefined
-    if (hasResult && hasUndo(step)) this.undos ??= new Undos()
-    if (hasResult) this.undos?.onDone(step, () => this.live.values.resultOf(outcome.value), this.askedCount)
+    const { branch, cancellation } = step
+    const cancellable = this.#cancellableOf(step)
+    if (cancellation !== undefined && cancellable.cancellation !== undefined)
+      cancellable.hasLateSuccess = !isFailure(outcome)
+    this.#noteEffect(step, outcome)
+    if (hasResult && branch?.cancellation !== undefined && cancellation !== undefined && !hasUndo(step)) {
+      if (outcome.isLate === true) branch.hasLateResult = true
+      else if (isWithheld(step, outcome)) {
+        branch.withheld ??= []
+        branch.withheld.push(step.identity)
+        this.#caller.thread().standIns?.onWithheld?.(step)
+      }
+    }
     if (!isFailure(outcome)) return this.failed.onDone(step, this.askedCount, isAfterReturn)
     this.failed.onFailed(step, this.askedCount, {
       isAfterReturn,
@@ -383,6 +574,47 @@ export class FunctionCall {
       isResumable: hasResult || outcome.arrival === undefined || outcome.isResumable === true,
       isStraggler: this.pending.isStraggler(step),
     })
+  }
+
+  /** @param outcome - undefined if the step will get none. */
+  #noteEffect(step: PendingStep, outcome: Outcome | undefined): void {
+    const { id, request, identity, number, location } = step
+    const { writer } = this.#caller
+    const hasResult = outcome?.kind === 'done'
+    if (hasResult ? request.type !== 'sleep' : this.#childKeepsResults(step, outcome)) {
+      if (hasEffect(identity)) this.#firstEffect = Math.min(this.#firstEffect, number)
+      const stays = !hasResult || !hasUndo(step) || writer.ledger?.released.has(id) === true
+      if (stays) this.firstKept = Math.min(this.firstKept, number)
+      if (stays && hasEffect(identity) && location.isCleanup !== true) this.#noteLasting(step)
+      this.undos?.setKept(step, true)
+    }
+    const isListed = writer.ledger?.get(id) !== undefined
+    if (!isListed && !(location.hasUndo === true && (hasResult || this.hasRecordedUndo(id)))) return
+    const undo = 'undo' in request && location.hasUndo === true ? request.undo : undefined
+    this.#needUndos().add(
+      { step, askedCount: this.askedCount, atMs: outcome?.atMs ?? Infinity },
+      hasResult
+        ? undo?.ofResult(() => this.#resultOf(step, outcome.value))
+        : undo?.ofUnknown?.(outcome?.stepKey ?? this.live.keyOf(step)),
+    )
+  }
+
+  /** A child that has not ended is assumed to. */
+  #childKeepsResults(step: PendingStep, outcome: Outcome | undefined): boolean {
+    if (outcome !== undefined || step.latest?.kind !== 'child') return outcome?.keepsResults === true
+    const arrival = this.live.childOutcomeOf(step)
+    return arrival?.isFailure !== true || arrival.keepsResults === true
+  }
+
+  /** Notes the effects of the steps whose outcomes the function has not got. Call this when they have stopped. */
+  noteLeftOvers(): void {
+    if (this.#leftCalls !== undefined) return
+    this.#leftCalls = [...this.pending.values()].filter(
+      ({ request, latest }) => request.type === 'call' && latest !== undefined,
+    )
+    this.live.withdrawAnnounced()
+    for (const [step, outcome] of this.rejected ?? []) this.#noteEffect(step, outcome)
+    for (const step of this.pending.values()) this.#noteEffect(step, undefined)
   }
 
   /** The bodies whose outcomes the function must still get if it is cancelled now. */
@@ -395,7 +627,7 @@ export class FunctionCall {
   cancel(error: Error, awaits: AwaitedBodies | undefined, children: readonly string[]): readonly PendingStep[] {
     const steps = [...this.pending.values()]
     const isAwaited = (step: PendingStep): boolean =>
-      awaits === 'all' ? step.request.type === 'step' : awaits === 'undoable' && hasUndo(step)
+      step.request.type === 'step' && (awaits === 'all' || (awaits === 'undoable' && hasUndo(step)))
     const rejected = steps.filter((step) => !isAwaited(step))
     this.pending.drop(rejected)
     this.live.cancel(rejected, error, children)

@@ -1,8 +1,9 @@
 /**
  * Sends the new entries of an execution to the run's owner, one batch at a time, and knows how many are durable.
  */
-import type { Entry, Patch } from '../../../platform/journal.ts'
+import type { Entry, Patch, StepIdentity, UndoNote } from '../../../platform/journal.ts'
 import type { FromReplayer } from '../../../platform/execution-messages.ts'
+import { concernsUndo, UndoLedger } from './undo-ledger.ts'
 
 const entryBytes = 200
 
@@ -10,10 +11,14 @@ export class JournalWriter {
   /** The number of entries in the journal, and how many of them are durable. */
   length = 0
   durableLength = 0
+  /** The number of entries other than notes about undos. */
+  recordCount = 0
+  /** Created by the first entry that concerns an undo. */
+  ledger: UndoLedger | undefined
   /** No body begins before this many are durable: it may rely on a child, and its key on the answer of a patch. */
   barrier = 0
-  /** While this is set, it collects the new entries. */
-  kept: Entry[] | undefined
+  /** While this is set, it has the whole journal, for rehearsals. */
+  kept: Entry[] | undefined = []
   /** An estimate of the memory that the entries take. */
   sizeBytes = 0
   /** The answers of `step.patched` that the next entry takes with it. */
@@ -29,20 +34,35 @@ export class JournalWriter {
 
   /** Counts entries that earlier executions have written. All of this writer's own must be durable. */
   inherit(entries: readonly Entry[]): void {
-    for (const entry of entries) this.sizeBytes += bytesOf(entry)
-    this.length += entries.length
+    for (const entry of entries) this.#count(entry)
+    if (this.ledger === undefined && entries.some(concernsUndo)) this.ledger = new UndoLedger(entries)
     this.durableLength = this.length
   }
 
   append(entry: Entry): void {
-    this.sizeBytes += bytesOf(entry)
     const placed = this.reached === undefined ? entry : { ...entry, reached: this.reached }
     const whole = this.patches === undefined ? placed : { ...placed, patches: this.patches }
-    this.#unsent.push(whole)
-    this.kept?.push(whole)
-    this.length++
+    this.#push(whole)
     if (entry.kind === 'child' || this.patches !== undefined) this.barrier = this.length
     this.patches = undefined
+  }
+
+  note({ type, name, occurrence }: StepIdentity, note: UndoNote, atMs: number): void {
+    this.#push({ kind: 'undo', type, name, occurrence, note, atMs })
+  }
+
+  #push(entry: Entry): void {
+    if (this.ledger === undefined && concernsUndo(entry)) this.ledger = new UndoLedger([])
+    this.#unsent.push(entry)
+    this.#count(entry)
+  }
+
+  #count(entry: Entry): void {
+    this.kept?.push(entry)
+    this.sizeBytes += bytesOf(entry)
+    this.length++
+    if (entry.kind !== 'undo') this.recordCount++
+    this.ledger?.add(entry)
   }
 
   flush(): void {

@@ -2,10 +2,11 @@
  * Executes the steps that have no recorded outcome: runs bodies and retries them, waits for times, takes messages
  * and starts children. It only collects their outcomes; the replayer decides when the function sees each.
  */
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
 import { type SignalSource, signalSource, type Signal } from '../../../base/signal.ts'
+import { attempt as tryTo } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import type { Cancellable } from './cancellable.ts'
@@ -16,7 +17,7 @@ import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platfo
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
 import { mayHaveLost, type TrackedStep } from './races.ts'
-import { type RetriedCalls, retriedCallsOf } from './recorded-steps.ts'
+import { identityOf, type RetriedCalls, retriedCallsOf } from './recorded-steps.ts'
 import { type BodyRequest, type ChildRequest, labelOf, type ReceiveRequest, stepKey } from './step-requests.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { RunValues } from './run-values.ts'
@@ -27,6 +28,7 @@ import { type AttemptFacts, attemptFactsKey, type StepContext } from './step.ts'
 import type { System } from '../../system.ts'
 
 const bodiesReportedMax = 8
+const causesMax = 8
 
 export interface PendingStep extends Located {
   readonly id: string
@@ -52,6 +54,8 @@ export interface PendingStep extends Located {
   isChildCancelled?: boolean
   /** A crash may have cut the body off. Its `undo` needs a result, so even a cancelled step gets one more attempt. */
   mustResume?: boolean
+  /** For a body with an undo: an attempt has begun, and has not failed in a way that rules out its effect. */
+  mayHaveEffect?: boolean
   /** Records the late result of an attempt that timed out. Called if the following attempt fails. */
   succeedLate?: () => void
 }
@@ -71,6 +75,12 @@ export interface Branch extends Cancellable {
   hasEnded?: true
   /** The branch was cancelled in a plain await, with no step or signal to notify it. Its next step is rejected. */
   isUnaware?: boolean
+  /** Its steps without an undo that have succeeded, and have thrown its cancellation instead. */
+  withheld?: StepIdentity[]
+  /** It has asked for a step after one of those had thrown. */
+  hasReacted?: true
+  /** It has got a result instead of its cancellation, so the steps that it asks for next throw that. */
+  hasLateResult?: boolean
   /** The names of the steps that were pending when the branch was cancelled. Later steps are its cleanup. */
   cancelled?: Set<string>
 }
@@ -85,7 +95,7 @@ export interface StepCancellation {
   readonly isOfRun?: true
 }
 
-type Message = Extract<Arrival, { kind: 'message' }>
+export type Message = Extract<Arrival, { kind: 'message' }>
 export type Outcome = Extract<StepEntry, { kind: 'done' | 'failed' }>
 
 interface Activity {
@@ -174,6 +184,8 @@ export class LiveSteps {
   readonly values: RunValues
   /** Aborted bodies that still run, each with the timer that ends its grace. Their steps wait until then. */
   readonly #aborted = new Map<Activity, Cancel>()
+  /** The steps without an outcome whose beginning this execution has noted. */
+  #announced: Set<PendingStep> | undefined
   readonly #key: string
   readonly #context: LiveContext
   readonly #arrivedIds = new Set<string>()
@@ -227,12 +239,74 @@ export class LiveSteps {
     return this.#stoppingChildren
   }
 
-  /** Whether each child that was cancelled with the run has succeeded, or can continue. */
-  get areChildrenResumable(): boolean {
-    return this.#cancelledChildren.every((key) => {
+  /** The key of a child that was cancelled with the run, has not succeeded, and cannot continue. */
+  get unresumableChild(): string | undefined {
+    return this.#cancelledChildren.find((key) => {
       const outcome = this.#children.get(key)
-      return outcome !== undefined && (!outcome.isFailure || outcome.isResumable === true)
+      return outcome === undefined || (outcome.isFailure && outcome.isResumable !== true)
     })
+  }
+
+  /** The latest message that no step has got. */
+  get latestUnread(): Message | undefined {
+    let latest: Message | undefined
+    for (const { message } of this.#messages.values()) if (message.atMs > (latest?.atMs ?? -Infinity)) latest = message
+    return latest
+  }
+
+  /** The outcome of a call's child, if that has arrived and the step has not taken it. */
+  childOutcomeOf({ latest }: PendingStep): Extract<Arrival, { kind: 'child' }> | undefined {
+    return latest?.kind === 'child' ? this.#children.get(latest.key) : undefined
+  }
+
+  /** Ends a call that was rejected with its run, if its child has succeeded all the same and there is something to undo. */
+  endLateCall(step: PendingStep): void {
+    const { isFailure: hasFailed, hasOpenUndos, value } = this.childOutcomeOf(step) ?? {}
+    if (value === undefined || !(hasUndo(step) || hasOpenUndos === true)) return
+    if (hasFailed === true) this.#withdraw(step)
+    else this.#end(step, 'done', value, hasOpenUndos && { hasOpenUndos })
+  }
+
+  /** Notes which of the announced bodies have had no effect. Call this when they will get no outcome. */
+  withdrawAnnounced(): void {
+    for (const step of this.#announced ?? []) if (step.mayHaveEffect !== true) this.#withdraw(step)
+    this.#announced = undefined
+  }
+
+  #withdraw({ id, identity }: PendingStep): void {
+    const { writer, clock } = this.#context
+    if (writer.ledger?.get(id)?.reason === 'unknown') writer.note(identity, 'withdrawn', clock.wallMs())
+  }
+
+  /** In a run with undos, notes whether a body without one may have taken effect although it has given no result. */
+  noteDoubt({ id, identity, location, cleanupDepth }: PendingStep, isInDoubt: boolean): void {
+    const { writer, clock } = this.#context
+    if (writer.ledger === undefined || identity.type !== 'step' || (location.hasUndo ?? cleanupDepth) !== undefined)
+      return
+    if (writer.ledger.doubtful.has(id) !== isInDoubt)
+      writer.note(identity, isInDoubt ? 'doubtful' : 'withdrawn', clock.wallMs())
+  }
+
+  /** An undo, or a body that has one, begins only when the journal says so. No crash can then hide its effect. */
+  #announce(step: PendingStep, atMs: number): void {
+    const { writer } = this.#context
+    const { undoes } = step.location
+    const isNeeded =
+      undoes === undefined
+        ? step.location.hasUndo === true && writer.ledger?.get(step.id) === undefined
+        : this.#announced?.has(step) !== true
+    if (!isNeeded) return
+    // Bodies that were asked for together still begin in that order.
+    if (writer.durableLength === writer.length) writer.barrier = writer.length + 1
+    if (undoes === undefined) writer.note(step.identity, 'begun', atMs)
+    else writer.note(identityOf(undoes), 'undoing', atMs)
+    step.needsLength = writer.length
+    this.#announced ??= new Set()
+    this.#announced.add(step)
+  }
+
+  keyOf({ identity }: PendingStep): string {
+    return stepKey(this.#key, identity, this.#generation)
   }
 
   setInbox(inbox: readonly Arrival[]): void {
@@ -243,6 +317,7 @@ export class LiveSteps {
   /** The function gets this outcome now. */
   onDelivered(step: PendingStep, { arrival }: Outcome): void {
     this.ended.delete(step)
+    this.#announced?.delete(step)
     if (arrival !== undefined) this.#messages.delete(arrival)
   }
 
@@ -407,6 +482,7 @@ export class LiveSteps {
     const { latest } = step
     if (latest?.kind === 'began' && step.isInherited) {
       const message = `The ${labelOf(step.identity)} was cut off and may have taken effect. It is marked "once", so it does not run again.`
+      step.mayHaveEffect = step.location.hasUndo === true
       return this.#fail(step, new CardumenError('step-interrupted', message, { executed: 'unknown' }))
     }
     const failures = latest?.kind === 'attempt' ? latest.attempt : 0
@@ -414,9 +490,10 @@ export class LiveSteps {
       if (failures >= request.attempts) return this.#end(step, 'failed', latest.value, { attempt: failures })
       if (nowMs < latest.untilMs) return
     }
+    this.#announce(step, nowMs)
     if (request.once) this.#begin(step, nowMs, Infinity)
     const { writer } = this.#context
-    if (step.latest === undefined && writer.patches?.some(({ isOn }) => isOn) === true)
+    if (step.latest === undefined && writer.patches?.some((patch) => patch.isOn || 'nowMs' in patch) === true)
       this.#record(step, { kind: 'attempt', atMs: nowMs, attempt: 0, untilMs: 0, value: encode(undefined) })
     if (Math.max(step.needsLength, writer.barrier) <= writer.durableLength)
       void this.#attempt(step, request, failures + 1)
@@ -425,6 +502,8 @@ export class LiveSteps {
   async #attempt(step: PendingStep, request: BodyRequest, attempt: number): Promise<void> {
     const activity = this.#start(step)
     const { body, timeoutMs } = request
+    const wasInDoubt = step.mayHaveEffect === true && request.isTransaction !== true
+    if (step.location.hasUndo === true) step.mayHaveEffect = true
     step.mustResume = false
     step.beganAtMs = this.#context.clock.wallMs()
     this.#context.onAttempt(step.identity)
@@ -434,7 +513,7 @@ export class LiveSteps {
         kind: 'timing',
         id: step.id,
         // If the thread is stuck, the run's owner builds the attempt's journal entry from these fields.
-        step: { ...step.identity, ...step.location, ...(patches && { patches }) },
+        step: { ...step.identity, ...step.location, ...doubtOf(step), ...(patches && { patches }) },
         attempt,
         timeoutMs,
         pauseMs: request.pauseMsAfter(attempt, this.#key + step.id),
@@ -446,13 +525,18 @@ export class LiveSteps {
       })
     }
     try {
-      const result = await body(new BodyContext(stepKey(this.#key, step.identity, this.#generation), attempt, activity))
+      const result = await body(new BodyContext(this.keyOf(step), attempt, activity))
       const details = request.drawToken ? { attempt, token: parseToken(result)?.id ?? '' } : { attempt }
       const isAwaited = this.running.get(step) === activity || this.#aborted.has(activity)
       activity.hasReturned = this.#stop(step, activity)
       if (activity.hasReturned) this.#succeed(step, result, details)
       else if (isAwaited) this.#onLateResult(activity, result, details)
     } catch (error) {
+      const isInDoubt = leavesDoubt(activity, request, error)
+      const isLatest = this.running.get(step) === activity
+      if (step.mayHaveEffect === true && isLatest) step.mayHaveEffect = wasInDoubt || isInDoubt
+      // A transaction also finds out what has become of its earlier attempts.
+      if (isInDoubt || (isLatest && request.isTransaction === true)) this.noteDoubt(step, isInDoubt)
       if (this.#stop(step, activity) && activity.isCutOff !== true) this.#onAttemptFailed(step, request, attempt, error)
     }
     this.#forget(activity)
@@ -465,7 +549,8 @@ export class LiveSteps {
   #onLateResult({ step, hasReadSignal, hasStrayError }: Activity, result: unknown, details: Details): void {
     const mayHaveGivenUp = hasReadSignal === true && !this.areCleanupsDeclared && !hasUndo(step)
     const earlier = this.ended.get(step)
-    if (mayHaveGivenUp || hasStrayError === true || earlier?.kind === 'done') return
+    if (earlier?.kind === 'done') return
+    if (mayHaveGivenUp || hasStrayError === true) return this.noteDoubt(step, true)
     if (this.running.has(step)) step.succeedLate ??= () => this.#succeed(step, result, details)
     else if (earlier === undefined || this.areCleanupsDeclared) this.#succeed(step, result, details)
     else this.#succeed(step, result, { ...details, abort: earlier.value })
@@ -477,9 +562,18 @@ export class LiveSteps {
     activity.step.abortedCount++
     this.#aborted.set(
       activity,
-      this.#context.clock.after(graceMs, () => this.#forget(activity)),
+      this.#context.clock.after(graceMs, () => {
+        this.#noteOverdue(activity.step)
+        this.noteDoubt(activity.step, true)
+        this.#forget(activity)
+      }),
     )
     return this.#stop(activity.step, activity, reason)
+  }
+
+  #noteOverdue({ id, identity }: PendingStep): void {
+    const { writer, clock } = this.#context
+    if (writer.ledger?.get(id)?.reason === 'unknown') writer.note(identity, 'overdue', clock.wallMs())
   }
 
   #forget(activity: Activity): void {
@@ -500,7 +594,15 @@ export class LiveSteps {
     const untilMs = Math.ceil(atMs + (advice?.pauseMs ?? request.pauseMsAfter(attempt, this.#key + step.id)))
     const value = encode(this.#context.errors.recordOf(error))
     const used = isPostponed ? { attempt: attempt - 1, isPostponed } : { attempt }
-    this.#record(step, { kind: 'attempt', atMs, ...used, untilMs, value, ...takeDuration(step, atMs) })
+    this.#record(step, {
+      kind: 'attempt',
+      atMs,
+      ...used,
+      untilMs,
+      value,
+      ...doubtOf(step),
+      ...takeDuration(step, atMs),
+    })
     this.waiting.add(step)
   }
 
@@ -546,10 +648,7 @@ export class LiveSteps {
 
   #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
     const { type, module, functionName, value, settings, retention, deadlineMs } = request
-    const key =
-      step.latest?.kind === 'child'
-        ? step.latest.key
-        : (request.key ?? stepKey(this.#key, step.identity, this.#generation))
+    const key = step.latest?.kind === 'child' ? step.latest.key : (request.key ?? this.keyOf(step))
     if (step.latest === undefined || this.#hasFailedBeforeRetry(step)) {
       const traceContext = this.#context.traceContext()
       this.#record(step, {
@@ -580,6 +679,8 @@ export class LiveSteps {
     this.#end(step, outcome.isFailure ? 'failed' : 'done', outcome.value, {
       arrival: outcome.id,
       ...(outcome.isResumable && { isResumable: true }),
+      ...(outcome.hasOpenUndos && { hasOpenUndos: true }),
+      ...(outcome.keepsResults && { keepsResults: true }),
     })
   }
 
@@ -640,7 +741,7 @@ export class LiveSteps {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity
     if (step.cancellation !== undefined) {
-      const { attempt = 1, arrival, token, isResumable } = details ?? {}
+      const { attempt = 1, arrival, token, isResumable, keepsResults } = details ?? {}
       const error = encode(this.#context.errors.recordOf(step.cancellation.error))
       const kept = this.#messages.get(arrival ?? '')
       if (kept !== undefined) kept.isTaken = false
@@ -648,16 +749,19 @@ export class LiveSteps {
         details = token === undefined ? { attempt } : { attempt, token }
         // Without the error the function would go on, and its next steps would be mistaken for a cleanup.
         if (!this.areCleanupsDeclared) details = { ...details, abort: error }
-      } else if (type === 'call' && kind === 'done' && !step.cancellation.isLoser) {
+      } else if (type === 'call' && kind === 'done') {
         details = { ...details, abort: error }
       } else {
         details = type === 'call' && arrival !== undefined ? { attempt, arrival } : { attempt }
         if (isResumable) details = { ...details, isResumable }
+        if (keepsResults) details = { ...details, keepsResults }
         kind = 'failed'
         value = error
       }
       if (step.cancellation.isOfRun === true) details = { ...details, isCancelled: true }
     }
+    if (kind === 'failed' && step.mayHaveEffect === true)
+      details = { ...details, isInDoubt: true, stepKey: this.keyOf(step) }
     const atMs = this.#context.clock.wallMs()
     this.ended.set(
       step,
@@ -672,7 +776,28 @@ export class LiveSteps {
 }
 
 type WithoutIdentity<Each> = Each extends unknown ? Omit<Each, keyof StepIdentity> : never
-type Details = Partial<Pick<Outcome, 'attempt' | 'arrival' | 'token' | 'abort' | 'isCancelled' | 'isResumable'>>
+type Details = Partial<Omit<Outcome, keyof StepIdentity | 'kind' | 'value' | 'atMs'>>
+
+function doubtOf({ mayHaveEffect }: PendingStep): { readonly isInDoubt: true } | undefined {
+  return mayHaveEffect === true ? { isInDoubt: true } : undefined
+}
+
+/** Whether a body that has thrown this may have taken effect. */
+function leavesDoubt({ hasReadSignal, source }: Activity, request: BodyRequest, error: unknown): boolean {
+  const isUnknown = isCardumenError(error) && error.executed === 'unknown'
+  if (request.isTransaction === true)
+    return isUnknown && ['database-failed', 'transaction-refused'].includes(error.code)
+  if (request.undo?.ofUnknown !== undefined || (hasReadSignal === true && source?.signal.aborted === true)) return true
+  return isInterruption(error)
+}
+
+/** A client library often wraps a timeout in an error of its own. */
+function isInterruption(error: unknown, depth = 0): boolean {
+  if (isCardumenError(error)) return error.executed === 'unknown'
+  if (!(error instanceof Error) || depth > causesMax) return false
+  const cause = tryTo(() => error.cause)
+  return ['AbortError', 'TimeoutError'].includes(error.name) || isInterruption(cause, depth + 1)
+}
 
 function takeDuration(step: PendingStep, endMs: number): { readonly tookMs: number } | undefined {
   const tookMs = Math.floor(endMs - (step.beganAtMs ?? endMs))
@@ -687,7 +812,7 @@ export function dueMsOf({ latest, request }: PendingStep): number {
 }
 
 export function hasUndo({ request }: PendingStep): boolean {
-  return request.type === 'step' && request.undo !== undefined
+  return 'undo' in request && request.undo !== undefined
 }
 
 /** Whether the function gets an error. */
@@ -695,6 +820,13 @@ export function isFailure({ kind, abort }: Outcome): boolean {
   return kind === 'failed' || abort !== undefined
 }
 
-export function isOnce({ request }: PendingStep): boolean {
+/** Whether the step has succeeded, and neither its cancelled branch nor an undo would get the result. */
+export function isWithheld(step: PendingStep, outcome: Outcome): boolean {
+  const { branch, cancellation } = step
+  if (branch?.cancellation === undefined || cancellation === undefined || cancellation.isOfRun === true) return false
+  return outcome.kind === 'done' && isFailure(outcome) && !hasUndo(step)
+}
+
+export function isOnce({ request }: Located): boolean {
   return request.type === 'step' && request.once
 }

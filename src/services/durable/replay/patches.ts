@@ -1,5 +1,4 @@
-/**
- * The answers of `step.patched`.
+/** The answers of `step.patched`, and the first of `step.now`.
  *
  * An answer has no entry of its own: it is a field of the next entry, which code without the call and earlier releases
  * ignore. No body of a new path begins before that entry is durable.
@@ -7,11 +6,20 @@
 import type { Entry, Patch } from '../../../platform/journal.ts'
 import type { JournalWriter } from './journal-writer.ts'
 
+/** `step.patched` refuses this name. */
+const clockName = ''
+
+interface Known {
+  readonly patch: Patch
+  readonly isRecorded: boolean
+  isAsked: boolean
+}
+
 export class Patches {
   /** Set from a call until the function can have its answer, if older entries were written without that call. */
   openName: string | undefined
 
-  readonly #known = new Map<string, { readonly patch: Patch; readonly isRecorded: boolean; isAsked: boolean }>()
+  readonly #known = new Map<string, Known>()
   readonly #writer: JournalWriter
 
   constructor(writer: JournalWriter) {
@@ -26,18 +34,26 @@ export class Patches {
 
   /** The first call of a name decides for all later ones. */
   answer(name: string, after: string, hasPassed: boolean): boolean {
-    let known = this.#known.get(name)
-    if (known === undefined) {
-      known = { patch: { name, isOn: !hasPassed, after }, isRecorded: false, isAsked: true }
-      this.#known.set(name, known)
-      this.#writer.patches = [...(this.#writer.patches ?? []), known.patch]
-    }
+    const known = this.#known.get(name) ?? this.#add({ name, isOn: !hasPassed, after })
     known.isAsked = true
     if (!known.patch.isOn && !known.isRecorded && this.openName === undefined) {
       this.openName = name
       void Promise.resolve().then(() => (this.openName = undefined))
     }
     return known.patch.isOn
+  }
+
+  /** The time at which the function began: the recorded one, or else this. */
+  beganAtMs(nowMs: number): number {
+    const known = this.#known.get(clockName) ?? this.#add({ name: clockName, isOn: false, after: '', nowMs })
+    return known.patch.nowMs ?? nowMs
+  }
+
+  #add(patch: Patch): Known {
+    const known = { patch, isRecorded: false, isAsked: true }
+    this.#known.set(patch.name, known)
+    this.#writer.patches = [...(this.#writer.patches ?? []), patch]
+    return known
   }
 
   /** Whether the run has taken a patch after this outcome that the code has not asked about. */

@@ -4,12 +4,19 @@
  *
  * A *straggler* is a body or map that has not ended when its `Promise.all` throws. It keeps running, since the function
  * may await it. Any later step might undo the straggler, so later steps wait for it. It is aborted if it takes too
- * long.
+ * long. If no step waits for it, it is only reported.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { graceMs } from './cleanup.ts'
-import { isFailure, type LiveSteps, type Outcome, type PendingStep, type StepCancellation } from './live-steps.ts'
+import {
+  hasUndo,
+  isFailure,
+  type LiveSteps,
+  type Outcome,
+  type PendingStep,
+  type StepCancellation,
+} from './live-steps.ts'
 import { type AllInput, hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
 import { idOf } from './recorded-steps.ts'
 import { hasEffect, labelOf } from './step-requests.ts'
@@ -25,7 +32,7 @@ interface AllFailure {
 }
 
 /** A straggler that holds up its run is aborted this long after the failure. Some bodies end only by their signal. */
-const stragglerMsMax = 30_000
+export const stragglerMsMax = 30_000
 /** How many leading steps of each group no longer hold up a failure. It saves rescanning them at every failure. */
 const endedCounts = new WeakMap<Group, number>()
 /** How many leading steps of each group have been searched for stragglers. */
@@ -39,6 +46,8 @@ export class PendingSteps extends Map<string, PendingStep> {
   readonly #live: LiveSteps
   /** In the order of their failures. */
   #stragglers: Map<AllInput, AllFailure> | undefined
+  /** An overdue straggler that is left running, because the function may await it. */
+  #overdue: { readonly step: PendingStep; readonly failure: AllFailure } | undefined
 
   constructor(live: LiveSteps) {
     super()
@@ -53,6 +62,11 @@ export class PendingSteps extends Map<string, PendingStep> {
       if (isWork && !mayHaveLost(tracked)) return true
     }
     return false
+  }
+
+  /** A failed function cancels these and waits for them, since a child that succeeds later could not be undone. */
+  get undoableCalls(): PendingStep[] {
+    return [...this.values()].filter((step) => step.request.type === 'call' && hasUndo(step) && !isCleanup(step))
   }
 
   get isCleaningUp(): boolean {
@@ -221,11 +235,21 @@ export class PendingSteps extends Map<string, PendingStep> {
     let nextMs = Infinity
     for (const [input, failure] of this.#stragglers) {
       const isAtEnd = hasReturned || this.#bodiesAmong([...input.pending]).some(isInEndingBranch)
-      if (!isAtEnd && !held.some((step) => this.#follows(step, failure))) continue
-      if (failure.atMs + stragglerMsMax <= nowMs) this.#abortStraggler(input, failure)
-      else nextMs = Math.min(nextMs, failure.atMs + stragglerMsMax)
+      const holdsUp = isAtEnd || held.some((step) => this.#follows(step, failure))
+      const running = this.#bodiesAmong([...input.pending]).find((step) => this.#live.running.has(step))
+      if (!holdsUp && running === undefined) continue
+      if (failure.atMs + stragglerMsMax > nowMs) nextMs = Math.min(nextMs, failure.atMs + stragglerMsMax)
+      else if (holdsUp) this.#abortStraggler(input, failure)
+      else this.#overdue = running && { step: running, failure }
     }
     return nextMs
+  }
+
+  get problem(): string | undefined {
+    if (this.#overdue === undefined) return undefined
+    const { step, failure } = this.#overdue
+    if (!this.#live.running.has(step) || step.cancellation !== undefined) return undefined
+    return `The ${labelOf(step.identity)} is still running ${stragglerMsMax / 1_000} s after the ${labelOf(failure.step)} failed their Promise.all. If only its signal ends it, use step.all, or give it a timeoutMs.`
   }
 
   /** Aborts all stragglers now. Returns whether the body of any is still in its grace. */

@@ -4,6 +4,7 @@
  * An `await` cannot be seen, but there are two signs of it. The code has started a timer or a request that has not ended. Or
  * there is no step that it could be awaiting. While code works, its run does not sleep, its scope does not settle, and a replay
  * does not get ahead of it. Neither sign proves that the code will go on, so each wait is limited, and ends in a report.
+ * A run that only may be working gives up its slot meanwhile (`../runs/wait/parked-executions.ts`).
  */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { Activities, awakeMsMax } from './activities.ts'
@@ -15,6 +16,8 @@ import { labelOf, listOf } from './step-requests.ts'
 const pollMs = 10
 /** Without an activity, only the limits have to be checked. */
 const limitCheckMs = 1_000
+/** An await that ends within this time costs less than giving up the slot and claiming it again. */
+const briefMs = 50
 
 interface PlainAwait {
   /** Undefined for the function itself. */
@@ -22,6 +25,7 @@ interface PlainAwait {
   /** The label of the activity, if there is one. */
   readonly label?: string
   readonly isLasting: boolean
+  readonly durationMs?: number | undefined
 }
 
 /** The part of `FunctionCall` that `PlainAwaits` reads. */
@@ -63,6 +67,18 @@ export class PlainAwaits {
 
   get isWorking(): boolean {
     return this.#working.length > 0
+  }
+
+  /** Whether all code that seems to be working may in fact be waiting for a step, and will not show that soon. */
+  get isOnlyGuessed(): boolean {
+    const quietMs = this.#waitedMs - this.#progressAtMs
+    return this.#working.every((each) => !this.#isCertain(each) && Math.max(quietMs, each.durationMs ?? 0) > briefMs)
+  }
+
+  /** A branch without a step may await one from outside of it, so it also needs an activity. */
+  #isCertain({ branch, label }: PlainAwait): boolean {
+    if (branch === undefined) return label === undefined
+    return branch.cancellation !== undefined || (label !== undefined && branch.steps.size === 0)
   }
 
   get isOverdue(): boolean {
@@ -108,10 +124,11 @@ export class PlainAwaits {
     const isActive = this.#working.some(({ label }) => label !== undefined)
     const delayMs = isActive ? pollMs : limitCheckMs
     const countBefore = this.#working.length
+    const wasGuessed = this.isOnlyGuessed
     this.#cancelPoll ??= (isActive ? activityClock : clock).after(delayMs, () => {
       this.#waitedMs += delayMs
       this.look()
-      if (!this.isWorking || this.#working.length < countBefore) this.#onChange()
+      if (!this.isWorking || this.#working.length < countBefore || this.isOnlyGuessed !== wasGuessed) this.#onChange()
     })
   }
 
@@ -125,7 +142,8 @@ export class PlainAwaits {
     const found: PlainAwait[] = []
     for (const { activity, owner: branch } of this.activities.open()) {
       const isLive = branch === undefined ? returned === undefined : branch.state === 'running' && !branch.hasEnded
-      if (isLive) found.push({ branch, label: activity.label, isLasting: activity.isLasting })
+      if (isLive)
+        found.push({ branch, label: activity.label, isLasting: activity.isLasting, durationMs: activity.durationMs })
     }
     // The branches of a `step.all` may wait for each other, as under a limit of concurrency.
     if (scopes !== undefined)

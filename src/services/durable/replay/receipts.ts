@@ -238,14 +238,29 @@ async function sweep(query: Query, systemId: string, system: () => System): Prom
       async ([run, rows]): Promise<TextRow[]> => ((await isOver(system(), run)) ? rows : []),
     ),
   )
-  const ids = unneeded.flat().map((row) => row['id'])
+  // Read afterwards, since a run may have moved meanwhile.
+  const owing = due.length === 0 ? undefined : await startsOfOwing(system())
+  const ids = unneeded
+    .flat()
+    .flatMap((row) => (owing?.has(parseRun(row['run'] as string)[1]) === true ? [] : row['id']))
   if (ids.length > 0)
     await query(`delete from ${table} where id = any(string_to_array($1::text, ' '))`, [ids.join(' ')])
 }
 
+/** An operator may repeat the undo of a run that has succeeded, or has moved to another key. */
+async function startsOfOwing({ runs }: System): Promise<ReadonlySet<number>> {
+  const starts = new Set<number>()
+  for await (const run of runs.list({ owesUndos: true })) starts.add(run.startedAtMs)
+  return starts
+}
+
+function parseRun(run: string): [key: string, startedAtMs: number, generation: number] {
+  return JSON.parse(run) as [string, number, number]
+}
+
 /** A run that has failed or was cancelled may still be retried. */
 async function isOver({ runs }: System, run: string): Promise<boolean> {
-  const [key, startedAtMs, generation] = JSON.parse(run) as [string, number, number]
+  const [key, startedAtMs, generation] = parseRun(run)
   try {
     const now = await runs.get(key).describe({ stepsLimit: 1 })
     const hasContinued = (now.continued?.count ?? 0) > continuedCountOf(generation, now.instance)

@@ -5,9 +5,12 @@
  * may ask in another order, and the oldest entry that it has asked for comes next. Entries of one name keep their
  * order as far as possible, because it decides which of several concurrent branches gets which record of the next step.
  */
-import type { Entry, StepEntry, StepIdentity } from '../../../platform/journal.ts'
+import { equalBytes } from '../../../base/bytes.ts'
+import { unmarked } from '../../../base/codec/buffer-marks.ts'
+import type { Entry, StepEntry, StepIdentity, UndoNote } from '../../../platform/journal.ts'
+import type { Call, StepRequest } from './step-requests.ts'
 
-export type Replayable = Exclude<Entry, { kind: 'retried' | 'threw' }>
+export type Replayable = Exclude<Entry, { kind: 'retried' | 'threw' | 'undo' }>
 
 export interface Recorded {
   readonly id: string
@@ -21,6 +24,8 @@ export interface Recorded {
   isCleanup: boolean
   /** It was asked for in reaction to a failure that has been retried, as in a `catch` block. */
   isReaction?: true
+  /** A retry has dropped an earlier outcome, so the function may not get as far as its `reached` says. */
+  followsRetried?: true
   isTaken: boolean
 }
 
@@ -39,12 +44,17 @@ export function idOf({ type, name, occurrence }: StepIdentity): string {
   return `${type} ${occurrence} ${name}`
 }
 
+export function identityOf(id: string): StepIdentity {
+  const [type, occurrence, ...words] = id.split(' ')
+  return { type: type as StepIdentity['type'], name: words.join(' '), occurrence: Number(occurrence) }
+}
+
 export class RecordedSteps {
   readonly isStrict: boolean
   readonly records: readonly Recorded[]
   /** The position of the first record of a cleanup that has been retried, or Infinity. */
   readonly cleanupPosition: number
-  /** By id: how often a step has succeeded in a cleanup that a retry has dropped. */
+  /** By id: how often a retry has given a step a new key. */
   readonly repeats = new Map<string, number>()
   /** The highest position that has been replayed. */
   latestTaken = -1
@@ -56,18 +66,45 @@ export class RecordedSteps {
   #spans: ReadonlyMap<string, readonly Recorded[]> | undefined
   /** The repeated step names that may still have entries to replay. */
   #repeatedNames: string[] | undefined
+  /** By id: the latest call of a step, if a retry after undos has dropped it and it has not been made again. */
+  readonly #droppedCalls = new Map<string, Call>()
+  #undoneIds: ReadonlySet<string | false> | undefined
   #oldest = 0
   #oldestUnasked = 0
 
   constructor(journal: readonly Entry[], isCodeChanged: boolean) {
-    this.records = recordsInForce(journal, (id) => this.repeats.set(id, (this.repeats.get(id) ?? 0) + 1))
+    this.records = recordsInForce(journal, {
+      onNewKey: (id) => this.repeats.set(id, (this.repeats.get(id) ?? 0) + 1),
+      onCallDropped: (id, call) => this.#droppedCalls.set(id, call),
+      onCall: (id, { repeats }) => {
+        if (this.#droppedCalls.delete(id) && repeats !== undefined) this.repeats.set(id, repeats)
+      },
+    })
     this.cleanupPosition = this.records.find((record) => record.isCleanup)?.position ?? Infinity
-    this.#lastStepPosition = journal.findLastIndex(({ kind }) => kind !== 'threw' && kind !== 'retried')
+    this.#lastStepPosition = journal.findLastIndex(
+      ({ kind }) => kind !== 'threw' && kind !== 'retried' && kind !== 'undo',
+    )
     this.isStrict = !isCodeChanged && !this.records.some((record) => record.isOptional)
     if (this.isStrict) return
     const newestFirst = this.records.toReversed()
     this.#byId = Map.groupBy(newestFirst, (record) => record.id)
     this.#byName = Map.groupBy(newestFirst, (record) => record.name)
+  }
+
+  /** A child that was given the result of an undone step cannot continue with the new result, so it gets a new key. */
+  repeatsOf(id: string, request: StepRequest): number | undefined {
+    const repeats = this.repeats.get(id)
+    const earlier = this.#droppedCalls.get(id)
+    const isOtherCall = earlier !== undefined && request.type === 'call' && !isSameCall(earlier, request)
+    return isOtherCall ? (repeats ?? 0) + 1 : repeats
+  }
+
+  get changesKeys(): boolean {
+    return this.repeats.size + this.#droppedCalls.size > 0
+  }
+
+  hasUndoOf(id: string): boolean {
+    return (this.#undoneIds ??= new Set(this.records.map(({ entry }) => 'undoes' in entry && entry.undoes))).has(id)
   }
 
   get isEmpty(): boolean {
@@ -78,6 +115,11 @@ export class RecordedSteps {
   get next(): Replayable | StepEntry | undefined {
     const oldest = this.records[this.#oldest]
     return oldest?.isOptional === false ? oldest.entry : this.unasked
+  }
+
+  /** Whether the function has so far got exactly what it had got when the next entry was written. */
+  get isRepeatingExactly(): boolean {
+    return this.isStrict && this.records[this.#oldest]?.followsRetried !== true
   }
 
   /** The oldest step that the code has yet to ask for. */
@@ -169,12 +211,10 @@ export class RecordedSteps {
     return next && this.#remove(next)
   }
 
-  /** Takes the successes of bodies whose steps were rejected with their run. */
-  takeLate(ids: readonly string[]): void {
-    for (const id of ids) {
-      const last = this.lastOf(id)
-      if (last?.isTaken === false && last.entry.kind === 'done') this.#remove(last)
-    }
+  /** Takes the success of a step that was rejected with its run. */
+  takeLate(id: string): Replayable | undefined {
+    const last = this.lastOf(id)
+    return last?.isTaken === false && last.entry.kind === 'done' ? this.#remove(last) : undefined
   }
 
   /** Takes the next entry of this step, wherever it is. */
@@ -219,6 +259,10 @@ export class RecordedSteps {
   }
 }
 
+function isSameCall(left: Call, right: Call): boolean {
+  return left.functionName === right.functionName && equalBytes(unmarked(left.value), unmarked(right.value))
+}
+
 function olderOf(record: Recorded, other: Recorded | undefined): Recorded {
   return other !== undefined && other.position < record.position ? other : record
 }
@@ -228,7 +272,8 @@ function olderOf(record: Recorded, other: Recorded | undefined): Recorded {
  * together, and their recorded errors would fail the run again before it has repeated anything.
  */
 export function isCoveredByRetry(journal: readonly Entry[], step: StepIdentity): boolean {
-  if (journal.at(-1)?.kind !== 'retried' || journal.at(-2)?.kind !== 'threw') return false
+  const entries = journal.filter((entry) => entry.kind !== 'undo' && !('isRequested' in entry))
+  if (entries.at(-1)?.kind !== 'retried' || entries.at(-2)?.kind !== 'threw') return false
   const isOnce = step.type === 'step' && journal.some((entry) => entry.kind === 'began' && idOf(entry) === idOf(step))
   return !isOnce
 }
@@ -257,15 +302,29 @@ export function retriedCallsOf(journal: readonly Entry[]): RetriedCalls | undefi
   )
 }
 
+/** What retries mean for the keys of steps. */
+interface KeyEvents {
+  onNewKey(id: string): void
+  onCallDropped(id: string, call: Call): void
+  onCall(id: string, step: StepIdentity): void
+}
+
 /** Leaves out the failures and cancellations that have been retried. */
-export function recordsInForce(journal: readonly Entry[], onSuccessDropped?: (id: string) => void): Recorded[] {
+export function recordsInForce(journal: readonly Entry[], events?: KeyEvents): Recorded[] {
   let records: Recorded[] = []
   let thrownIds: string[] = []
+  const voidedIds = new Set<string>()
   for (const [position, entry] of journal.entries()) {
-    if (entry.kind === 'threw') thrownIds.push(idOf(entry))
+    if (entry.kind === 'child') events?.onCall(idOf(entry), entry)
+    if ('isRequested' in entry && (entry.kind !== 'done' || replaceFailure(records, idOf(entry), entry.value))) continue
+    if (entry.kind === 'undo') {
+      if (entry.note === 'voided') voidedIds.add(idOf(entry))
+      else records = afterNote(records, idOf(entry), entry.note)
+    } else if (entry.kind === 'threw') thrownIds.push(idOf(entry))
     else if (entry.kind === 'retried') {
       const ids = new Set(thrownIds.length > 0 ? thrownIds : [cancellationId])
-      records = afterRetry(records, ids, entry.skipsUnasked === true, onSuccessDropped)
+      records = afterRetry(records, ids, voidedIds, entry.skipsUnasked === true, events)
+      voidedIds.clear()
       if (entry.hasCleanup === true) for (const record of records) record.isCleanup = true
       thrownIds = []
     } else {
@@ -277,16 +336,37 @@ export function recordsInForce(journal: readonly Entry[], onSuccessDropped?: (id
   return records
 }
 
+/** An undo that an operator has repeated succeeds in the place of its failure. Returns false if it had not failed. */
+function replaceFailure(records: Recorded[], id: string, value: Uint8Array): boolean {
+  const index = records.findLastIndex((record) => record.id === id)
+  const record = records[index]
+  if (record?.entry.kind !== 'failed') return false
+  records[index] = { ...record, entry: { ...record.entry, kind: 'done', value } }
+  return true
+}
+
+function afterNote(records: Recorded[], id: string, note: UndoNote): Recorded[] {
+  if (note === 'delivered')
+    return records.map((record) => {
+      if (record.id !== id || record.entry.kind !== 'done') return record
+      return { ...record, entry: { ...record.entry, abort: undefined, isLate: true } }
+    })
+  if (note !== 'waived' && note !== 'passed') return records
+  // An undo that was between its attempts is not asked for again.
+  return records.filter(({ entry }) => entry.kind !== 'attempt' || entry.undoes !== id)
+}
+
 function afterRetry(
   records: readonly Recorded[],
   retriedIds: ReadonlySet<string>,
+  voidedIds: ReadonlySet<string>,
   skipsUnasked: boolean,
-  onSuccessDropped: ((id: string) => void) | undefined,
+  events: KeyEvents | undefined,
 ): Recorded[] {
   const lastOf = new Map(records.map(({ id }, index) => [id, index])).set('', -1)
   const firstOf = (ids: Iterable<string>): number =>
     [...ids].reduce((first, id) => Math.min(first, lastOf.get(id) ?? Infinity), Infinity)
-  const undoneIds = undoneIdsOf(records, firstOf(retriedIds))
+  const undoneIds = undoneIdsOf(records, firstOf(retriedIds), voidedIds)
   const from = firstOf([...retriedIds, ...undoneIds])
   for (const record of records.slice(from)) {
     // The function asks again for the steps that were under way at the failure.
@@ -298,16 +378,22 @@ function afterRetry(
   }
   markReactions(records.slice(from), retriedIds, undoneIds)
   if (skipsUnasked) for (const record of records) record.isOptional = true
-  return records.flatMap((record) => {
+  for (const record of records.slice(Math.min(from, firstOf(voidedIds)))) record.followsRetried = true
+  const usedKeys = new Set<string>()
+  const kept = records.flatMap((record) => {
     const { id, entry } = record
     const isCancelled = 'isCancelled' in entry
-    if (!retriedIds.has(id) && !undoneIds.has(id) && !isCancelled) return record
+    const isVoid = undoneIds.has(id) || voidedIds.has(id)
+    if (!retriedIds.has(id) && !isVoid && !isCancelled) return record
+    if (entry.kind === 'child' && undoneIds.size > 0) events?.onCallDropped(id, entry)
     if (entry.kind !== 'done') return []
-    if (!undoneIds.has(id) && (isCancelled || entry.abort !== undefined))
+    if (!isVoid && (isCancelled || entry.abort !== undefined))
       return { ...record, entry: { ...entry, abort: undefined } }
-    onSuccessDropped?.(id)
+    usedKeys.add(id).add(entry.undoes ?? id)
     return []
   })
+  for (const id of usedKeys) events?.onNewKey(id)
+  return kept
 }
 
 /** A failed scope throws after its undos, so a step that follows such an undo also reacts to the failure. */
@@ -326,12 +412,12 @@ function markReactions(
   }
 }
 
-/** The undos that have followed the failure at `from` or that end the journal, and the steps that they have undone. */
-function undoneIdsOf(records: readonly Recorded[], from: number): ReadonlySet<string> {
+/** The undos that follow the failure at `from`, end the journal or are of void steps, and the steps that they have undone. */
+function undoneIdsOf(records: readonly Recorded[], from: number, voidedIds: ReadonlySet<string>): ReadonlySet<string> {
   const ids = new Set<string>()
   const lastOther = records.findLastIndex(({ entry }) => !('undoes' in entry))
-  for (const { id, entry } of records.slice(Math.min(from, lastOther + 1))) {
-    if (!('undoes' in entry)) continue
+  for (const [index, { id, entry }] of records.entries()) {
+    if (!('undoes' in entry) || (index < from && index < lastOther && !voidedIds.has(entry.undoes))) continue
     ids.add(id)
     if (entry.kind === 'done') ids.add(entry.undoes)
   }

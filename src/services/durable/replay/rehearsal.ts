@@ -10,7 +10,7 @@ import { messageOf } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { Entry, ReplayEnd, RunHistory, StepIdentity } from '../../../platform/journal.ts'
 import { idOf } from './recorded-steps.ts'
-import type { PendingStep } from './live-steps.ts'
+import type { Outcome, PendingStep } from './live-steps.ts'
 import { labelOf } from './step-requests.ts'
 
 /** Why a run would not continue with other code. */
@@ -25,6 +25,8 @@ export interface StandIns {
   /** Nothing more can be replayed. Returns the steps that are to end now. */
   onStandstill(waiting: readonly PendingStep[], isComplete: boolean): readonly PendingStep[]
   resultOf(step: PendingStep, recorded: unknown): unknown
+  /** The step has succeeded, and throws the cancellation of its branch instead. */
+  onWithheld?(step: PendingStep): void
   onEnd(end: Replay['end']): void
 }
 
@@ -45,6 +47,7 @@ interface Replay {
   /** The ids of the steps without a recorded outcome that it has asked for. */
   readonly newSteps: ReadonlySet<string>
   readonly firstStandIn: StepIdentity | undefined
+  readonly withheld: readonly PendingStep[]
 }
 
 const rehearsalMsMax = 10_000
@@ -56,6 +59,8 @@ export class Rehearsals {
   isUnderWay = false
   #verdict: ReadonlySet<string> | Incompatibility | undefined
   #isIndependent: boolean | undefined
+  /** The answers of `endsBranch`, by the id of the step. */
+  readonly #endsBranch = new Map<string, boolean>()
   #next = Promise.withResolvers<(stage: Stage) => Promise<unknown>>()
 
   /** @param onEnd - a rehearsal has ended, so its question now has an answer. */
@@ -89,6 +94,22 @@ export class Rehearsals {
     if (this.#isIndependent === undefined)
       this.#begin(async (stage) => (this.#isIndependent = await isIndependentOf(steps, stage)))
     return this.#isIndependent
+  }
+
+  /**
+   * Whether the step's branch would end without another step if it got these outcomes next. Undefined while a rehearsal finds
+   * that out.
+   */
+  endsBranch({ id }: PendingStep, outcomes: readonly Outcome[]): boolean | undefined {
+    if (this.#endsBranch.has(id)) return this.#endsBranch.get(id)
+    this.#begin(async (stage) => {
+      const { journal, code } = stage.history
+      const { withheld } = await replayWith(stage, { journal: [...journal, ...outcomes], code }, undefined)
+      for (const outcome of outcomes) this.#endsBranch.set(idOf(outcome), false)
+      for (const step of withheld)
+        this.#endsBranch.set(step.id, step.branch?.hasEnded === true && !step.branch.hasReacted)
+    })
+    return undefined
   }
 
   #begin(work: (stage: Stage) => Promise<unknown>): void {
@@ -138,11 +159,12 @@ function replayWith(
   const { promise, resolve } = Promise.withResolvers<Replay>()
   const { key, input, attempt, attempts, startedAtMs, wasCutOff } = stage.history
   const newSteps = new Set<string>()
+  const withheld: PendingStep[] = []
   let firstStandIn: StepIdentity | undefined
   const finish = (end: Replay['end']): void => {
     cancelTimer()
     replayer.close()
-    resolve({ end, newSteps, firstStandIn })
+    resolve({ end, newSteps, firstStandIn, withheld })
   }
   const cancelTimer = stage.clock.after(rehearsalMsMax, () => finish('stuck'))
   const history = {
@@ -169,6 +191,7 @@ function replayWith(
       firstStandIn ??= identity
       return request.type === 'step' && request.drawToken !== undefined ? request.drawToken() : standIn?.value
     },
+    onWithheld: (step) => withheld.push(step),
     onEnd: finish,
   })
   return promise

@@ -10,15 +10,13 @@
  * for the entries before it, and children and the result are committed with or after them.
  *
  * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
- * and children that were cancelled have ended.
+ * and children that were cancelled have ended. `ending.ts` decides what follows the end of the function.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { encode } from '../../../base/codec/codec.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import {
   cancellationOf,
   type FromReplayer,
-  outcomeOfCancellation,
   outcomeOfTimeout,
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
@@ -27,19 +25,34 @@ import {
   type AwaitedBodies,
   type CancelReason,
   entriesMax,
+  type Entry,
   type ReplayEnd,
   type RunHistory,
   type RunOrigin,
+  type Suspension,
 } from '../../../platform/journal.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
+import { workTargetOf } from '../../../platform/work-targets.ts'
 import type { System } from '../../system.ts'
-import { RecordedSteps, cancellationId, idOf, isCoveredByRetry } from './recorded-steps.ts'
+import { RecordedSteps, cancellationId, idOf } from './recorded-steps.ts'
 import { AttemptTimer } from './attempt-timer.ts'
 import { Cleanup, graceMs } from './cleanup.ts'
+import {
+  afterCleanup,
+  afterMismatch,
+  afterRequestedUndos,
+  afterReturn,
+  cancelledEndOf,
+  type Decision,
+  failedEndOf,
+  isUndoing,
+  type Situation,
+  undoNext,
+} from './ending.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
-import { dueMsOf, hasUndo, isOnce, type LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
+import { dueMsOf, hasUndo, isOnce, isWithheld, type LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
 import { type OutputContext, OutputWriter, type Position } from './output-writer.ts'
 import { Patches } from './patches.ts'
 import { isCleanup, isShielded, messagesOf, type PendingSteps } from './pending-steps.ts'
@@ -47,11 +60,13 @@ import { classesOf, hasDeclaredCleanups, isPinned } from './marks.ts'
 import { mayHaveLost } from './races.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
 import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
-import { cleanupFailureOf, divergenceOf, failureOf, mismatchText, unfinishedOf, unstoredJobEndOf } from './run-ends.ts'
+import { mismatchText, unfinishedOf } from './run-ends.ts'
+import { RequestedUndos } from './requested-undos.ts'
+import { inSharedTurn } from './shared-turn.ts'
 import { StepErrors } from './step-errors.ts'
 import { hasEffect, labelOf, listOf } from './step-requests.ts'
-import { activityHostKey, sharedByCopies, type Step, type StepContext } from './step.ts'
-import { undoDepth, undoNameOf } from './undos.ts'
+import { activityHostKey, sharedByCopies, type Step, type StepContext, type StepWrapper } from './step.ts'
+import { undoDepth } from './undos.ts'
 import type { WarmRuns } from './warm-runs.ts'
 
 /**
@@ -60,6 +75,8 @@ import type { WarmRuns } from './warm-runs.ts'
  */
 const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
+/** A thread keeps a journal of up to this size in memory, in case a cancelled branch has to be rehearsed. */
+const keptBytesMax = 1_048_576
 /** The wall clock may be set, so a run that stays on its thread reads it this often. */
 const wallClockReadMs = 60_000
 
@@ -67,6 +84,7 @@ export interface ReplayThread extends CallThread {
   /** The system that step bodies get in their context. */
   readonly system: System
   readonly warmRuns?: WarmRuns<Replayer> | undefined
+  readonly wrapStep?: StepWrapper
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
   /** The time that `Date` shows the function, if it differs from `clock`. A test skips time only on `clock`. */
@@ -86,7 +104,7 @@ export class Replayer {
   #history: RunHistory
   #thread: ReplayThread
   #recorded: RecordedSteps
-  /** The length of the journal when this execution began. */
+  /** The number of records when this execution began. */
   #inheritedLength = 0
   readonly #writer: JournalWriter
   readonly #live: LiveSteps
@@ -95,7 +113,11 @@ export class Replayer {
   /** Set if there are records. */
   #match: RecordMatch | undefined
   #rehearsals: Rehearsals | undefined
+  /** Set once the function has been called. */
+  #target: DurableFunction | undefined
   #patches: Patches | undefined
+  /** The answer of `step.now` between steps. It follows the recorded times, so a replay gives the same. */
+  #nowMs: number | undefined
   /** Whether the function has got an outcome that is newer than all records. */
   #isPastRecords = false
   readonly #errors: StepErrors
@@ -105,9 +127,10 @@ export class Replayer {
   #cancelReason: CancelReason | undefined
   /** Set once the function has been cancelled. */
   #cleanup: Cleanup | undefined
-  /** The steps that the cancellation has rejected. */
-  #rejected: Set<PendingStep> | undefined
-  #askedAtCancellation = 0
+  /** Set if this execution only runs undos for an operator. */
+  #requested: RequestedUndos | undefined
+  /** Where the replay stood before those undos. */
+  #beforeRequested: Situation | undefined
   #cancelTimer: Cancel | undefined
   #attemptTimer: AttemptTimer | undefined
   /** Set once the time of the attempt is up. */
@@ -119,18 +142,21 @@ export class Replayer {
   #origin: RunOrigin | undefined
   #needsPin = false
   #isJobAborted = false
-  #isCalled = false
   #isDraining = false
   #isTurnDue = false
   #isEnded = false
   /** The run was suspended without a sign of working code. */
   #isAsleep = false
-  #hasReportedDelay = false
+  /** Set while the run waits without an owner, with the function's progress when it began to. */
+  #parked: { readonly progress: number; readonly wakeAtMs: number } | undefined
+  #reportedProblem: string | undefined
 
   /** Returns the replayer that the thread has kept for the run, or a new one. */
   static of(history: RunHistory, thread: ReplayThread): Replayer {
     const kept = thread.warmRuns?.take(history.key, history.resumes)
-    const isUsable = kept !== undefined && (history.journal.length === 0 || kept.#recorded.isEmpty)
+    const isUsable =
+      kept !== undefined &&
+      (history.journal.length === 0 || (kept.#recorded.isEmpty && !history.journal.some(changesEarlierStep)))
     const replayer = isUsable ? kept : new Replayer(history, thread)
     replayer.#adopt(history, thread)
     return replayer
@@ -178,8 +204,10 @@ export class Replayer {
       onAttempt: (step) => this.#output?.onBegin(step),
       send,
       thread: () => this.#thread,
-      repeatsOf: (id) => this.#recorded.repeats.get(id),
+      recorded: () => this.#recorded,
+      mayReplay: () => this.#mayReplay(),
       patched: (name) => this.#patched(name),
+      nowMs: () => (this.#nowMs ??= this.#beganAtMs()),
       onAsked: (step) => this.#onAsked(step),
       onChange: () => this.#turnSoon(),
     })
@@ -191,6 +219,14 @@ export class Replayer {
   /** Created on first use, since most runs have no output. */
   get output(): OutputWriter {
     return (this.#output ??= new OutputWriter(this.#outputContext()))
+  }
+
+  get wrapStep(): StepWrapper | undefined {
+    return this.#thread.wrapStep
+  }
+
+  onWrite(name: string): void {
+    this.#call.onWrite(name)
   }
 
   /** Call this after `onCalled`, if the function has output already. */
@@ -212,7 +248,7 @@ export class Replayer {
 
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // Another member has written these entries, with the same code.
-    if (this.#isCalled && history.journal.length > 0)
+    if (this.#target !== undefined && history.journal.length > 0)
       this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     if (history.journal.length > 0) {
       this.#isPastRecords = false
@@ -227,44 +263,58 @@ export class Replayer {
     this.#origin = history.origin
     this.#exceeded = undefined
     this.#isEnded = false
+    this.#parked = undefined
     this.#isAsleep = false
     this.#writer.inherit(history.journal)
-    this.#inheritedLength = this.#writer.length
+    this.#inheritedLength = this.#writer.recordCount
+    const { ledger } = this.#writer
+    if (ledger !== undefined && ledger.requested.size > 0 && thread.standIns === undefined)
+      this.#requested = new RequestedUndos(history, ledger)
     this.#live.setInbox(history.inbox)
     if (history.earlierEvents !== undefined) this.output.inherit(history.earlierEvents)
   }
 
   /** Calls the function synchronously, unless an earlier execution has already called it. */
   start(target: DurableFunction): void {
-    if (this.#history.resumes !== undefined && !this.#isCalled) return this.#executeAgain()
+    if (this.#history.resumes !== undefined && this.#target === undefined) return this.#executeAgain()
     if (this.#cancelReason !== undefined && this.#history.untouched !== undefined) return this.#endCancelled()
     this.#needsPin = this.#history.mayPin === true && isPinned(target)
     // A run with records is pinned only when they have been found to fit.
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
     this.#send({ kind: 'begun' })
-    const limit = this.#thread.standIns === undefined ? this.#history.attemptLimit : undefined
+    const limit = (this.#thread.standIns ?? this.#requested) === undefined ? this.#history.attemptLimit : undefined
     this.#attemptTimer = limit && new AttemptTimer(limit, this.#thread, () => this.onTimeout(limit))
     this.#attemptTimer?.start()
     this.#turnSoon()
-    this.#rehearsals = this.#rehearsalsOf(target)
-    if (this.#isCalled) return
+    const isChanged = this.#recorded.unasked !== undefined && !this.#recorded.isStrict
+    const mayRehearse = isChanged || this.#history.journal.some((entry) => entry.kind === 'failed' || 'abort' in entry)
+    this.#rehearsals = mayRehearse || this.#call.scopes !== undefined ? this.#rehearsalsOf(target) : undefined
+    if (this.#target !== undefined) return
     this.onCalled(target)
     void this.#call.call(target, this.#history.input)
   }
 
-  /** Only new steps ahead of records, and recorded failures, can need a rehearsal, which needs the whole journal. */
+  /** New steps ahead of records, recorded failures and branches can need a rehearsal, which needs the whole journal. */
   #rehearsalsOf(target: DurableFunction): Rehearsals | undefined {
     const history = this.#history
     const thread = this.#thread
-    if (history.resumes !== undefined || thread.standIns !== undefined) return undefined
-    if (this.#recorded.unasked !== undefined && !this.#recorded.isStrict) this.#writer.kept = []
-    else if (!history.journal.some((entry) => entry.kind === 'failed' || 'abort' in entry)) return undefined
+    if (!this.#hasWholeJournal || thread.standIns !== undefined) return undefined
     const stageOf = (): Stage => ({
-      history: { ...history, journal: [...history.journal, ...(this.#writer.kept ?? [])] },
+      history: { ...history, journal: [...(this.#writer.kept ?? history.journal)] },
       clock: thread.clock,
       begin: (records, standIns) => Replayer.rehearsing(records, thread, standIns, target),
     })
     return new Rehearsals(stageOf, () => this.#turnSoon())
+  }
+
+  /** An execution that resumes a kept function gets only the entries that are new to it. */
+  get #hasWholeJournal(): boolean {
+    return this.#history.resumes === undefined || this.#writer.kept !== undefined
+  }
+
+  #limitKeptJournal(): void {
+    if (this.#writer.sizeBytes > keptBytesMax) this.#writer.kept = undefined
+    if (!this.#hasWholeJournal) this.#rehearsals = undefined
   }
 
   onMessage(message: ToReplayer): void {
@@ -276,6 +326,10 @@ export class Replayer {
         break
       case 'claimed':
         this.#isUnclaimed = false
+        this.#origin = message.origin
+        break
+      case 'unpark':
+        this.#parked = undefined
         this.#origin = message.origin
         break
       case 'arrival':
@@ -322,7 +376,10 @@ export class Replayer {
     if (this.#cancelReason !== undefined)
       return this.#inheritedLength === 0 && this.#call.askedCount === 0 ? this.#endCancelled(remark) : this.#suspend(0)
     const outcome = outcomeOfTimeout(this.#history.key, this.#exceeded as AttemptLimit, remark)
-    this.#end({ ...outcome, entries: this.#writer.takeUnsent() })
+    const pending = [...this.#pending.values()]
+    const isWhole =
+      this.#isPastRecords && pending.every((step) => this.#live.waiting.has(step) && step.mustResume !== true)
+    this.#end({ ...outcome, entries: this.#writer.takeUnsent(), ...(isWhole && { isWhole }) })
   }
 
   /**
@@ -362,9 +419,11 @@ export class Replayer {
   onCalled(target: DurableFunction, timer?: AttemptTimer): void {
     this.#live.areCleanupsDeclared = hasDeclaredCleanups(target)
     this.#live.values.classes = classesOf(target)
+    this.#call.target = workTargetOf(target)
+    this.#call.name = this.#call.target?.functionName ?? target.name
     this.#attemptTimer ??= timer
-    this.#isCalled = true
-    if (!this.#history.journal.some((entry) => 'type' in entry)) this.#moveTo('start')
+    this.#target = target
+    if (!this.#history.journal.some((entry) => 'type' in entry && entry.kind !== 'undo')) this.#moveTo('start')
   }
 
   /** Moves to a position that is not in the journal yet. For a body, `onAttempt` has already told the output. */
@@ -377,6 +436,17 @@ export class Replayer {
     this.#call.onReturned(returned)
   }
 
+  /** A run may have waited since its start. If earlier code has not read the time, that of its first record stands in. */
+  #beganAtMs(): number {
+    const nowMs = this.#history.journal.find((entry) => 'type' in entry)?.atMs ?? this.#thread.clock.wallMs()
+    return (this.#patches ??= new Patches(this.#writer)).beganAtMs(nowMs)
+  }
+
+  /** Outcomes may come in another order than their times, and the run's clock never goes back. */
+  #advanceClock(atMs: number): void {
+    this.#nowMs = Math.max(this.#nowMs ?? atMs, atMs)
+  }
+
   #patched(name: string): boolean {
     const mayHaveBegun = this.#history.wasCutOff === true && this.#history.code !== 'same'
     const hasPassed =
@@ -387,11 +457,13 @@ export class Replayer {
   #onAsked(step: PendingStep): void {
     if (this.#isAsleep) this.#warnOfLateStep(step)
     step.needsLength = this.#writer.length
+    if (step.branch !== undefined && this.#target !== undefined) this.#rehearsals ??= this.#rehearsalsOf(this.#target)
     this.#hasOnceSteps ||= isOnce(step)
-    if (step.cleanupDepth !== undoDepth) this.#cleanup?.onAsked(step.identity, step.cleanupDepth !== undefined)
-    if (hasUndo(step) && this.#history.wasCutOff === true && !this.#isPastRecords) step.mustResume = !isOnce(step)
+    if (step.cleanupDepth !== undoDepth) this.#cleanup?.onAsked(step, step.cleanupDepth !== undefined)
+    if (step.request.type === 'step' && hasUndo(step) && this.#history.wasCutOff === true && !this.#isPastRecords)
+      step.mustResume = !isOnce(step) && this.#writer.ledger?.get(step.id)?.isDue !== true
     if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
-    if (!this.#recorded.holdsBack(step.id)) this.#live.waiting.add(step)
+    if (this.#requested !== undefined || !this.#recorded.holdsBack(step.id)) this.#live.waiting.add(step)
     this.#turnSoon()
   }
 
@@ -405,13 +477,19 @@ export class Replayer {
   #turnSoon(): void {
     if (this.#isTurnDue || this.#isEnded) return
     this.#isTurnDue = true
-    this.#thread.clock.soon(() => this.#onTurn())
+    const { clock } = this.#thread
+    // In a shared turn, a body that blocks the thread would count towards the durations of the bodies before it.
+    const mayBeginBody = this.#live.waiting.size > 0 || this.#position === undefined || this.#call.askedCount === 0
+    if (mayBeginBody) clock.soon(() => this.#onTurn())
+    else inSharedTurn(clock, () => this.#onTurn())
   }
 
   #onTurn(): void {
     this.#isTurnDue = false
     this.#cancelTimer?.()
     if (this.#isEnded || this.#rehearsals?.isUnderWay === true) return
+    if (this.#parked !== undefined) return this.#onParkedTurn(this.#parked.progress, this.#parked.wakeAtMs)
+    if (this.#requested !== undefined && this.#call.isLeft) return this.#undoOnRequest(this.#requested)
     if (this.#cancelGrace !== undefined) return this.#awaitAbortedFunction()
     if (this.#cancelReason === undefined) this.#attemptTimer?.start()
     else this.#attemptTimer?.reset()
@@ -423,12 +501,20 @@ export class Replayer {
     plainAwaits.look()
     if (plainAwaits.hasSeenAny) this.#writer.reached = progress
     const awaitsCode = next === undefined || next.reached !== undefined
+    this.#call.toDeliver = undefined
     if (!this.#call.isLeft && scopes?.advance(this.#pending, awaitsCode) === true) return this.#turnSoon()
+    if (this.#replayWithResults()) return
+    if (this.#hasThrown) this.#cancelUndoableCalls()
     if (this.#replayNext()) return this.#turnSoon()
     const isBehind = this.#isBehindRecords()
-    this.#reportDelay(isBehind && plainAwaits.isOverdue)
+    this.#report(isBehind && plainAwaits.isOverdue ? plainAwaits.problem : this.#pending.problem)
     if (isBehind) return this.#isDraining ? this.#suspend(0) : plainAwaits.watch()
+    if (this.#requested !== undefined) return this.#undoOnRequest(this.#requested)
     if (this.#cleanup !== undefined) this.#recordLateResults()
+    if (this.#recorded.unasked === undefined && this.#call.undos !== undefined) {
+      this.#call.undos.writeNotes(this.#thread.clock.wallMs())
+      if (this.#history.wasCutOff === true && !this.#isPastRecords) this.#call.noteCutOff()
+    }
     if (this.#isFinished) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
@@ -439,29 +525,67 @@ export class Replayer {
         : this.#match?.beforeSteps(this.#pending.values(), this.#patches)
     if (mismatch !== undefined) return this.#diverge(mismatch)
     if (this.#thread.standIns !== undefined) return this.#rehearseOn(this.#thread.standIns)
-    if (unasked === undefined) this.#writer.kept = undefined
-    else if (!this.#mayBeginNewSteps()) return
+    if (unasked === undefined) this.#limitKeptJournal()
+    if (unasked !== undefined && !this.#mayBeginNewSteps()) return
     if (this.#needsPin) return this.#end({ kind: 'again', entries: [], needsPin: true })
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
     this.#advance()
   }
 
+  #mayReplay(): boolean {
+    if ((this.#recorded.next ?? this.#thread.standIns ?? this.#requested ?? this.#exceeded) !== undefined) return false
+    return [...this.#live.running.keys()].every(({ branch }) => branch?.cancellation !== undefined)
+  }
+
+  /** Ends the execution if a scope waits for withheld results, and no body would be lost. */
+  #replayWithResults(): boolean {
+    const steps = this.#call.toDeliver
+    if (steps === undefined || this.#live.isRunning) return false
+    if ([...this.#live.ended].some(([{ id }, { kind }]) => kind === 'done' || this.#pending.has(id))) return false
+    for (const step of steps) this.#writer.note(step, 'delivered', this.#thread.clock.wallMs())
+    this.#executeAgain()
+    return true
+  }
+
+  #cancelUndoableCalls(): void {
+    const calls = this.#pending.undoableCalls.filter(({ cancellation }) => cancellation === undefined)
+    if (calls.length > 0) this.#pending.cancel(calls, 'Its run has failed.', false)
+  }
+
+  /** The replay has got as far as it can, so the function has offered all its undos. */
+  #undoOnRequest(requested: RequestedUndos): void {
+    if (this.#beforeRequested === undefined) {
+      this.#beforeRequested = this.#situation
+      // Unless the run has got to its undos, it may have been ended in the middle of a body.
+      if (this.#recorded.unasked === undefined) this.#call.noteCutOff()
+      this.#call.noteLeftOvers()
+      this.#call.leave()
+      this.#cleanup?.close()
+      this.#cleanup = undefined
+      this.#match = undefined
+      this.#exceeded = undefined
+    }
+    if (this.#deliverNext()) return this.#turnSoon()
+    if (this.#pending.size > 0) return this.#advance()
+    if (!requested.askNext(this.#call)) this.#follow(afterRequestedUndos(this.#beforeRequested, requested))
+  }
+
   /** Whether the function has to get through a plain await before the next record. */
   #isBehindRecords(): boolean {
-    const { next, isStrict } = this.#recorded
+    const { next, isRepeatingExactly } = this.#recorded
     const { plainAwaits, progress, returned } = this.#call
     if (next === undefined || returned !== undefined) return false
     const isShort = progress < (next.reached ?? 0)
     if (plainAwaits.isWorking) return isShort || (next.kind !== 'cancelled' && !this.#pending.has(idOf(next)))
-    if (!isShort || !isStrict || this.#thread.standIns !== undefined) return false
+    if (!isShort || !isRepeatingExactly || this.#thread.standIns !== undefined) return false
     // The same code got further in an earlier execution, so wait for it even without a sign that it is working.
     return !plainAwaits.isOverdue || (plainAwaits.hasActivity && this.#cancelReason === undefined)
   }
 
-  #reportDelay(isDelayed: boolean): void {
-    if (isDelayed === this.#hasReportedDelay) return
-    this.#hasReportedDelay = isDelayed
-    this.#send({ kind: 'trouble', trouble: isDelayed ? this.#call.plainAwaits.problem : undefined })
+  #report(problem: string | undefined): void {
+    if (problem === this.#reportedProblem) return
+    this.#reportedProblem = problem
+    this.#send({ kind: 'trouble', trouble: problem })
   }
 
   /** While records remain unasked, a new step begins only if a rehearsal has passed it and reached all of them. */
@@ -469,7 +593,7 @@ export class Replayer {
     const steps = [...this.#live.waiting].filter(({ latest }) => latest === undefined)
     const verdict = steps.length === 0 || this.#rehearsals?.allows(steps)
     if (verdict === undefined) this.#executeAgain()
-    else if (typeof verdict === 'object') this.#stop(verdict.problem)
+    else if (typeof verdict === 'object') this.#end(afterMismatch(this.#situation, verdict.problem))
     return verdict === true
   }
 
@@ -487,6 +611,7 @@ export class Replayer {
     if (this.#call.isLeft) return this.#pending.size === 0
     const { returned } = this.#call
     if (returned === undefined || this.#pending.isCleaningUp) return false
+    if (this.#hasThrown && this.#pending.undoableCalls.length > 0) return false
     if (this.#hasThrown) return ![...this.#live.waiting].some((step) => this.#resumesAfterFailure(step))
     return !this.#pending.hasUnawaitedWork()
   }
@@ -523,7 +648,7 @@ export class Replayer {
       this.#position = undefined
       if (entry.kind === 'cancelled') {
         this.#exceeded = entry.limit
-        this.#rejectPending(entry.reason, entry.awaits)
+        this.#rejectPending(entry.reason, entry.awaits, entry.atMs)
         return true
       }
       const step = this.#pending.get(idOf(entry)) as PendingStep
@@ -549,10 +674,19 @@ export class Replayer {
         this.#live.giveBack(step, outcome)
         continue
       }
-      this.#deliver(step, outcome)
+      if (isWithheld(step, outcome)) this.#deliverWithheld(step, outcome)
+      else this.#deliver(step, outcome)
       return true
     }
     return false
+  }
+
+  /** While other bodies run, `#replayWithResults` would cut them off. So a rehearsal decides beforehand. */
+  #deliverWithheld(step: PendingStep, outcome: Outcome): void {
+    const rehearsals = this.#mayReplay() || this.#writer.kept === undefined ? undefined : this.#rehearsals
+    const outcomes = [...this.#live.ended].flatMap(([each, ended]) => (each.branch === step.branch ? ended : []))
+    const isLate = rehearsals !== undefined && rehearsals.endsBranch(step, outcomes)
+    if (isLate !== undefined) this.#deliver(step, isLate ? { ...outcome, abort: undefined, isLate } : outcome)
   }
 
   #deliver(step: PendingStep, outcome: Outcome): void {
@@ -572,11 +706,15 @@ export class Replayer {
 
   /** The function has got the cancellation instead of these results. A retry of the run finds them. */
   #recordLateResults(): void {
+    const { rejected } = this.#call
+    for (const [step, success] of rejected ?? []) if (success === undefined) this.#live.endLateCall(step)
     for (const [step, outcome] of this.#live.ended) {
       if (this.#pending.has(step.id)) continue
-      if (outcome.kind === 'done' && this.#rejected?.delete(step) === true)
+      if (outcome.kind === 'done' && rejected?.has(step) === true && rejected.get(step) === undefined) {
+        rejected.set(step, outcome)
         this.#record(step, { ...outcome, isCancelled: true })
-      else this.#live.ended.delete(step)
+        this.#turnSoon()
+      } else this.#live.ended.delete(step)
     }
   }
 
@@ -595,6 +733,7 @@ export class Replayer {
 
   #settle(step: PendingStep, outcome: Outcome): void {
     this.#match?.onOutcome(step.id, this.#position !== undefined)
+    this.#advanceClock(outcome.atMs)
     this.#call.settle(step, outcome)
   }
 
@@ -606,9 +745,10 @@ export class Replayer {
       return false
     }
     const awaits = this.#call.awaitedBodies
+    const atMs = this.#thread.clock.wallMs()
     this.#writer.append({
       kind: 'cancelled',
-      atMs: this.#thread.clock.wallMs(),
+      atMs,
       reason,
       children: this.#awaitedChildren(),
       ...(this.#exceeded && { limit: this.#exceeded }),
@@ -617,27 +757,28 @@ export class Replayer {
     })
     this.#moveTo('cancelled')
     this.#isPastRecords = true
-    this.#rejectPending(reason, awaits)
+    this.#rejectPending(reason, awaits, atMs)
     return true
   }
 
-  #rejectPending(reason: CancelReason, awaits: AwaitedBodies | undefined): void {
+  #rejectPending(reason: CancelReason, awaits: AwaitedBodies | undefined, atMs: number): void {
+    this.#advanceClock(atMs)
     this.#cancelReason = reason
     const error = cancellationOf(this.#history.key, reason, undefined, this.#exceeded)
     this.#beginCleanup(Array.from(this.#pending.values(), ({ identity }) => identity.name))
     const children = this.#awaitedChildren()
     this.#match?.onOutcome(cancellationId, this.#position !== undefined)
     const rejected = this.#call.cancel(error, awaits, children)
-    this.#rejected = new Set(rejected)
-    this.#recorded.takeLate(rejected.map(({ id }) => id))
+    this.#call.rejected = new Map(
+      rejected.map((step) => [step, this.#recorded.takeLate(step.id) as Outcome | undefined]),
+    )
   }
 
   #beginCleanup(names: readonly string[]): Cleanup {
     const report = (problem: string | undefined): void => this.#send({ kind: 'trouble', trouble: problem })
-    this.#askedAtCancellation = this.#call.askedCount
     this.#cleanup?.close()
     this.#send({ kind: 'cancelling' })
-    this.#cleanup = new Cleanup(names, this.#thread.clock, report, () => this.#turnSoon())
+    this.#cleanup = new Cleanup(names, this.#call.askedCount, this.#thread.clock, report, () => this.#turnSoon())
     return this.#cleanup
   }
 
@@ -688,9 +829,9 @@ export class Replayer {
 
   #advance(): void {
     if (this.#isStopping()) return this.#waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
-    if (this.#writer.length >= entriesMax && !this.#call.isLeft) {
+    if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
       const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
-      return this.#fail(new CardumenError('too-large', message, { executed: 'yes' }))
+      return this.#end(failedEndOf(this.#situation, new CardumenError('too-large', message, { executed: 'yes' })))
     }
     if (this.#mustLeaveThread()) return this.#executeAgain()
     const live = this.#live
@@ -698,6 +839,7 @@ export class Replayer {
     const endedBefore = live.ended.size
     if (this.#isShielding) this.#pending.abortStragglers()
     const abortAtMs = this.#pending.limitStragglers(nowMs, this.#call.returned !== undefined)
+    this.#report(this.#pending.problem)
     let wakeAtMs = Math.min(abortAtMs, this.#pending.endGraces(nowMs))
     let awaitsCommit = false
     const isListening = this.#listenerTest()
@@ -712,7 +854,8 @@ export class Replayer {
         return this.#cutShort(
           `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
         )
-      if (this.#call.returned !== undefined && mayHaveLost(step.tracked)) continue
+      const isUndoableCall = step.request.type === 'call' && step.cancellation !== undefined && hasUndo(step)
+      if (this.#call.returned !== undefined && mayHaveLost(step.tracked) && !isUndoableCall) continue
       const isHeld = this.#isShielding && !isShielded(step, this.#recorded.unasked !== undefined)
       if (!mayBegin(step) || (isHeld && step.cancellation === undefined)) continue
       if (this.#pending.awaitsStraggler(step)) continue
@@ -731,7 +874,32 @@ export class Replayer {
       if (!this.#deliverSuccess()) this.#suspend(0)
       return
     }
+    if (!isBusy && live.ended.size === 0 && this.#mayPark) return this.#park(wakeAtMs)
     this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0 || this.#call.plainAwaits.isWorking)
+  }
+
+  get #mayPark(): boolean {
+    const { plainAwaits, returned } = this.#call
+    if (!plainAwaits.isWorking || this.#history.mayPark !== true) return false
+    if ((returned ?? this.#cancelReason ?? this.#requested) !== undefined) return false
+    return this.#writer.durableLength === this.#writer.length && plainAwaits.isOnlyGuessed
+  }
+
+  #park(wakeAtMs: number): void {
+    this.#parked = { progress: this.#call.progress, wakeAtMs }
+    this.#attemptTimer?.reset()
+    this.#output?.flush()
+    this.#send({ kind: 'parked', wait: { ...this.#suspension(wakeAtMs), isParked: true } })
+  }
+
+  #onParkedTurn(progressBefore: number, wakeAtMs: number): void {
+    const { plainAwaits, progress, returned } = this.#call
+    plainAwaits.look()
+    if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
+    if (this.#isDraining) this.#suspend(0)
+    else if (progress !== progressBefore || (returned ?? this.#cancelReason) !== undefined)
+      this.#send({ kind: 'gone on' })
+    else if (!plainAwaits.isWorking) this.#suspend(wakeAtMs)
   }
 
   /** Before a `once` step begins, the run leaves a shared thread. It stays if that would cut off other steps. */
@@ -745,7 +913,7 @@ export class Replayer {
 
   #waitUntil(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
     const { clock } = this.#thread
-    const { length } = this.#writer
+    const length = this.#writer.recordCount
     const delayMs = wakeAtMs - nowMs
     if (!isBusy && length <= cheapReplayEntriesMax) return this.#suspend(wakeAtMs)
     this.#writer.flush()
@@ -761,30 +929,38 @@ export class Replayer {
 
   #suspend(wakeAtMs: number): void {
     if (this.#isCuttingOff) return this.#endTimedOut()
-    const messages = [...this.#live.waiting].filter(this.#listenerTest()).flatMap(messagesOf)
     const problem = wakeAtMs === 0 ? undefined : this.#call.plainAwaits.problem
     this.#isAsleep = wakeAtMs !== 0 && problem === undefined
     this.#end({
-      kind: 'suspended',
-      entries: this.#writer.takeUnsent(),
-      wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
-      messages: [...new Set(messages)],
-      children: [...this.#awaitedChildren(this.#isShielding), ...this.#live.stoppingChildren],
+      ...this.#suspension(wakeAtMs),
       isWarm: wakeAtMs !== 0 && this.#keepWarm(),
       ...(problem !== undefined && { problem }),
     })
   }
 
+  #suspension(wakeAtMs: number): Suspension {
+    const messages = [...this.#live.waiting].filter(this.#listenerTest()).flatMap(messagesOf)
+    return {
+      kind: 'suspended',
+      entries: this.#writer.takeUnsent(),
+      wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
+      messages: [...new Set(messages)],
+      children: [...this.#awaitedChildren(this.#isShielding), ...this.#live.stoppingChildren],
+    }
+  }
+
   #keepWarm(): boolean {
     const { key, executionId } = this.#history
-    const { length, sizeBytes } = this.#writer
-    if (length <= cheapReplayEntriesMax || executionId === undefined) return false
-    if (this.#cleanup !== undefined || this.#recorded.unasked !== undefined) return false
+    const { recordCount, kept } = this.#writer
+    if (recordCount <= cheapReplayEntriesMax || executionId === undefined) return false
+    if ((this.#cleanup ?? this.#requested ?? this.#recorded.unasked) !== undefined) return false
     this.#history = { ...this.#history, journal: [], inbox: [] }
     this.#rehearsals = undefined
     this.#live.setInbox([])
-    if (this.#recorded.isEmpty && this.#recorded.repeats.size === 0) this.#recorded = new RecordedSteps([], false)
+    if (this.#recorded.isEmpty && !this.#recorded.changesKeys) this.#recorded = new RecordedSteps([], false)
     if (this.#match?.isSettled === true) this.#match = undefined
+    // A value may be both in the kept journal and in the function's variables.
+    const sizeBytes = this.#writer.sizeBytes * (kept === undefined ? 1 : 2)
     return this.#thread.warmRuns?.keep(key, { executionId, replayer: this, sizeBytes }) ?? false
   }
 
@@ -794,7 +970,8 @@ export class Replayer {
   }
 
   #conclude(): void {
-    if (this.#isUndoing && this.#undoNext()) return
+    const mustUndo = this.#hasThrown || this.#cleanup !== undefined
+    if (mustUndo && isUndoing(this.#situation) && undoNext(this.#situation)) return
     const { unasked } = this.#recorded
     const mismatch = unasked === undefined ? this.#match?.beforeSteps([], undefined) : { step: unasked }
     if (mismatch !== undefined) return this.#diverge(mismatch)
@@ -804,7 +981,8 @@ export class Replayer {
     // An undo, or the next attempt, must not overtake these bodies. Their end causes another turn.
     if (this.#hasThrown ? this.#live.isRunning : this.#pending.abortStragglers()) {
       if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
-      return
+      // Meanwhile a fork or another owner must see the cleanups that have run.
+      return this.#writer.flush()
     }
     // A child exists once its call was made, even if the function has failed.
     for (const step of this.#live.waiting)
@@ -815,13 +993,8 @@ export class Replayer {
       )
         this.#live.advance(step, this.#thread.clock.wallMs())
     const returned = this.#call.returned as Returned
-    if ('error' in returned) return this.#isJobAborted ? this.#endCancelled() : this.#onThrown(returned.error)
-    this.#call.noteSkipped(this.#recorded.reusedReactions)
-    if ('continuation' in returned)
-      return this.#end({ kind: 'continued', entries: this.#writer.takeUnsent(), ...returned.continuation })
-    const { bytes: value, error } = this.#live.values.ofRun(returned.result, this.#history.key)
-    if (error !== undefined) return this.#call.askedCount > 0 ? this.#fail(error) : this.#end(unstoredJobEndOf(error))
-    this.#end({ kind: 'done', entries: this.#writer.takeUnsent(), value })
+    if ('error' in returned && this.#isJobAborted) this.#endCancelled()
+    else this.#follow(afterReturn(this.#situation, returned))
   }
 
   #concludeCancelled(cleanup: Cleanup): void {
@@ -833,75 +1006,36 @@ export class Replayer {
     if (code.length > 0 && cleanup.isOverdue && !isNeeded)
       return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
     if (this.#isStopping()) return this.#advance()
-    if (this.#undoNext()) return
-    this.#endCancelled(cleanup.cutShort?.remark ?? cleanupFailureOf(this.#call, this.#errors, this.#cancelReason))
+    this.#follow(afterCleanup(this.#situation))
   }
 
-  /** Whether an earlier execution has begun to undo the run, or this one has. */
-  get #isUndoing(): boolean {
-    const undoable = this.#call.undos?.latest
-    if (undoable === undefined || !(this.#hasThrown || this.#cleanup !== undefined)) return false
-    const name = undoNameOf(undoable)
-    const id = idOf({ type: 'step', name, occurrence: this.#call.locations.countOf(name) })
-    return (this.#hasThrown && this.#call.isLeft) || this.#recorded.firstOf(id) !== undefined
-  }
-
-  /** Leaves the function, and asks for the undo of its latest step. Returns false if there is none. */
-  #undoNext(): boolean {
-    const undoable = this.#call.undos?.latest
-    if (undoable === undefined) return false
-    this.#call.leave()
-    this.#live.ended.clear()
-    this.#call.undo(undoable)
-    return true
-  }
-
-  #onThrown(error: unknown): void {
-    const { key, journal, attempt = 1, attempts = 1 } = this.#history
-    const { failed, undos, askedAtReturn: askedCount } = this.#call
-    const { areCleanupsDeclared } = this.#live
-    const atMs = this.#thread.clock.wallMs()
-    const isOnlyReplayed = this.#writer.length === this.#inheritedLength
-    const cause = this.#errors.stepThatCaused(error)
-    const step = cause ?? failed.latest
-    const doubted = this.#thread.standIns === undefined ? failed.inDoubt(step, askedCount) : []
-    const rehearsals = isOnlyReplayed ? this.#rehearsals : undefined
-    if (doubted.length > 0 && rehearsals === undefined) return this.#executeAgain()
-    const isIndependent = doubted.length > 0 && rehearsals?.isIndependentOf(doubted)
-    if (isIndependent === undefined) return
-    const next = failed.nextAttempt(step, askedCount, isIndependent, areCleanupsDeclared)
-    const kind = undos?.allowRetry(next.from) === false ? 'unsound' : next.kind
-    const isRetried = isOnlyReplayed && cause !== undefined && kind !== 'unsound' && isCoveredByRetry(journal, cause)
-    const thrown = { error, step, record: this.#errors.recordOf(error) }
-    const failure = failureOf(key, thrown, kind, areCleanupsDeclared, this.#thread.dateMs?.() ?? atMs)
-    const hasAttemptLeft = attempt < attempts || failure.isPostponed === true
-    const isLast = failure.mayRepeat !== true || !hasAttemptLeft || this.#cancelReason !== undefined
-    if (isLast && !isRetried && this.#thread.standIns === undefined && this.#undoNext()) return
-    for (const each of next.repeated) this.#writer.append({ kind: 'threw', ...each, atMs })
-    if (isRetried) {
-      this.#writer.append({ kind: 'retried', atMs })
-      return this.#suspend(0)
+  get #situation(): Situation {
+    return {
+      history: this.#history,
+      thread: this.#thread,
+      call: this.#call,
+      writer: this.#writer,
+      recorded: this.#recorded,
+      errors: this.#errors,
+      rehearsals: this.#rehearsals,
+      cancelReason: this.#cancelReason,
+      exceeded: this.#exceeded,
+      cleanup: this.#cleanup,
+      requested: this.#requested,
+      isOnlyReplayed: this.#writer.recordCount === this.#inheritedLength,
     }
-    // The next attempt would only throw here again, with no step at which a cancellation could reach it.
-    const wouldOnlyReplay = failure.mayRepeat === true && hasAttemptLeft && next.repeated.length === 0
-    const mustEnd = failure.isPostponed === true ? this.#cancelReason !== undefined : this.#cancelReason === 'timed-out'
-    if (wouldOnlyReplay && mustEnd) return this.#endCancelled()
-    const end = { kind: 'failed', entries: this.#writer.takeUnsent(), ...failure } as const
-    this.#end(undos?.latest === undefined ? end : { ...end, owesUndos: true })
+  }
+
+  #follow(decision: Decision): void {
+    if (decision?.kind === 'wait') this.#suspend(decision.untilMs)
+    else if (decision !== undefined) this.#end(decision)
   }
 
   #diverge(mismatch: Mismatch): void {
     const message = mismatchText(this.#history.key, this.#history.code, mismatch, this.#call)
     const hasThrown = mismatch.doubt === undefined && 'error' in (this.#call.returned ?? {})
-    if (this.#thread.standIns === undefined) this.#stop(message)
+    if (this.#thread.standIns === undefined) this.#end(afterMismatch(this.#situation, message))
     else this.#thread.standIns.onEnd({ kind: hasThrown ? 'threw early' : 'stopped', entries: [], message })
-  }
-
-  /** The function does not fit the journal. */
-  #stop(message: string): void {
-    if (this.#cancelReason !== undefined) this.#endCancelled(`It could not clean up. ${message}`)
-    else if (this.#history.code === 'same') this.#fail(divergenceOf(message))
-    else this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
   }
 
   /** The next execution begins with the whole journal. */
@@ -910,21 +1044,18 @@ export class Replayer {
   }
 
   #endCancelled(remark?: string): void {
-    const outcome = outcomeOfCancellation(this.#history.key, this.#cancelReason ?? 'cancelled', remark, this.#exceeded)
-    const isRetriedByCall = outcome.kind === 'cancelled' || this.#exceeded !== undefined
-    const mayBeUndone =
-      (isRetriedByCall && (this.#cleanup?.mayHaveUndone === true || !this.#live.areChildrenResumable)) ||
-      this.#call.undos?.allowRetry(this.#askedAtCancellation) === false
-    this.#end({ ...outcome, entries: this.#writer.takeUnsent(), ...(mayBeUndone && { mayBeUndone }) })
+    this.#end(cancelledEndOf(this.#situation, remark))
   }
 
-  #fail(error: CardumenError): void {
-    this.#call.noteNotUndone()
-    this.#end({ kind: 'failed', entries: this.#writer.takeUnsent(), value: encode(error) })
-  }
-
-  #end(end: ReplayEnd): void {
-    const unfinished = 'value' in end && unfinishedOf(this.#call, end.kind === 'done' || end.kind === 'continued')
+  #end(decided: ReplayEnd): void {
+    let rest: readonly Entry[] = []
+    if (this.#writer.ledger !== undefined) {
+      this.#live.withdrawAnnounced()
+      rest = this.#writer.takeUnsent()
+    }
+    const end = rest.length === 0 ? decided : { ...decided, entries: [...decided.entries, ...rest] }
+    const hasEndedRun = 'value' in end && !('isUndoOnly' in end)
+    const unfinished = hasEndedRun && unfinishedOf(this.#call, end.kind === 'done' || end.kind === 'continued')
     this.close()
     if (this.#exceeded !== undefined && end.kind === 'failed') this.#abortJob()
     this.#thread.onEnd(unfinished ? { ...end, unfinished } : end, this)
@@ -933,6 +1064,10 @@ export class Replayer {
   #send(message: FromReplayer, isUrgent = message.kind === 'timing'): void {
     if (!this.#isEnded) this.#thread.send(message, isUrgent)
   }
+}
+
+function changesEarlierStep(entry: Entry): boolean {
+  return entry.kind === 'undo' && ['waived', 'passed', 'requested', 'delivered'].includes(entry.note)
 }
 
 function endOf(key: string): CardumenError {

@@ -1,5 +1,6 @@
 /** Turns a result that the codec refuses into plain data, and that data back into a result. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { isBareInstance } from '../../../base/codec/bare-instances.ts'
 import { depthMax, findCulprit, isRefusedName, kindOf } from '../../../base/codec/sendable.ts'
 import { attempt, fieldOf, messageOf } from '../../../base/thrown.ts'
 import { defineField } from './error-copy.ts'
@@ -70,7 +71,8 @@ export class ResultCopy {
   }
 
   #copyObject(value: object, path: string): unknown {
-    if (!isContainer(value) && kindOf(value, 0) !== 'refused') return value
+    const isData = isContainer(value) || isBareInstance(value)
+    if (!isData && kindOf(value, 0) !== 'refused') return value
     const prototype: unknown = Object.getPrototypeOf(value)
     const listed = Object.entries(this.#classes).find(([, each]) => each.prototype === prototype)
     if (hasToJson(value)) return this.#copyJson(value.toJSON(), path, listed)
@@ -78,6 +80,7 @@ export class ResultCopy {
     const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set
     if (listed !== undefined && !isCollection)
       return this.#wrap({ [formKey]: 'fields', class: listed[0], value: this.#copyParts(fieldsOf(value, true), path) })
+    if (isData) return this.#copyParts(value, path)
     const lost = this.#lose(path, reasonOf(value))
     if (isCollection) return this.#copyParts(value, path)
     return isLive(value) ? lost : this.#copyParts(fieldsOf(value, false), path)

@@ -6,6 +6,7 @@
  */
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../../base/codec/codec.ts'
+import { met } from '../../../base/codec/sendable.ts'
 import { attempt, messageOf } from '../../../base/thrown.ts'
 import { asWrapper, isWrapper, lostPart, type ResultClasses, ResultCopy, revived, type Wrapper } from './result-copy.ts'
 
@@ -57,7 +58,10 @@ export class RunValues {
   }
 
   #store(result: unknown, subject: () => string, executed: Executed, keepsClasses: boolean): StoredResult {
-    const plain = attempt(() => (isWrapper(result) ? undefined : encode(result)))
+    const instancesBefore = met.bareInstances
+    let plain = attempt(() => (isWrapper(result) ? undefined : encode(result)))
+    // The codec has dropped the class of an instance, and the work may list that class.
+    if (keepsClasses && this.classes !== undefined && met.bareInstances !== instancesBefore) plain = undefined
     if (plain !== undefined && plain.length <= this.#bytesMax) return { bytes: plain }
     const copy = new ResultCopy(result, this.classes ?? {}, keepsClasses)
     const bytes = plain ?? attempt(() => encode(copy.hasWrappers ? asWrapper(copy.value) : copy.value))

@@ -35,6 +35,7 @@ interface ScopedCall {
   /** Gets what a branch throws when its scope already has an outcome. */
   onDropped(error: unknown): void
   onWon(winner: Branch): void
+  awaitsWithheld(branches: readonly Branch[]): boolean
   undoLatestIn(branches: readonly Branch[], from: number, areLosers: boolean): boolean
 }
 
@@ -153,7 +154,7 @@ export class Scopes {
         if (working.has(branch) || this.#isReachable(branch)) this.#cancel(branch, request, 'value' in outcome, pending)
       if (this.#hasSignalled) return true
       if (branches.some(({ steps }) => steps.size > 0) || this.#hasDecidedInside(scope)) continue
-      if (branches.some((branch) => working.has(branch))) continue
+      if (branches.some((branch) => working.has(branch)) || this.#call.awaitsWithheld(branches)) continue
       if (this.#call.undoLatestIn(unwantedOf(scope), scope.from, 'value' in outcome)) return true
       for (const branch of branches) {
         branch.state = 'closed'

@@ -38,7 +38,11 @@ export function mapSteps<Item>(
   if (Object(source) !== source || typeof source[Symbol.iterator] !== 'function')
     throw invalid('The list of items', `of type ${typeof source}`, 'an array or another iterable')
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
-  checkOptions(options, ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once', 'cancellable', 'undo'], invalid)
+  checkOptions(
+    options,
+    ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once', 'cancellable', 'undo', 'undoUnknown', 'undoOptions'],
+    invalid,
+  )
   const { concurrency = concurrencyDefault, ...stepOptions } = options
   checkNumber('concurrency', concurrency, { kind: 'count', least: 1, most: concurrencyMax }, invalid)
   const itemsMax = Math.floor((entriesMax - 1 - mapper.askedCount) / (stepOptions.once === true ? 2 : 1))

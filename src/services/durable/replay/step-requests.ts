@@ -23,7 +23,8 @@ import type { StepIdentity } from '../../../platform/journal.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
-import { workTargetOf } from '../../../platform/work-targets.ts'
+import { givenOf, withDefaults } from '../../../platform/run-defaults.ts'
+import { defaultsIn, type WorkTarget, workTargetOf } from '../../../platform/work-targets.ts'
 import { checkedRetention, type Retention } from '../../../platform/run-retention.ts'
 import { type Activity, onActivityKey } from './activities.ts'
 import {
@@ -37,6 +38,7 @@ import {
   stepOutputKey,
   type TokenOptions,
   type TransactionStepOptions,
+  type TransactionUndoOption,
   type UndoOption,
   type WithSource,
 } from './step.ts'
@@ -48,6 +50,8 @@ const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
 const keyLengthMax = 255
 const labelsShownMax = 3
+const undoOptionNames = ['undo', 'undoUnknown', 'undoOptions']
+const bodyOptionNames = ['attempts', 'backoff', 'timeoutMs', 'once', 'cancellable', ...undoOptionNames]
 const isolations = ['read committed', 'repeatable read', 'serializable']
 
 export interface BodyRequest {
@@ -59,10 +63,19 @@ export interface BodyRequest {
   /** Set if its result is a token. */
   readonly drawToken?: () => string
   readonly cancellable: boolean
-  readonly undo?: UndoOption['undo']
+  readonly undo?: UndoRequests | undefined
+  /** If its body throws, the database has said whether it has taken effect. */
+  readonly isTransaction?: true
+  readonly hasUndoTransaction?: true
   /** Set for an item of a `step.map`. */
   readonly map?: AllInput
   pauseMsAfter(attempt: number, subject: string): number
+}
+
+/** The undo of a step, for each kind of outcome. */
+export interface UndoRequests {
+  readonly ofResult: (readResult: () => unknown) => BodyRequest
+  readonly ofUnknown: ((stepKey: string) => BodyRequest) | undefined
 }
 
 export interface ReceiveRequest {
@@ -90,6 +103,7 @@ export interface ChildRequest extends Call {
   readonly retention?: Retention
   readonly key?: string
   readonly deadlineMs?: number
+  readonly undo?: UndoRequests | undefined
 }
 
 export type StepRequest =
@@ -119,19 +133,25 @@ export interface StepHandler {
   signal(): Signal
   /** Calls `work` with a `step` whose steps are a cleanup. */
   cleanUp(work: () => unknown): unknown
+  dropUndos(): Promise<void>
   patched(name: string): boolean
+  now(this: void): number
   /** The body with which a test replaces the body of this `step.map`. */
   mapBodyOf(name: string): (() => unknown) | undefined
   openScope(request: ScopeRequest): Promise<unknown>
   /** `lifeMs` may be Infinity. */
   drawToken(lifeMs: number): string
+  /** Undefined for a function of a module. */
+  ownTarget(): WorkTarget | undefined
   exportNameOf(target: unknown): string | undefined
   encode(value: unknown, subject: string): Uint8Array
 }
 
 export function stepOver(handler: StepHandler): Step {
   const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
-    checkedCall(handler, name, () => handler.ask(name, bodyRequest(name, body, options ?? {})))
+    checkedCall(handler, name, () =>
+      handler.ask(name, bodyRequest(name, body, withStepDefaults(handler, options ?? {}))),
+    )
   // Making the methods costs as much as a step does, and most runs use none.
   let methods: object | undefined
   const get = (_: unknown, name: string | symbol): unknown => {
@@ -141,6 +161,12 @@ export function stepOver(handler: StepHandler): Step {
     return name === trackerKey ? handler.tracker : undefined
   }
   return new Proxy(step, { get }) as unknown as Step
+}
+
+function withStepDefaults<Options extends StepOptions>(handler: StepHandler, options: Options): Options {
+  const defaults = handler.ownTarget()?.defaults?.steps
+  const fitting = defaults !== undefined && options.once === true ? { timeoutMs: defaults.timeoutMs } : defaults
+  return withDefaults<StepOptions>(fitting, options) as Options
 }
 
 /** A call that is not valid rejects instead of throwing. */
@@ -161,16 +187,15 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
   const child =
     (type: ChildRequest['type'], options?: ChildOptions) =>
     (name: string, target: unknown, ...args: readonly unknown[]) =>
-      ask(name, () => {
-        const request = childRequest(type, name, target, args, handler)
-        return options === undefined ? request : { ...request, ...settingsOf(name, options) }
-      })
+      ask(name, () => withSettings(childRequest(type, name, target, args, handler), name, options, handler))
   // Async, so that the promise is rejected in the run's asynchronous context, and the run can claim the rejection.
   const scope = (kind: ScopeRequest['kind']) => async (name: string, branches: unknown) =>
     await attempt(name, () => handler.openScope(scopeRequest(kind, name, branches)))
   return {
     run: handler.run,
+    within: 'function',
     log: handler.log,
+    now: handler.now,
     get signal() {
       return handler.signal()
     },
@@ -184,9 +209,17 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
           )
         return Promise.resolve(handler.cleanUp(work))
       }),
+    pointOfNoReturn: () => handler.dropUndos(),
     patched: (name) => attempt(name, () => Promise.resolve(handler.patched(name))),
     transaction: (name, database, body, options) =>
-      ask(name, () => transactionRequest(name, database, body as TransactionBody, options ?? {})),
+      ask(name, () =>
+        transactionRequest(
+          name,
+          database,
+          body as TransactionBody,
+          withStepDefaults(handler, (options ?? {}) as TransactionStepOptions),
+        ),
+      ),
     sleep: (name, time) => ask(name, () => sleepRequest(name, time)),
     receive: (name, schema, options) =>
       ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {})),
@@ -210,7 +243,7 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
       ask(name, () => tokenWaitRequest(name, token, schema, options ?? {})),
     call: child('call'),
     start: child('start'),
-    with: (options) => ({ call: child('call', options ?? {}), start: child('start', options ?? {}) }),
+    with: (options: ChildOptions) => ({ call: child('call', options ?? {}), start: child('start', options ?? {}) }),
   }
 }
 
@@ -255,11 +288,10 @@ function checkName(name: unknown): void {
 export function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions & UndoOption): BodyRequest {
   const invalid = refusalOf(name)
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
-  checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'once', 'cancellable', 'undo'], invalid)
+  checkOptions(options, bodyOptionNames, invalid)
   const retries = retriesOf(options, invalid)
   const { attempts } = retries
-  const { once = false, cancellable = true, undo } = options
-  if (undo !== undefined && typeof undo !== 'function') throw invalid('undo', `of type ${typeof undo}`, 'a function')
+  const { once = false, cancellable = true } = options
   if (typeof once !== 'boolean') throw invalid('once', once, 'true or false')
   if (typeof cancellable !== 'boolean') throw invalid('cancellable', cancellable, 'true or false')
   if (once && attempts > 1) throw invalid('attempts', attempts, '1 for a step that runs once')
@@ -270,9 +302,32 @@ export function bodyRequest(name: string, body: BodyRequest['body'], options: St
     attempts,
     once,
     cancellable,
-    undo,
+    undo: undoRequestsOf(name, options, options),
     timeoutMs,
     pauseMsAfter: (attempt, subject) => pauseMsAfter(retries, attempt, subject),
+  }
+}
+
+/** The result of an undo is not kept. */
+function undoRequestsOf(name: string, options: UndoOption, defaults: StepOptions): UndoRequests | undefined {
+  const { undo, undoUnknown, undoOptions } = options
+  if (undo === undefined && undoUnknown === undefined && undoOptions === undefined) return undefined
+  const invalid = refusalOf(name)
+  if (undoUnknown !== undefined && typeof undoUnknown !== 'function')
+    throw invalid('undoUnknown', `of type ${typeof undoUnknown}`, 'a function')
+  checkOptions(undoOptions ?? {}, ['attempts', 'backoff', 'timeoutMs'], refusalOf(`${name}.undo`))
+  const { attempts = defaults.attempts, backoff = defaults.backoff, timeoutMs = defaults.timeoutMs } = undoOptions ?? {}
+  const request = bodyRequest(`${name}.undo`, () => undefined, { attempts, backoff, timeoutMs, cancellable: false })
+  if (typeof undo !== 'function') throw invalid('undo', `of type ${typeof undo}`, 'a function')
+  const requestOf = (work: BodyRequest['body']): BodyRequest => ({
+    ...request,
+    body: async (context) => {
+      await work(context)
+    },
+  })
+  return {
+    ofResult: (readResult) => requestOf((context) => undo(readResult(), context)),
+    ofUnknown: undoUnknown && ((key) => requestOf((context) => undoUnknown(key, context))),
   }
 }
 
@@ -283,7 +338,7 @@ function transactionRequest(
   name: string,
   database: object,
   body: TransactionBody,
-  options: TransactionStepOptions,
+  options: TransactionStepOptions & TransactionUndoOption,
 ): BodyRequest {
   const invalid = refusalOf(name)
   const transact = transactOf(database)
@@ -294,14 +349,29 @@ function transactionRequest(
       'a Pool of pg, an sql of postgres, a database of Drizzle, Knex or Kysely, a PrismaClient, a Sequelize or a DataSource of TypeORM, and not a transaction or a single client',
     )
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
-  checkOptions(options, ['attempts', 'backoff', 'timeoutMs', 'cancellable', 'undo', 'isolation'], invalid)
-  const { isolation, ...others } = options
+  checkOptions(
+    options,
+    ['attempts', 'backoff', 'timeoutMs', 'cancellable', ...undoOptionNames, 'undoTransaction', 'isolation'],
+    invalid,
+  )
+  const { isolation, undoTransaction, ...others } = options
   if (isolation !== undefined && !isolations.includes(isolation))
     throw invalid('isolation', isolation, `one of: ${isolations.join(', ')}`)
   const step = { database, transact, body, isolation, timeoutMs: timeoutOf(name, others.timeoutMs) }
   const attempt: WithSource = async (context) => await (await import('./receipts.ts')).attemptWithReceipt(step, context)
   attempt[bodySourceKey] = body[bodySourceKey] ?? body
-  return bodyRequest(name, attempt, others)
+  if (undoTransaction === undefined) return { ...bodyRequest(name, attempt, others), isTransaction: true }
+  if (typeof undoTransaction !== 'function')
+    throw invalid('undoTransaction', `of type ${typeof undoTransaction}`, 'a function')
+  if (others.undo !== undefined) throw invalid('undo', 'given too', 'left out if the step has undoTransaction')
+  const timeoutMs = others.undoOptions?.timeoutMs ?? others.timeoutMs
+  const undo = (result: unknown, context: StepContext): unknown => {
+    const undoBody = async (transaction: object): Promise<void> => {
+      await undoTransaction(transaction, result, context)
+    }
+    return transactionRequest(name, database, undoBody, { isolation, timeoutMs }).body(context)
+  }
+  return { ...bodyRequest(name, attempt, { ...others, undo }), isTransaction: true, hasUndoTransaction: true }
 }
 
 function mapperOf(name: string, map: AllInput, handler: StepHandler): Mapper {
@@ -310,7 +380,7 @@ function mapperOf(name: string, map: AllInput, handler: StepHandler): Mapper {
     invalid: refusalOf(name),
     askerOf(lastName, options) {
       checkName(lastName)
-      const request = bodyRequest(name, () => undefined, options)
+      const request = bodyRequest(name, () => undefined, withStepDefaults(handler, options))
       return (each, body) => handler.ask(each, { ...request, body, map })
     },
   }
@@ -404,18 +474,40 @@ function callOf(subject: string, target: unknown, args: readonly unknown[], hand
   return { functionName, value: handler.encode(args, `The arguments of ${subject}`) }
 }
 
-function settingsOf(
+function withSettings(
+  request: ChildRequest,
   name: string,
-  options: ChildOptions,
-): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'deadlineMs'> {
+  options: ChildOptions | undefined,
+  handler: StepHandler,
+): ChildRequest {
+  const own = handler.ownTarget()
+  const isOfOwnWork = own?.work !== undefined && (request.module ?? own.module) === own.module
+  const defaults = isOfOwnWork ? defaultsIn(own.work(), request.functionName) : workTargetOf(request.target)?.defaults
+  const isOnlyNamed = defaults === undefined && request.module !== undefined
+  if ((options ?? defaults?.run) === undefined && !isOnlyNamed) return request
+  const merged = withDefaults<ChildOptions>(defaults?.run, options ?? {})
+  const whole = { ...request, ...settingsOf(request.type, name, merged, own?.defaults?.steps ?? {}) }
+  return isOnlyNamed ? { ...whole, settings: { ...whole.settings, given: givenOf(merged) } } : whole
+}
+
+function settingsOf(
+  type: ChildRequest['type'],
+  name: string,
+  options: ChildOptions & UndoOption,
+  ofUndo: StepOptions,
+): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'deadlineMs' | 'undo'> {
   const invalid = refusalOf(name)
-  checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'deadlineMs'], invalid)
+  const undoNames = type === 'call' ? ['undo', 'undoOptions'] : []
+  checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'deadlineMs', ...undoNames], invalid)
   const { queue, retentionMs, key, deadlineMs = Infinity } = options
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
+  if (key !== undefined && options.undo !== undefined)
+    throw invalid('key', key, 'left out if the call has an undo, since other calls with that key share the result')
   if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
     throw invalid('queue', queue, 'a path, such as "/queues/mails"')
   return {
     settings: jobSettingsOf(options, invalid),
+    undo: undoRequestsOf(name, options, ofUndo),
     ...(retentionMs !== undefined && { retention: checkedRetention(retentionMs, invalid) }),
     ...(key !== undefined && { key: keyOfText(key) }),
     ...(deadlineMs !== Infinity && { deadlineMs }),

@@ -3,8 +3,10 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { IfUnstorableResult, NotInferred, OrUntyped } from '../../../base/codec/storable.ts'
+import { decodeCopy } from '../../../base/codec/codec.ts'
+import { attempt as tryTo } from '../../../base/thrown.ts'
 import type { Signal } from '../../../base/signal.ts'
-import type { RunHistory, RunOrigin } from '../../../platform/journal.ts'
+import type { ExecutionRequest, RunHistory, RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Tracer } from '../../../platform/tracer.ts'
@@ -40,13 +42,28 @@ export interface StepOptions {
   readonly cancellable?: boolean | undefined
 }
 
-/** The option `undo` of a step whose body returns a `Result`. */
+/** How a step whose body returns a `Result` is taken back. */
 export interface UndoOption<Result = unknown> {
   /**
    * Takes the step back if its run fails for good or is cancelled, or if its branch fails or loses. Undos run one after
-   * another, the latest first, as steps named `NAME.undo` with the attempts and the time limit of their steps.
+   * another, the latest first, as steps named `NAME.undo`.
    */
   readonly undo?: ((result: NoInfer<Awaited<Result>>, context: StepContext) => unknown) | undefined
+  /**
+   * Runs in the place of `undo` if the body has begun and has given no result: it threw, timed out or was aborted. It gets
+   * the key of that body, and must allow for an effect that never happened.
+   */
+  readonly undoUnknown?: ((stepKey: string, context: StepContext) => unknown) | undefined
+  /** How often and for how long the undo is tried. Default: as for the step's body. The undo of a call is tried once. */
+  readonly undoOptions?: Pick<StepOptions, 'attempts' | 'backoff' | 'timeoutMs'> | undefined
+}
+
+/** How a `step.transaction` is taken back. */
+export interface TransactionUndoOption<Transaction = unknown, Result = unknown> extends UndoOption<Result> {
+  /** Like `undo`, but runs in a transaction of the step's database, so that its writes happen once. */
+  readonly undoTransaction?:
+    | ((transaction: Transaction, result: NoInfer<Awaited<Result>>, context: StepContext) => unknown)
+    | undefined
 }
 
 /** The options of `step.map`. The options of a step apply to each item. */
@@ -101,11 +118,13 @@ export interface CurrentRun {
   readonly startedAtMs: number
 }
 
-/** A run, as the hooks of `system.serve` see it. */
-export interface WorkRun extends CurrentRun {
+/** A run, as a middleware and the hooks of `system.serve` see it. */
+export interface WorkRun<Carried = unknown> extends CurrentRun {
   readonly functionName: string
   /** A copy of its arguments. Empty if they cannot be read. */
   readonly args: readonly unknown[]
+  /** A copy of what `middleware.carry` returned at its start, or at that of its parent. Unset if there was nothing. */
+  readonly carried?: Carried
 }
 
 /** What `onFailed` is told of a run. */
@@ -113,13 +132,23 @@ export interface FailedRun extends WorkRun {
   readonly state: 'failed' | 'stopped'
 }
 
-export function currentRunOf({ key, attempt = 1, attempts = 1, startedAtMs = 0 }: RunHistory): CurrentRun {
+type RunFacts = Pick<RunHistory, 'key' | 'attempt' | 'attempts' | 'startedAtMs'>
+
+export function currentRunOf({ key, attempt = 1, attempts = 1, startedAtMs = 0 }: RunFacts): CurrentRun {
   return { key, attempt, attempts, startedAtMs }
+}
+
+export function workRunOf(
+  run: RunFacts & Pick<ExecutionRequest, 'functionName' | 'carried'> & { readonly input: Uint8Array | undefined },
+): WorkRun {
+  const { functionName, input, carried } = run
+  const args = (tryTo(() => input && decodeCopy(input)) ?? []) as unknown[]
+  return { ...currentRunOf(run), functionName, args, ...(carried && { carried: tryTo(() => decodeCopy(carried)) }) }
 }
 
 /** The type of `step`, which records what a durable function does, so that a replay does not repeat it. */
 export interface Step {
-  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance without `toJSON`. Use plain data. */
+  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance with methods but no `toJSON`. Use plain data. */
   <Result = NotInferred>(
     this: IfUnstorableResult<Awaited<Result>>,
     name: string,
@@ -132,13 +161,13 @@ export interface Step {
     body: (context: StepContext) => Result,
     options?: StepOptions & UndoOption<Result>,
   ): Promise<Awaited<Result>>
-  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance without `toJSON`. Use plain data. */
+  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance with methods but no `toJSON`. Use plain data. */
   transaction<Database extends SqlDatabase, Result = NotInferred>(
     this: IfUnstorableResult<Awaited<Result>>,
     name: string,
     database: Database,
     body: OrUntyped<(transaction: TransactionOf<Database>, context: StepContext) => Result, Result>,
-    options?: TransactionStepOptions & UndoOption<Result>,
+    options?: TransactionStepOptions & TransactionUndoOption<TransactionOf<Database>, Result>,
   ): Promise<Awaited<Result>>
   /**
    * Runs `body` in a transaction of a PostgreSQL database, and commits its result with its writes. So they happen once,
@@ -149,14 +178,24 @@ export interface Step {
     name: string,
     database: Database,
     body: (transaction: TransactionOf<Database>, context: StepContext) => Result,
-    options?: TransactionStepOptions & UndoOption<Result>,
+    options?: TransactionStepOptions & TransactionUndoOption<TransactionOf<Database>, Result>,
   ): Promise<Awaited<Result>>
   /** The run of this function or body. @throws CardumenError `not-durable` outside of a run. */
   run: CurrentRun
+  /** Where the calling code is: in a run's `function`, which may take steps, or in the body of a `step`. Undefined outside of a run. */
+  within: 'function' | 'step' | undefined
   /** Aborts when the run, or the branch that reads it, is cancelled. In a body, it is the signal of that attempt. */
   signal: Signal
   /** Calls `work`, whose steps are a cleanup: they begin also in a cancelled run or branch, and no cancellation interrupts them. */
   cleanup<Result>(work: () => Result): Promise<Awaited<Result>>
+  /**
+   * The run's time, in milliseconds since 1970. Between steps it is when the latest step ended, or else when the function
+   * began, so a replay reads the same. In a body it is the current time. In a test, skipped time advances it.
+   * @throws CardumenError `not-durable` outside of a run.
+   */
+  now(): number
+  /** Drops the undos of the steps that have ended so far, except in the branches beside this one. Later steps keep theirs. */
+  pointOfNoReturn(): Promise<void>
   /** Like `console.log`, but silent in a replay. `run.logs` has the line. */
   log(...values: readonly unknown[]): void
   /**
@@ -174,7 +213,7 @@ export interface Step {
     schemas: Schemas,
     options?: ReceiveOptions,
   ): Promise<Received<Schemas>>
-  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance without `toJSON`. Use plain data. */
+  /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance with methods but no `toJSON`. Use plain data. */
   map<Item, Result = NotInferred>(
     this: IfUnstorableResult<Awaited<Result>>,
     name: string,
@@ -235,6 +274,17 @@ export interface Step {
    * `ledger-1/@2/book`. The keys of messages are remembered for the run's retention, and for at least an hour.
    */
   continueAs<Args extends readonly unknown[]>(target: (...args: Args) => unknown, ...args: Args): Promise<never>
+  /** `call` with an undo, which gets the child's result. The undos of the child's own steps end with its success. */
+  with<Undone>(
+    options: ChildOptions &
+      Pick<UndoOption, 'undoOptions'> & { readonly undo: (result: Undone, context: StepContext) => unknown },
+  ): {
+    call<Args extends readonly unknown[], Result extends Undone | PromiseLike<Undone>>(
+      name: string,
+      target: (...args: Args) => Result,
+      ...args: Args
+    ): Promise<Awaited<Result>>
+  }
   /** `call` and `start` with options for the child. A job enters its queue in the commit that records the step. */
   with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }
@@ -292,9 +342,14 @@ export const attemptFactsKey: unique symbol = Symbol('attempt')
 /** The property of a run's `step` that leads to its replayer. */
 export const stepOutputKey: unique symbol = Symbol.for('cardumen.step.output')
 
+/** Calls the body of a step through the middleware of its work. */
+export type StepWrapper = (name: string, context: StepContext, body: () => unknown) => Promise<unknown>
+
 /** What other copies of the package may use of a replayer. */
 interface SharedRun extends HasOutput {
+  readonly wrapStep?: StepWrapper | undefined
   claimsRejection?(reason: unknown): boolean
+  onWrite?(name: string): void
 }
 
 /** Undefined if an earlier release executes the run. */
@@ -324,6 +379,17 @@ export const sharedByCopies = globalThis as {
   [activityHostKey]?: ActivityHost
   [interceptRejectionsKey]?: () => void
   [systemScopeKey]?: SystemScope
+}
+
+/** Whether the caller is the body of a step, and not the code between steps. */
+export function isInBody(): boolean {
+  return typeof sharedByCopies[stepScopeKey]?.getStore() === 'object'
+}
+
+/** Call this for each write that a program asks for, unless a key makes its repetition harmless: see `plain-writes.ts`. */
+export function noteWrite(subject: string, method: string): void {
+  const step = sharedByCopies[stepScopeKey]?.getStore()
+  if (typeof step === 'function') runOf(step)?.onWrite?.(`${subject}.${method}`)
 }
 
 /** Lets the imported `step` find this one in `work`. There is no scope if the program has not imported it. */

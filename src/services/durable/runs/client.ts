@@ -7,6 +7,7 @@
 import { showCallSite } from '../../../base/call-site.ts'
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
+import { Counters } from '../../../base/counters.ts'
 import { Lazy } from '../../../base/lazy.ts'
 import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
@@ -25,6 +26,7 @@ import {
 } from '../../../store/request.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
+import { noteWrite } from '../replay/step.ts'
 import { parseToken, tokenRefusal } from '../replay/token-text.ts'
 import {
   type CancelOptions,
@@ -32,6 +34,7 @@ import {
   type EventsOptions,
   type Exclusion,
   type ForkOptions,
+  type OwedUndoOptions,
   type RetryOptions,
   type RunCallOptions,
   type RunChangeOptions,
@@ -60,28 +63,29 @@ import {
   retryRun,
   runNow,
   unpinRun,
-} from './cancel-and-retry.ts'
+} from './control/cancel-and-retry.ts'
 import { pinProblemOf } from './code/pins.ts'
 import type { KnownWorkers } from './code/workers.ts'
-import { checkDeletionFilter, deleteRuns } from './deletion.ts'
-import type { FailureReports } from './owner/failure-reports.ts'
-import type { StuckWarnings } from './owner/stuck-warnings.ts'
+import { checkDeletionFilter, deleteRuns } from './control/deletion.ts'
+import type { FailureReports } from './end/failure-reports.ts'
+import type { StuckWarnings } from './wait/stuck-warnings.ts'
 import { removeDamagedRun } from './read/damaged-rows.ts'
-import { Endings, type FinalState } from './read/endings.ts'
-import { readEvents } from './read/event-reader.ts'
+import { Endings, type FinalState } from './end/endings.ts'
+import { readEvents } from './output/event-reader.ts'
 import { describeRun, type PageReader, readerOf, searchRuns, storedProblemOf, summariesOf } from './read/inspect.ts'
-import { type OutputSource, readLog } from './read/output-reader.ts'
+import { type OutputSource, readLog } from './output/output-reader.ts'
 import { criteriaOf } from './read/run-filter.ts'
 import { withStoredKey } from './read/short-keys.ts'
-import type { Situation } from './read/stuck-children.ts'
+import type { Situation } from './wait/stuck-children.ts'
 import { forkRun } from './start/fork.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { Starter } from './start/starter.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
-import { retryWhileCancelling } from './state/cancelling.ts'
-import { dependsOnUndoneChild } from './state/children.ts'
-import { heldUntilMsOf, type Message, storeMessage } from './state/messages.ts'
+import { retryWhileCancelling } from './control/cancelling.ts'
+import { judgedForRetry } from './undos/owed-undos.ts'
+import { undoneChildOf } from './wait/children.ts'
+import { heldUntilMsOf, type Message, storeMessage } from './wait/messages.ts'
 import {
   existingRun,
   hasEnded,
@@ -92,8 +96,9 @@ import {
   type StoredRun,
   unlessUnreadable,
 } from './state/rows.ts'
-import { completeToken } from './state/tokens.ts'
-import { checkChangeOptions, exclusionOf, type Reason, unchangedRun } from './unchanged.ts'
+import { completeToken } from './wait/tokens.ts'
+import { checkChangeOptions, exclusionOf, type Reason, refusedRetry, unchangedRun } from './control/unchanged.ts'
+import { retryUndos, waiveUndos } from './undos/retry-and-waive.ts'
 
 export {
   delayedState,
@@ -121,15 +126,15 @@ export {
   type StoredRun,
   unlessUnreadable,
 } from './state/rows.ts'
-export { unfinishedRun, untilFinished } from './read/endings.ts'
+export { unfinishedRun, untilFinished } from './end/endings.ts'
 export type { LocalWork } from './code/code.ts'
 export { versionOf } from './code/release-order.ts'
 export { liveScopes, ownScopes, without, type WorkerScope } from './code/scopes.ts'
-export { Slots } from './owner/slots.ts'
-export { cancelQueued, isQueued, keepCancellations } from './bulk-changes.ts'
-export { checkChangeOptions, unchangedRun } from './unchanged.ts'
-export { cancelRun } from './cancel-and-retry.ts'
-export { purgeRuns } from './state/retention.ts'
+export { Slots } from './claim/slots.ts'
+export { cancelQueued, isQueued, keepCancellations } from './control/bulk-changes.ts'
+export { checkChangeOptions, unchangedRun } from './control/unchanged.ts'
+export { cancelRun } from './control/cancel-and-retry.ts'
+export { purgeRuns } from './end/retention.ts'
 export {
   anyWorkerOf,
   isAnyWorkerAlive,
@@ -139,9 +144,9 @@ export {
 } from './code/workers.ts'
 export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
-export type { RunContext } from './owner/run-record.ts'
-export type { Refusal, RunTable } from './owner/run-table.ts'
-export { untilClaimsSettled } from './state/fresh-claims.ts'
+export type { RunContext } from './execute/run-record.ts'
+export type { Refusal, RunTable } from './claim/run-table.ts'
+export { untilClaimsSettled } from './claim/fresh-claims.ts'
 
 /** The limit for the names of steps, and for the names and keys of messages. */
 const nameCharactersMax = 256
@@ -158,6 +163,7 @@ const filterNames = [
   'untilMs',
   'error',
   'awaits',
+  'owesUndos',
   'text',
   'redact',
   'signal',
@@ -181,6 +187,8 @@ export class DurableClient implements Runs {
   readonly starts: Starts
   readonly #starter: Starter
   readonly #parts: DurableParts & { readonly starts: Starts }
+  /** The runs whose results this member is waiting for. */
+  readonly awaitedKeys: Counters = new Counters()
   readonly #endings: Endings
   /** By key, the latest message or trigger being sent. The next write for that key waits for it, to keep the order. */
   readonly #sending = new Map<string, Promise<unknown>>()
@@ -203,6 +211,8 @@ export class DurableClient implements Runs {
     const plan = this.starts.planOf(target, args)
     const options: StartOptions & RunCallOptions = target.options
     const trigger = triggerOf(options)
+    const hasUnkeyedMessage = options.message !== undefined && options.message?.key === undefined
+    if (plan.isKeyDrawn || options.replace !== undefined || hasUnkeyedMessage) noteWrite(target.functionName, 'start')
     if (trigger !== undefined)
       return await this.#gate.call(plan, (rest) => this.#latest.#trigger(rest, trigger, span), 'if-not-executed')
     span?.set('cardumen.run.key', plan.key)
@@ -214,6 +224,22 @@ export class DurableClient implements Runs {
       (rest) => this.#latest.#store(rest, message, transaction),
       transaction === undefined ? 'always' : 'never',
     )
+  }
+
+  /** Starts a run for a tool, which names the module by its identifier and never executes it. */
+  async startIn(
+    module: string,
+    functionName: string,
+    args: readonly unknown[],
+    options: StartOptions & RemoteTarget['options'],
+  ): Promise<StartedRun> {
+    const plan = this.starts.planOf({ url: module, functionName, options }, args)
+    return await this.#store({ ...plan, isIdentified: true }, undefined, undefined)
+  }
+
+  /** Starts a fork that keeps no step, and calls the run's first function with these arguments. */
+  async startAgain(source: string, args: readonly unknown[], options: ForkOptions): Promise<StartedRun> {
+    return await this.#fork(keyOfText(source), '', options, encodeAs('args', args))
   }
 
   async #store(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
@@ -264,6 +290,7 @@ export class DurableClient implements Runs {
 
   async completeToken(text: string, value?: unknown, options: RunCallOptions = {}): Promise<void> {
     warnOfRequestOptions('completeToken', options)
+    noteWrite('runs', 'completeToken')
     const token = parseToken(text)
     if (token === undefined) throw tokenRefusal('callback-unknown')
     const answer = { key: this.starts.drawKey(), bytes: encodeAs('completeToken: value', value) }
@@ -307,6 +334,7 @@ export class DurableClient implements Runs {
 
   async delete(runs: string | RunFilter, options: RunCallOptions = {}): Promise<RunDeletion> {
     warnOfRequestOptions('runs.delete', options)
+    noteWrite('runs', 'delete')
     if (typeof runs !== 'string') {
       checkDeletionFilter(runs, [...filterNames, 'after'])
       checkFilter(runs)
@@ -346,11 +374,13 @@ export class DurableClient implements Runs {
       result: (options = {}) => this.#result(key, runId, options, start),
       send: (name, value, options = {}) => this.#latest.#send(key, name, value, options),
       cancel: (options = {}) =>
-        this.#explained(key, options, async (rest) => (await this.#latest.#cancel(key, rest)) || 'ended'),
+        this.#explained('cancel', key, options, async (rest) => (await this.#latest.#cancel(key, rest)) || 'ended'),
       events: <Value>(options: EventsOptions = {}) =>
         gate.stream(options, (rest) => this.#stream(readEvents, key, start, rest)) as AsyncIterable<RunEvent<Value>>,
       logs: (options = {}) => gate.stream(options, (rest) => this.#stream(readLog, key, start, rest)),
-      retry: (options = {}) => this.#explained(key, options, (rest) => this.#latest.#retry(key, rest)),
+      retry: (options = {}) => this.#explained('retry', key, options, (rest) => this.#latest.#retry(key, rest)),
+      retryUndos: (options = {}) => this.#changeUndos('retryUndos', key, options, retryUndos),
+      waiveUndos: (options = {}) => this.#changeUndos('waiveUndos', key, options, waiveUndos),
       unpin: (options = {}) => this.#change('unpin', key, options, unpinRun, 'not-pinned'),
       runNow: (options = {}) => this.#change('runNow', key, options, runNow, 'not-delayed'),
       fork: (step, options = {}) =>
@@ -367,7 +397,7 @@ export class DurableClient implements Runs {
     reasonIfUnchanged: Reason,
   ): Promise<boolean> {
     warnOfUnknownOptions(action, options, changeOptionNames)
-    return this.#explained(key, options, async (rest) => {
+    return this.#explained(action, key, options, async (rest) => {
       const { member } = this.#latest.#parts
       const isChanged = await request(member, about(action, key, rest), (guard) =>
         withStoredKey(member.engine, key, (stored) => change(member, stored, guard)),
@@ -376,15 +406,37 @@ export class DurableClient implements Runs {
     })
   }
 
+  /** A misspelt option is refused, since the action would otherwise apply to all undos. */
+  async #changeUndos(
+    action: string,
+    key: string,
+    options: OwedUndoOptions,
+    change: typeof retryUndos,
+  ): Promise<boolean> {
+    checkOptionNames(action, options, ['step', 'occurrence', ...changeOptionNames])
+    const { step, occurrence } = options
+    if (occurrence !== undefined) checkCount('occurrence', occurrence, 1)
+    if (typeof step !== 'string' && (step !== undefined || occurrence !== undefined))
+      throw invalidOption('step', step, 'the name of a step')
+    return await this.#explained(action, key, options, (rest) => {
+      const { member } = this.#latest.#parts
+      return request(member, about(action, key, rest), (guard) =>
+        withStoredKey(member.engine, key, (stored) => change(member, stored, guard, options)),
+      )
+    })
+  }
+
   /** Resolves to whether the change had an effect. If it had none, `onUnchanged` gets the reason. */
   async #explained<Options extends RunChangeOptions>(
+    action: string,
     key: string,
     options: Options,
-    change: (rest: Options) => Promise<true | Reason>,
+    change: (rest: Options) => Promise<true | Reason | UnchangedRun>,
   ): Promise<boolean> {
     checkChangeOptions(options)
+    noteWrite('run', action)
     const answer = await this.#gate.call(options, change, 'if-not-executed')
-    if (answer !== true) options.onUnchanged?.(unchangedRun(key, answer))
+    if (answer !== true) options.onUnchanged?.(typeof answer === 'string' ? unchangedRun(key, answer) : answer)
     return answer === true
   }
 
@@ -490,6 +542,7 @@ export class DurableClient implements Runs {
   ): Promise<{ readonly kind: FinalState['kind']; readonly bytes: Uint8Array }> {
     const { member, contents } = this.#parts
     const asked = { ...about('result of', key, options), executedIfGivenUp: 'unknown' } as const
+    this.awaitedKeys.add(key, 1)
     return request(member, asked, async (guard) => {
       if (start !== undefined) await start.settled(guard)
       const told = await this.#ownOutcome(key, runId)
@@ -500,7 +553,7 @@ export class DurableClient implements Runs {
         (await (start === undefined ? this.#withRun(key, wait) : wait(key).catch(asRolledBack)).finally(onGivenUp))
       if (end.kind !== 'stopped') return { kind: end.kind, bytes: await contents.load(end.value) }
       throw stoppedRun(end.message)
-    })
+    }).finally(() => this.awaitedKeys.add(key, -1))
   }
 
   /**
@@ -519,6 +572,7 @@ export class DurableClient implements Runs {
   async #send(key: string, name: string, value: unknown, options: SendOptions): Promise<void> {
     warnOfUnknownOptions('send', options, ['key', 'transaction', 'signal', 'timeoutMs'])
     const message = this.#messageOf({ name, value, key: options.key })
+    if (options.key === undefined) noteWrite('run', 'send')
     await this.#gate.call(
       options,
       (rest) => this.#latest.#deliver(key, message, rest),
@@ -561,14 +615,16 @@ export class DurableClient implements Runs {
     }
   }
 
-  async #fork(source: string, step: string, options: ForkOptions): Promise<StartedRun> {
-    checkOptionNames('fork', options, ['key', 'occurrence', 'signal', 'timeoutMs'])
-    checkText('The name of the step', step, nameCharactersMax)
+  async #fork(source: string, step: string, options: ForkOptions, input?: Uint8Array): Promise<StartedRun> {
+    checkOptionNames('fork', options, ['key', 'occurrence', 'force', 'signal', 'timeoutMs'])
+    if (input === undefined) checkText('The name of the step', step, nameCharactersMax)
     const startId = this.starts.drawKey()
     const { key: text = startId, occurrence = 1 } = options
+    if (options.key === undefined) noteWrite('run', 'fork')
     const key = keyOfText(text)
     checkCount('occurrence', occurrence, 1)
-    const fork = { key, startId, isKeyDrawn: key === startId, from: { key: source, step, occurrence: occurrence - 1 } }
+    const from = { key: source, step, occurrence: occurrence - 1 }
+    const fork = { key, startId, isKeyDrawn: key === startId, isForced: options.force === true, from, input }
     const { isNew, runId } = await request(this.#parts.member, about('fork', source, options), (guard) =>
       withStoredKey(this.#parts.member.engine, source, (stored) => {
         fork.from.key = stored
@@ -578,24 +634,27 @@ export class DurableClient implements Runs {
     return startedRun(this.#handleOf(key, runId), isNew)
   }
 
-  #retry(key: string, options: RetryOptions): Promise<true | Reason> {
+  #retry(key: string, options: RetryOptions): Promise<true | Reason | UnchangedRun> {
     warnOfUnknownOptions('retry', options, ['skipUnasked', 'force', 'unless', ...changeOptionNames])
     const { member, versions } = this.#parts
     let run: StoredRun | undefined
-    return request(member, about('retry', key, options), async (guard): Promise<true | Reason> => {
+    return request(member, about('retry', key, options), async (guard): Promise<true | Reason | UnchangedRun> => {
       // Read only once: a repeated attempt must not retry a run that has failed again since.
       run ??= await withStoredKey(member.engine, key, (stored) =>
         options.skipUnasked === true ? afterTrial(member, stored) : existingRun(member.engine, stored),
       )
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
-      if (state.kind === 'done') return 'ended'
+      if (state.kind === 'done' || run.row.movedFrom !== undefined) return 'ended'
+      if (run.row.endedAs !== undefined) return 'under-way'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return 'under-way'
       const exclusion = await exclusionOf(member.engine, run, options.unless ?? [])
       if (exclusion !== undefined) return exclusion
-      const hasUndoneChild = await dependsOnUndoneChild(member.engine, run)
-      const needsForce = hasUndoneChild || (await mayBeUndone(member.engine, run))
-      if (needsForce && options.force !== true) return hasUndoneChild ? 'child-cleaned-up' : 'cleaned-up'
+      const undoneChild = await undoneChildOf(member.engine, run)
+      const hasUndoneChild = undoneChild !== undefined
+      const judged = await judgedForRetry(member.engine, run)
+      const needsForce = hasUndoneChild || (await mayBeUndone(member.engine, judged))
+      if (needsForce && options.force !== true) return refusedRetry(key, judged, undoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))
       await retryRun(member, this.#endings, run, options.skipUnasked === true, guard)
       // If the run lacks a worker or is running, the retry has an effect only if it has adopted other code.

@@ -21,7 +21,7 @@ import type { Step } from '../replay/step.ts'
 import type { RunHandle, StartedRun, StartOptions, StepDescription } from '../types.ts'
 import { removeDamagedRow, unreadableRows } from './read/inspect.ts'
 import { pagePartOf } from './state/parts.ts'
-import { sweepEveryMs } from './state/retention.ts'
+import { sweepEveryMs } from './end/retention.ts'
 import { existingRun } from './state/rows.ts'
 
 const queue = '/queues/q'

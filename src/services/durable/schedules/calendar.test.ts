@@ -30,6 +30,9 @@ describe('a calendar', () => {
     ['keeps an interval in spring', '30 * * * *', madrid, '03-27T23:30 03-28T00:30 03-28T01:30 03-28T02:30'],
     ['keeps an interval in autumn', '30 * * * *', madrid, '10-30T23:30 10-31T00:30 10-31T01:30 10-31T02:30'],
     ['keeps a day without a midnight', '0 0 * * *', 'America/Havana', '03-13T05:00 03-14T05:00 03-15T04:00'],
+    ['ends a gap on the next day', '30 23 * * SAT', 'America/Nuuk', '03-22T00:00 03-28T01:00 04-04T00:30'],
+    ['finds that gap from months before', '0 23 * 3 6L', 'America/Nuuk', '01-01T00:00 03-28T01:00'],
+    ['keeps an interval in that gap', '30 * * * *', 'America/Nuuk', '03-28T00:30 03-28T01:30'],
   ] as const
   for (const [fact, pattern, timeZone, times] of cases)
     it(fact, async () => {
@@ -37,6 +40,34 @@ describe('a calendar', () => {
       const found = instantsAfter(await calendarOf({ pattern, timeZone }), afterMs).take(expected.length)
       assert.deepEqual([...found].map(instantText), expected.map(instantText))
     })
+
+  it('has a fixed time when the clocks first reach or pass it, however they change', slow, async () => {
+    const changes = Object.entries({
+      'America/Nuuk': ['2027-03-28', '2027-10-31'],
+      'America/Santiago': ['2027-04-04', '2027-09-05'],
+      'Australia/Lord_Howe': ['2027-04-04', '2027-10-03'],
+      'Antarctica/Troll': ['2027-03-28', '2027-10-31'],
+      'Pacific/Apia': ['2011-12-30'],
+    }).flatMap(([timeZone, days]) => days.map((day) => ({ timeZone, changeMs: Date.parse(day) })))
+    const tickMs = 1_800_000
+    const hourLists = fc.subarray([0, 1, 2, 3, 22, 23], { minLength: 1 })
+    for (const { timeZone, changeMs } of changes) {
+      const format = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' })
+      const ticks = Array.from({ length: 144 }, (_, index) => changeMs + (index - 48) * tickMs)
+      const shown = ticks.map((atMs) => Date.parse(`${format.format(atMs)}Z`))
+      const property = fc.asyncProperty(hourLists, fc.constantFrom(0, 30), fc.nat(70), async (hours, minute, from) => {
+        const expected = new Set<number | undefined>()
+        for (let localMs = Math.min(...shown); localMs <= Math.max(...shown); localMs += tickMs) {
+          const [date, index] = [new Date(localMs), shown.findIndex((ms) => ms >= localMs)]
+          if (index > from && hours.includes(date.getUTCHours()) && date.getUTCMinutes() === minute)
+            expected.add(ticks[index])
+        }
+        const calendar = await calendarOf({ pattern: `${minute} ${hours.join()} * * *`, timeZone })
+        assert.deepEqual([...instantsAfter(calendar, ticks[from] ?? 0, ticks.at(-1))], [...expected], timeZone)
+      })
+      await fc.assert(property, { numRuns: 25 })
+    }
+  })
 
   it('refuses any text, or gives a later whole second or none', async () => {
     const field = fc.oneof(

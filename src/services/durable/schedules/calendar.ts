@@ -1,10 +1,11 @@
 /** The instants of an interval, or of a cron pattern in a time zone. croner only computes here: it sets no timer and reads no clock. */
-import type { Cron } from 'croner'
+import type { Cron, CronDate } from 'croner'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { MissedInstants } from './interface.ts'
-import { ambiguityOf, plainPattern, withoutWrapping } from './pattern.ts'
+import { ambiguityOf, numericFields, plainPattern, withoutWrapping } from './pattern.ts'
 
+const dayMs = 86_400_000
 const patternCharactersMax = 1_000
 /** Keeps a transaction within the limits of every engine. */
 export const runsAtOnce = 8
@@ -72,7 +73,49 @@ function checkTexts({ pattern, timeZone }: Timing): void {
 export async function calendarOf(timing: Timing, loaded?: CronClass): Promise<Calendar> {
   checkTexts(timing)
   const { pattern, timeZone } = timing
-  const cron = parse(loaded ?? (await import('croner')).Cron, pattern, timeZone)
+  const Parser = loaded ?? (await import('croner')).Cron
+  const cron = parse(Parser, pattern, timeZone)
+  const calendar = instantsOf(cron, timeZone)
+  const hasFixedTimes = !/[*/]/.test(numericFields(pattern).slice(0, 3).join())
+  if (timeZone === 'UTC' || !hasFixedTimes) return calendar
+  return withSkippedTimes(calendar, instantsOf(parse(Parser, pattern, 'UTC'), 'UTC'), cron)
+}
+
+/**
+ * croner moves a skipped time to the end of the gap only if that is on the same day. In America/Nuuk it is not.
+ * @param localTimes - the times of the pattern, counted as `localTimeOf` does.
+ */
+function withSkippedTimes(calendar: Calendar, localTimes: Calendar, cron: Cron): Calendar {
+  return (afterMs) => {
+    const foundMs = calendar(afterMs)
+    const untilMs = foundMs === Infinity ? Infinity : localTimeOf(cron, foundMs)
+    // Each time that croner has passed over is either skipped or occurs for the second time.
+    for (let localMs = localTimes(localTimeOf(cron, afterMs)); localMs < untilMs; localMs = localTimes(localMs)) {
+      const atMs = instantOfReaching(cron, localMs)
+      if (localTimeOf(cron, atMs) > localMs) return atMs
+    }
+    return foundMs
+  }
+}
+
+/** Bisects for an instant at which the zone's clocks reach a local time, or jump over it. */
+function instantOfReaching(cron: Cron, localMs: number): number {
+  let [beforeMs, atMs] = [localMs - dayMs, localMs + dayMs]
+  while (atMs - beforeMs > 1_000) {
+    const middleMs = Math.floor((beforeMs + atMs) / 2_000) * 1_000
+    if (localTimeOf(cron, middleMs) < localMs) beforeMs = middleMs
+    else atMs = middleMs
+  }
+  return atMs
+}
+
+/** What the clocks of the pattern's zone show at an instant, in whole seconds, as if that were a time in UTC. */
+function localTimeOf(cron: Cron, atMs: number): number {
+  const { year, month, day, hour, minute, second } = cron['_patternDate'](atMs) as CronDate
+  return dateOf(0).setUTCFullYear(year, month, day) + ((hour * 60 + minute) * 60 + second) * 1_000
+}
+
+function instantsOf(cron: Cron, timeZone: string): Calendar {
   return (afterMs) => {
     const after = dateOf(afterMs)
     try {
@@ -89,7 +132,7 @@ export function intervalCalendar(everyMs: number): Calendar {
 }
 
 export function intervalInWords(everyMs: number): string {
-  const units = Object.entries({ day: 86_400_000, hour: 3_600_000, minute: 60_000 })
+  const units = Object.entries({ day: dayMs, hour: 3_600_000, minute: 60_000 })
   const [unit, unitMs] = units.find(([, ms]) => everyMs % ms === 0) ?? ['second', 1_000]
   return everyMs === unitMs ? `every ${unit}` : `every ${everyMs / unitMs} ${unit}s`
 }

@@ -112,7 +112,8 @@ export class ScheduleClient implements Schedules {
     checkOneOf('missed', missed, missedChoices)
     if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
-    const plan = durable.starts.plan(remote, args)
+    // A framework may declare a schedule during any request, whose user the runs must not get.
+    const plan = durable.starts.plan(remote, args, { callsCarry: false })
     if (!plan.isKeyDrawn)
       throw new CardumenError('option-invalid', 'Each run of a schedule gets its own key; leave out the option "key".')
     if (plan.settings.runAtMs !== undefined)
@@ -246,8 +247,9 @@ export class ScheduleClient implements Schedules {
     const { member, durable } = this.#parts
     // The key is generated once, so that a repeated attempt finds the run that an earlier attempt started.
     const suffix = `now-${durable.starts.drawKey()}`
-    const atMs = member.clock.wallMs()
+    let atMs: number | undefined
     return this.#request(target, 'runNow', options, async ({ id }, guard) => {
+      atMs ??= member.clock.wallMs()
       const row = existing((await readSchedule(member.engine, id)).row)
       const key = row.runPrefix + suffix
       const overlap = await overlapOf(member, row)

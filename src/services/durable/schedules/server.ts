@@ -95,7 +95,6 @@ export class ScheduleServer {
     new DueIndex(this.#parts.member, {
       task: 'follow the schedules',
       prefix: duePrefixOf(module),
-      skipsRefused: true,
       signal,
       // A schedule that fails stays due, and is offered again.
       offer: (ids) => countOf(ids.map((id) => this.#fire(id))),

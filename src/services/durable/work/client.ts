@@ -3,7 +3,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { functionsByName, unlessPrinted } from '../../../base/logged.ts'
 import { startMany } from '../../../platform/start-many.ts'
-import { targetKey, workModuleOf, workTargetKey } from '../../../platform/work-targets.ts'
+import { defaultsIn, targetKey, workModuleOf, workTargetKey } from '../../../platform/work-targets.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
 import type { DurableClient } from '../runs/client.ts'
 import type { StartOptions } from '../types.ts'
@@ -12,19 +12,25 @@ import { lifecycleHooks, type Work, workKey } from './interface.ts'
 type Starter = Pick<DurableClient, 'start'>
 
 export function workClient(runs: Starter, work: Work): object {
-  const { name, functions } = work[workKey]
+  const { name, functions, middleware } = work[workKey]
   const url = workModuleOf(name)
   return functionsByName(`client of work ${name}`, (functionName) => {
     if (lifecycleHooks.has(functionName)) return undefined
     const isKnown = functions === undefined || Object.hasOwn(work, functionName)
     const starter = isKnown ? runs : { start: () => Promise.reject(functionUnknown(url, functionName)) }
-    return startableOf(starter, { url, functionName, options: {} })
+    return startableOf(starter, {
+      url,
+      functionName,
+      options: {},
+      middleware,
+      defaults: functions && defaultsIn(work, functionName),
+    })
   })
 }
 
 /** A `WorkFunction`. */
 export function startableOf(runs: Starter, target: RemoteTarget): unknown {
-  const { url, functionName, options } = target
+  const { url, functionName, options, defaults, middleware } = target
   const start = (...args: unknown[]): ReturnType<Starter['start']> => runs.start(target, args)
   const call = async (...args: unknown[]): Promise<unknown> => {
     // It would wait for a commit that waits for it.
@@ -36,7 +42,7 @@ export function startableOf(runs: Starter, target: RemoteTarget): unknown {
     return await (await start(...args)).result({ signal: options.signal, timeoutMs: options.timeoutMs })
   }
   const withMore = (more: RemoteTarget['options']): unknown =>
-    startableOf(runs, { url, functionName, options: { ...options, ...more } })
+    startableOf(runs, { url, functionName, options: { ...options, ...more }, defaults, middleware })
   const many = (items: Iterable<unknown>, optionsOf?: () => object): unknown =>
     startMany(runs, target, items, optionsOf)
   const targetOf = (): RemoteTarget => target
@@ -46,6 +52,6 @@ export function startableOf(runs: Starter, target: RemoteTarget): unknown {
   own['startMany'] = many
   own['with'] = withMore
   own[targetKey] = targetOf
-  own[workTargetKey] = { module: url, functionName, hasOptions: Object.keys(options).length > 0 }
+  own[workTargetKey] = { module: url, functionName, defaults, hasOptions: Object.keys(options).length > 0 }
   return own
 }

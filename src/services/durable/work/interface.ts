@@ -19,7 +19,9 @@ import {
 import type { Callable } from '../../compute/client.ts'
 import { declaresCleanups, hasDeclaredCleanups, isPinned, pinned, setClasses } from '../replay/marks.ts'
 import type { FailedRun, WorkRun } from '../replay/step.ts'
-import type { RunCallOptions, StartedRun, StartMany, StartOptions } from '../types.ts'
+import type { OwedUndo, RunCallOptions, StartedRun, StartMany, StartOptions } from '../types.ts'
+import { defaultsByFunction, type WorkDefaults } from './defaults.ts'
+import { checkMiddleware, type Middleware } from '../replay/middleware.ts'
 
 export type { FailedRun, WorkRun }
 
@@ -48,7 +50,11 @@ export interface WorkDefinition extends WorkOptions {
 }
 
 /** The options of `defineWork`. */
-export interface WorkOptions {
+export interface WorkOptions<Name extends PropertyKey = string, Carried = unknown> {
+  /** Carries values from a start to its run, and wraps executions and steps. */
+  readonly middleware?: Middleware<Carried> | undefined
+  /** The attempts, time limits and queues of its functions and their steps. They hold for every start, and `with` overrides them. */
+  readonly defaults?: WorkDefaults<Name> | undefined
   /** The classes of errors that its functions recognise with `instanceof`. Their keys are stored with the errors. */
   readonly errors?: Readonly<Record<string, abstract new (...args: never[]) => unknown>> | undefined
   /**
@@ -79,9 +85,9 @@ export type MarkOf<Function extends Callable> = IfUnstorable<
 
 /** Marks a function whose values cannot be stored. It has the signatures of `WorkFunction`, so that the types stay assignable to each other. */
 export interface UnstorableFunction<Function extends Callable> {
-  /** @deprecated An argument or the result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  /** @deprecated An argument or the result cannot be stored: it has a function, a promise, a symbol or an instance with methods. Use plain data. */
   (...args: Parameters<Function>): Promise<Awaited<ReturnType<Function>>>
-  /** @deprecated An argument or the result cannot be stored: it has a function, a promise, a symbol or an instance of a class. Use plain data. */
+  /** @deprecated An argument or the result cannot be stored: it has a function, a promise, a symbol or an instance with methods. Use plain data. */
   start(...args: Parameters<Function>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
   with(options: StartOptions & RunCallOptions): UnstorableFunction<Function> & WorkFunction<Function>
 }
@@ -110,6 +116,12 @@ export interface ServeWorkOptions {
    */
   readonly onFailed?: ((error: CardumenError, run: FailedRun) => unknown) | undefined
   /**
+   * Called in one worker with the undos that a run has come to owe, whatever its outcome. A crash can lose the call, but
+   * `runs.list({ owesUndos: true })` still finds the run.
+   */
+  readonly onUndoOwed?: ((undos: readonly OwedUndo[], run: WorkRun) => unknown) | undefined
+  /**
+   * The older form of a work's `middleware.execution`, which fails open.
    * Wraps each execution: the function and its steps see the asynchronous context of `execute()`. That resolves when the
    * function has returned or only waits, and rejects if the attempt has failed. Nothing that the wrapper returns or throws
    * changes the run, which is also executed if the wrapper ends without the call.
@@ -134,19 +146,29 @@ export interface ServedWork extends AsyncDisposable {
  * runs leaves them out, and passes their type: `defineWork<typeof orders>('orders')`.
  * @throws CardumenError `name-invalid`, `option-invalid`.
  */
-export function defineWork<Functions extends object>(
+export function defineWork<Functions extends object, Carried = unknown>(
   name: string,
   functions?: Functions,
-  options: WorkOptions = {},
+  options: WorkOptions<NoInfer<keyof Functions>, Carried> = {},
 ): Work<Functions> {
   if (typeof name !== 'string') throw invalidOption('The type of the name of a work', typeof name, 'string')
   checkName(name)
-  checkOptionNames(`Work ${name}`, options, ['errors', 'classes', 'cleanups'])
-  const { errors = {}, classes = {}, cleanups } = options
+  checkOptionNames(`Work ${name}`, options, ['errors', 'classes', 'cleanups', 'defaults', 'middleware'])
+  const { errors = {}, classes = {}, cleanups, middleware } = options
+  if (middleware !== undefined) checkMiddleware(name, middleware)
   if (cleanups !== undefined) checkOneOf(`cleanups of work ${name}`, cleanups, ['declared'])
   checkClasses(`errors of work ${name}`, errors, 'CardDeclined')
   checkClasses(`classes of work ${name}`, classes, 'Decimal')
-  const definition: WorkDefinition = { name, functions, errors }
+  const defaults = options.defaults as WorkDefaults | undefined
+  if (functions === undefined && defaults !== undefined)
+    throw invalidOption(
+      `defaults of work ${name}`,
+      'given without its functions',
+      'left out, since those of the served work hold',
+    )
+  const names = typeof functions === 'object' && functions !== null ? functionNamesOf(functions) : []
+  const byFunction = defaultsByFunction(name, names, defaults ?? {})
+  const definition: WorkDefinition = { name, functions, defaults, errors, middleware }
   const own = functions && { work: (): object => work }
   const tagged = (functionName: string): Callable => {
     const call = (...args: unknown[]): unknown => {
@@ -167,14 +189,18 @@ export function defineWork<Functions extends object>(
     for (const method of ['start', 'startMany', 'with'])
       Object.defineProperty(call, method, { value: refuse, writable: true })
     return Object.assign(call, {
-      [workTargetKey]: { module: workModuleOf(name), functionName, ...own } satisfies WorkTarget,
+      [workTargetKey]: {
+        module: workModuleOf(name),
+        functionName,
+        defaults: byFunction.get(functionName),
+        ...own,
+      } satisfies WorkTarget,
     })
   }
   if (functions === undefined) {
     const byName = functionsByName(`work ${name}`, (each) => (lifecycleHooks.has(each) ? undefined : tagged(each)))
     return Object.create(byName, { [workKey]: { value: definition } }) as Work<Functions>
   }
-  const names = typeof functions === 'object' && functions !== null ? functionNamesOf(functions) : []
   if (names.length === 0 || names.includes('then'))
     throw invalidOption(
       `The second argument of defineWork("${name}")`,

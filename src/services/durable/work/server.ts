@@ -1,9 +1,7 @@
 /** Serves a work: checks the options, and offers its executor to the member's worker until it is closed. */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex } from '@noble/hashes/utils.js'
-import { type CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
-import { decodeCopy } from '../../../base/codec/codec.ts'
-import { attempt } from '../../../base/thrown.ts'
+import { invalidOption } from '../../../base/cardumen-error.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { checkCount, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
 import { Roster } from '../../../base/roster.ts'
@@ -12,21 +10,23 @@ import { toUtf8 } from '../../../base/text.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
-import type { ToReplayer } from '../../../platform/execution-messages.ts'
-import type { Execution, ExecutionEvents, ExecutionRequest, ReplayEnd } from '../../../platform/journal.ts'
+import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import { RunningJob } from '../../../platform/running-job.ts'
 import { runSpan } from '../../../platform/tracer.ts'
-import { workModuleOf } from '../../../platform/work-targets.ts'
+import { defaultsIn, workModuleOf } from '../../../platform/work-targets.ts'
 import { executionsMax, type JobReply } from '../../../platform/workers.ts'
 import { JobExecution, type RunJob } from '../../compute/client.ts'
 import { endExecution } from '../replay/execution-span.ts'
-import { executionOf, type ThreadExecution } from '../replay/first-call.ts'
-import type { Replayer } from '../replay/replayer.ts'
-import { currentRunOf, sharedByCopies, stepTracerKey, withSystem } from '../replay/step.ts'
+import { executionOf } from '../replay/first-call.ts'
+import type { Replayer, ReplayThread } from '../replay/replayer.ts'
+import { sharedByCopies, stepTracerKey, withSystem, workRunOf } from '../replay/step.ts'
 import { WarmRuns } from '../replay/warm-runs.ts'
 import { type LocalWork, Slots, versionOf } from '../runs/client.ts'
-import { type FailedRun, nameInWork, type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
+import { limitedQueuesOf } from './defaults.ts'
+import { nameInWork, type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
 import type { System } from '../../system.ts'
+import { type Context, currentContext, type HookParts, hooksIn, newContext } from './hooks.ts'
+import { type Executing, wrapExecution, type Wrapping } from '../replay/wrapped-execution.ts'
 
 const digestCharacters = 16
 
@@ -46,24 +46,30 @@ export interface WorkParts {
 
 export async function serveWork(parts: WorkParts, work: Work, options: ServeWorkOptions = {}): Promise<ServedWork> {
   const { worker } = parts
-  const { name, functions } = work[workKey]
-  checkOptionNames(`The server of work ${name}`, options, ['queues', 'concurrency', 'onFailed', 'around'])
-  const { queues, concurrency, onFailed, around } = options
-  for (const [option, hook] of Object.entries({ onFailed, around }))
+  const { name, functions, middleware } = work[workKey]
+  checkOptionNames(`The server of work ${name}`, options, ['queues', 'concurrency', 'onFailed', 'onUndoOwed', 'around'])
+  const { queues, concurrency, onFailed, onUndoOwed, around } = options
+  for (const [option, hook] of Object.entries({ onFailed, onUndoOwed, around }))
     if (hook !== undefined && typeof hook !== 'function')
       throw invalidOption(`The type of ${option}`, typeof hook, 'function')
   if (functions === undefined) throw invalidOption(`The work ${name}`, 'only named here', 'defined with its functions')
+  if (around !== undefined && middleware?.execution !== undefined)
+    throw invalidOption('around', 'given', `left out, since the work ${name} has middleware.execution`)
   if (concurrency !== undefined) checkCount('concurrency', concurrency, 1, executionsMax)
   if (queues !== undefined && !(Array.isArray(queues) && queues.every((path) => typeof path === 'string')))
     throw invalidOption('queues', queues, 'a list of paths, such as ["/queues/mails"]')
   const ids = queues && (await Promise.all(queues.map((path: string) => parts.queueIdOf(path))))
+  for (const [path, limits] of limitedQueuesOf(work[workKey].defaults))
+    await parts.system.queue(path, limits).describe()
   const executor = new WorkExecutor(parts, work, around)
-  const tell = async (error: CardumenError, run: FailedRun): Promise<void> => {
-    try {
-      await withSystem(parts.system, () => onFailed?.(error, run))
-    } catch (thrown) {
-      parts.onHookFailed('onFailed', executor.module, run.key, thrown)
-    }
+  const isWrapped = around !== undefined || middleware?.execution !== undefined
+  const hooks: HookParts = {
+    options: { onFailed, onUndoOwed },
+    middleware,
+    clock: parts.member.clock,
+    asJob: (call) =>
+      new Promise((resolve) => parts.runAsJob(new RunningJob(), () => resolve(withSystem(parts.system, call)))),
+    onThrown: (hook, run, error) => parts.onHookFailed(hook, executor.module, run.key, error),
   }
   const local: LocalWork = {
     kind: 'work',
@@ -73,9 +79,9 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     release: parts.release,
     queues: ids,
     slots: new Slots(concurrency ?? Infinity),
-    onFailed:
-      onFailed &&
-      ((error, run) => new Promise((resolve) => parts.runAsJob(new RunningJob(), () => resolve(tell(error, run))))),
+    ...hooksIn(hooks, newContext(hooks)),
+    forOneExecution: isWrapped && (onFailed ?? onUndoOwed) ? () => withOwnHooks(local, executor, hooks) : undefined,
+    defaultsOf: (functionName) => defaultsIn(work, functionName)?.run,
     execute: (request, events) => executor.execute(request, events),
   }
   const closed = signalSource()
@@ -97,16 +103,28 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   return served
 }
 
+/** The hooks run in the context of the wrapper once it has called the function, and until then in an empty one. */
+function withOwnHooks(local: LocalWork, executor: WorkExecutor, parts: HookParts): LocalWork {
+  let context: Context = parts.asJob
+  const onEntered = (): void => {
+    context = currentContext()
+  }
+  return {
+    ...local,
+    ...hooksIn(parts, (work, run) => context(work, run)),
+    execute: (request, events) => executor.execute(request, events, onEntered),
+  }
+}
+
 interface Job {
   readonly run: ExecutionRequest
   readonly execution: JobExecution
   readonly running: RunningJob
-  replayer: ThreadExecution | undefined
+  replayer: Executing | undefined
   isWaiting: boolean
   /** Takes the job off the executor's roster. Undefined once it has been called. */
   leave: (() => void) | undefined
-  /** Set once `around` has been called. */
-  wrapped?: { onMessage(message: ToReplayer): void; onEnd(end?: ReplayEnd): void }
+  readonly onEntered: (() => void) | undefined
 }
 
 /**
@@ -120,7 +138,7 @@ export class WorkExecutor {
   readonly #parts: WorkParts
   readonly #work: Work & Readonly<Record<string, unknown>>
   readonly #around: ServeWorkOptions['around']
-  readonly #warmRuns: WarmRuns<Replayer> | undefined
+  readonly #warmRuns = new WarmRuns<Replayer>()
   readonly #jobs = new Roster<Job>()
   readonly #submitted: Job[] = []
   #onIdle: (() => void) | undefined
@@ -133,13 +151,11 @@ export class WorkExecutor {
     this.digest = bytesToHex(sha256(toUtf8(text.join('\n').replaceAll('\r\n', '\n')))).slice(0, digestCharacters)
     this.#parts = parts
     this.#around = around
-    // A warm run would continue in the asynchronous context that `around` gave an earlier execution.
-    this.#warmRuns = around === undefined ? new WarmRuns() : undefined
     this.#work = work as Work & Readonly<Record<string, unknown>>
     if (parts.member.tracer !== undefined) sharedByCopies[stepTracerKey] ??= parts.member.tracer
   }
 
-  execute(run: ExecutionRequest, events: ExecutionEvents): Execution | undefined {
+  execute(run: ExecutionRequest, events: ExecutionEvents, onEntered?: () => void): Execution | undefined {
     if (this.#isClosed) return undefined
     return new JobExecution(run, events, this.#parts.member.clock, (execution, cancel) =>
       this.#submit({
@@ -149,6 +165,7 @@ export class WorkExecutor {
         replayer: undefined,
         isWaiting: true,
         leave: undefined,
+        onEntered,
       }),
     )
   }
@@ -171,7 +188,7 @@ export class WorkExecutor {
     job.leave = this.#jobs.add(job)
     return {
       begin: (when) => (when === 'now' ? this.#begin(job) : this.#beginSoon(job)),
-      tell: (message) => (job.wrapped ?? job.replayer)?.onMessage(message),
+      tell: (message) => job.replayer?.onMessage(message),
       abandon: () => this.#abandon(job),
       withdraw: () => job.isWaiting && this.#remove(job),
       // This thread is not stuck if it runs timers.
@@ -201,7 +218,7 @@ export class WorkExecutor {
       return this.#answer(job, [1, { code, executed: 'no', message }])
     }
     const span = tracer?.startUnder(traceContext, runSpan('consumer', this.module, name, key))
-    const replayer = executionOf(job.run, {
+    const thread: ReplayThread = {
       clock,
       system,
       warmRuns: this.#warmRuns,
@@ -213,56 +230,28 @@ export class WorkExecutor {
       abortJob: () => job.running.cancel(),
       onEnd: (end) => {
         if (span !== undefined) endExecution(span, end)
-        job.wrapped?.onEnd(end)
         this.#answer(job, [0, end])
       },
-    })
-    job.replayer = replayer
-    const call = (): void => {
-      job.running.run = replayer
-      withSystem(system, () => replayer.start(target as () => unknown))
     }
-    const start = this.#around === undefined ? call : (): void => void this.#wrap(job, call)
+    const isPlain = this.#around === undefined && this.#work[workKey].middleware === undefined
+    const replayer = isPlain
+      ? executionOf(job.run, thread)
+      : wrapExecution(this.#wrappingOf(job), job.run, thread, executionOf)
+    job.replayer = replayer
+    job.running.run = replayer
+    const start = (): void => withSystem(system, () => replayer.start(target as () => unknown))
     runAsJob(job.running, span === undefined ? start : () => span.run(start))
   }
 
-  async #wrap(job: Job, call: () => void): Promise<void> {
-    const { key, functionName, input } = job.run
-    const { promise, resolve, reject } = Promise.withResolvers<void>()
-    // The wrapper need not await the execution.
-    promise.catch(() => undefined)
-    // A replayer must take no turn before its function is called.
-    const held: ToReplayer[] = []
-    let isCalled = false
-    let failure: unknown
-    const execute = (): Promise<void> => {
-      if (isCalled || job.leave === undefined) return promise
-      isCalled = true
-      for (const message of held) job.replayer?.onMessage(message)
-      call()
-      return promise
+  #wrappingOf({ run, onEntered }: Job): Wrapping {
+    const hook = this.#around === undefined ? 'middleware' : 'around'
+    return {
+      run: workRunOf(run),
+      middleware: this.#work[workKey].middleware,
+      around: this.#around,
+      onEntered,
+      onIgnored: (error) => this.#parts.onHookFailed(hook, this.module, run.key, error),
     }
-    const onEnd = (end?: ReplayEnd): void => {
-      if (end?.kind !== 'failed') return resolve()
-      failure = decodeCopy(end.value)
-      reject(failure)
-    }
-    const onMessage = (message: ToReplayer): void => {
-      if (isCalled) return job.replayer?.onMessage(message)
-      held.push(message)
-      // A wrapper that hangs must not keep the run from ending.
-      if (message.kind === 'cancel') this.#parts.runAsJob(job.running, () => void execute())
-    }
-    job.wrapped = { onMessage, onEnd }
-    const args = (attempt(() => decodeCopy(input)) ?? []) as unknown[]
-    try {
-      await withSystem(this.#parts.system, () =>
-        this.#around?.({ ...currentRunOf(job.run), functionName, args }, execute),
-      )
-    } catch (error) {
-      if (error !== failure) this.#parts.onHookFailed('around', this.module, key, error)
-    }
-    void execute()
   }
 
   #answer(job: Job, reply: JobReply): void {
@@ -273,7 +262,6 @@ export class WorkExecutor {
     if (!this.#remove(job)) return
     job.running.cancel()
     job.replayer?.close()
-    job.wrapped?.onEnd()
   }
 
   #remove(job: Job): boolean {

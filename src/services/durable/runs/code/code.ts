@@ -1,9 +1,11 @@
 /** The code with which this member executes a run, and how it relates to the code that has executed the run so far. */
 import type { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Execute, RunHistory } from '../../../../platform/journal.ts'
+import type { RunDefaults } from '../../../../platform/run-defaults.ts'
 import type { ExpectedVersion } from '../../../compute/client.ts'
-import type { FailedRun } from '../../replay/step.ts'
-import type { Slots } from '../owner/slots.ts'
+import type { FailedRun, WorkRun } from '../../replay/step.ts'
+import type { OwedUndo } from '../../types.ts'
+import type { Slots } from '../claim/slots.ts'
 import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
 
 interface Executable extends Pin {
@@ -18,8 +20,12 @@ export interface LocalWork extends Executable {
   /** The ids of the queues whose jobs it takes. Undefined for all. */
   readonly queues: readonly string[] | undefined
   readonly slots: Slots
-  /** It never throws. */
+  defaultsOf?(functionName: string): RunDefaults | undefined
+  /** Returns a copy whose hooks run in the context of its execution. Unset if no wrapper gives one. */
+  readonly forOneExecution?: (() => LocalWork) | undefined
+  /** These hooks never throw. */
   readonly onFailed?: ((error: CardumenError, run: FailedRun) => Promise<void>) | undefined
+  readonly onUndoOwed?: ((undos: readonly OwedUndo[], run: WorkRun) => Promise<void>) | undefined
 }
 
 export type Code =

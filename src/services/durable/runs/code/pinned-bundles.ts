@@ -28,7 +28,7 @@ import {
   type StoredBundle,
   storedBundleBytesMax,
   useOf,
-} from '../state/bundle-rows.ts'
+} from './bundle-rows.ts'
 import { noChange, type RunChange } from '../state/changes.ts'
 import type { Code } from './code.ts'
 import { workerKeyOf, type KnownWorkers } from './workers.ts'

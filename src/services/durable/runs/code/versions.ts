@@ -14,7 +14,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { noDigest, packageScheme, type Project } from '../../../../platform/project.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import { ExpectedVersion } from '../../../compute/client.ts'
-import { durableFeature, modulePrefix } from '../state/interface.ts'
+import { durableFeature, modulePrefix } from '../claim/interface.ts'
 import { ModuleIdentities } from './module-identities.ts'
 import { ReleaseOrder, versionOf } from './release-order.ts'
 import { unlessUnreadable } from '../state/rows.ts'
@@ -31,7 +31,7 @@ interface ModuleRow {
   /** The digest of its files. It is empty in a simulation, where modules are not files. */
   readonly digest: string
   readonly release?: string | undefined
-  /** Its name by its package. Earlier releases leave it out. */
+  /** The module's name by its package. Earlier releases leave it out. */
   readonly name?: string | undefined
 }
 

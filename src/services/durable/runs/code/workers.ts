@@ -20,7 +20,7 @@ import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import type { ClaimRun, RunChange } from '../state/changes.ts'
 import { versionRouteOf } from '../state/facts.ts'
-import { WorkerService } from '../state/interface.ts'
+import { WorkerService } from '../claim/interface.ts'
 import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
@@ -90,7 +90,10 @@ export interface KnownWorker {
 }
 
 export type LiveCandidate = Candidate<KnownWorker>
-type RoutedRun = Pick<RunRow, 'module' | 'job' | 'versions' | 'misfits' | 'hasSteps' | 'pages' | 'tail' | 'pin'>
+type RoutedRun = Pick<
+  RunRow,
+  'module' | 'job' | 'versions' | 'misfits' | 'seeksUndo' | 'hasSteps' | 'pages' | 'tail' | 'pin'
+>
 
 export function workerKeyOf(address: Address): string {
   return workerPrefix + address
@@ -101,10 +104,14 @@ export async function isAnyWorkerAlive(engine: Engine): Promise<boolean> {
 }
 
 /** A live worker that takes the module's jobs from the queue. */
-export async function anyWorkerOf(engine: Engine, module: string, queue: string): Promise<Address | undefined> {
+export async function anyWorkerOf(
+  engine: Engine,
+  module: string | undefined,
+  queue: string,
+): Promise<Address | undefined> {
   for await (const entry of entriesOf(engine, workerPrefix)) {
     const { modules = [], limits = {} } = attempt(() => decodeRow(entry) as WorkerRow) ?? {}
-    if (modules.includes(module) && limits[module]?.queues?.includes(queue) !== false)
+    if (modules.some((each) => each === (module ?? each) && limits[each]?.queues?.includes(queue) !== false))
       return entry.key.slice(workerPrefix.length) as Address
   }
   return undefined
@@ -170,10 +177,6 @@ export class KnownWorkers {
 
   get hasPeers(): boolean {
     return this.all().some(({ address }) => address !== this.#member.address)
-  }
-
-  get isAnyOutdated(): boolean {
-    return this.all().some(({ isOutdated }) => isOutdated)
   }
 
   /** Whether the owner of a run is alive, as far as this process knows. */
@@ -281,7 +284,7 @@ export class KnownWorkers {
     const able = pin ? this.withVersion(module, pin.version, job?.queue) : this.candidatesOf(module, job?.queue)
     if (able.length === 0) return { eligible: this.#firstOf(module, job?.queue), mayFit: false }
     if (pin !== undefined) return routeAmong(able, row, 0)
-    const seen = isUntouched(row) ? undefined : row.versions.at(-1)
+    const seen = isUntouched(row) || row.seeksUndo === true ? undefined : row.versions.at(-1)
     const seenRank = seen === undefined ? 0 : await this.#order.rankOf(module, seen)
     let candidates = able
     // This looks like a rollback, but the watch may only be late.

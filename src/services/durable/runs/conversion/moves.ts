@@ -8,12 +8,12 @@ import {
   operationsPerTransactionMax,
   type Transaction,
 } from '../../../../platform/engine.ts'
+import { unreadableFacts } from '../../../../platform/keyed-runs/rows.ts'
 import {
   operationsOf,
   parseRowName,
   type PartWrite,
   rowNameOf,
-  type RunFacts,
   type RunPut,
   type RunWrite,
 } from '../../../../platform/run-store.ts'
@@ -24,7 +24,7 @@ import { convertedPart, withTailAsPage } from './earlier-pages.ts'
 import { slotKeepersAmong } from './earlier-queues.ts'
 import { type EarlierRun, earlierRowOf, runPrefix } from './earlier-runs.ts'
 
-/** Both keep a transaction within etcd's default limits. */
+/** These bounds keep a transaction within etcd's default limits. */
 const runsPerTransactionMax = 42
 const transactionBytesMax = 524_288
 const recordedMembersMax = 4
@@ -143,20 +143,8 @@ function moveOfRun(stored: Row, put: RunPut | undefined, page?: PartWrite): Move
   const write = { key: stored.key.slice(runPrefix.length), ifVersion: 0, put }
   if (put !== undefined && attempt(() => checkTransaction({ then: [], runs: [write] })))
     return page === undefined ? replacementOf(stored, write) : replacementWithPage(stored, write, page)
-  const facts: RunFacts = {
-    state: 'stopped',
-    flag: 'unreadable',
-    module: '',
-    functionName: '',
-    route: '',
-    queue: '',
-    group: '',
-    priority: 0,
-    order: 0,
-    startedAtMs: 0,
-    atMs: 0,
-  }
-  return replacementOf(stored, { ...write, put: { facts, details: stored.value, input: new Uint8Array(0) } })
+  const unreadable = { facts: { ...unreadableFacts }, details: stored.value, input: new Uint8Array(0) }
+  return replacementOf(stored, { ...write, put: unreadable })
 }
 
 /** A store may repeat the key in each of its operations. */

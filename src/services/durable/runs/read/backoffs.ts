@@ -1,7 +1,7 @@
 /** The steps and jobs that have failed and will be tried again, as their journals and rows tell. */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RunSummary } from '../../types.ts'
-import { failureTextOf } from '../state/failure-text.ts'
+import { failureTextOf } from '../end/failure-text.ts'
 import { journalParts, readJournal } from '../state/parts.ts'
 import { hasRecords, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { idOf } from './step-pages.ts'
@@ -16,7 +16,7 @@ export function openAttemptsOf(journal: readonly StoredEntry[]): Attempt[] {
   for (const entry of journal) {
     if (entry.kind === 'cancelled' || entry.kind === 'retried') open.clear()
     else if (entry.kind === 'attempt' && (entry.attempt > 0 || entry.isPostponed === true)) open.set(idOf(entry), entry)
-    else open.delete(idOf(entry))
+    else if (entry.kind !== 'undo') open.delete(idOf(entry))
   }
   return [...open.values()]
 }

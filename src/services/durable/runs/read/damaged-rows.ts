@@ -10,8 +10,8 @@ import { decodeRow, type Row } from '../../../../store/rows.ts'
 import { Scanner } from '../../../../store/scanner.ts'
 import type { Values } from '../../../contents/client.ts'
 import { changeOfRun, noChange, partUnchanged, type RunChange, together } from '../state/changes.ts'
-import { outcomeFor } from '../state/children.ts'
-import { recountOf } from '../state/messages.ts'
+import { outcomeFor } from '../wait/children.ts'
+import { recountOf } from '../wait/messages.ts'
 import { inboxItemOf, inboxPrefix, journalPageOf, readPart, rowOfPart } from '../state/parts.ts'
 import {
   flawOf,
@@ -25,7 +25,7 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 import { queueTablePrefix } from './run-filter.ts'
-import { awaitedKeysOf } from './stuck-children.ts'
+import { awaitedKeysOf } from '../wait/stuck-children.ts'
 import { enter } from '../state/transitions.ts'
 
 interface Parts {
@@ -45,7 +45,7 @@ type Table = readonly [prefix: string, holds: string, read: (row: Row) => unknow
 
 const partsPerPage = 128
 
-/** By `rowNameOf`. Rows that are empty, or that are replaced without an operator, are not listed. */
+/** The kinds of parts, by `rowNameOf`. Rows that are empty, or that are replaced without an operator, are not listed. */
 const partTables: readonly Table[] = [
   ['durable/journal/', 'steps of a run', journalPageOf],
   ['durable/inbox/', 'a message or outcome for a run', inboxItemOf],

@@ -9,11 +9,11 @@ import { valueOf } from '../../../../store/rows.ts'
 import type { Contents } from '../../../contents/client.ts'
 import { inboxItemOf, inboxPrefix, journalParts, partsBelow, readJournal, rowOfPart } from '../state/parts.ts'
 import { priorityOf } from '../../../../platform/job-options.ts'
-import { mayRunNow, retryingOf } from './backoffs.ts'
-import { failureTextOf } from '../state/failure-text.ts'
-import { readHead } from '../state/output-rows.ts'
-import { modulePrefix } from '../state/interface.ts'
-import { unreadOf } from '../state/messages.ts'
+import { isDelayed, mayRunNow, retryingOf } from './backoffs.ts'
+import { failureTextOf } from '../end/failure-text.ts'
+import { readHead } from '../output/output-rows.ts'
+import { modulePrefix } from '../claim/interface.ts'
+import { unreadOf } from '../wait/messages.ts'
 import {
   existingRun,
   flawOf,
@@ -22,6 +22,8 @@ import {
   isUntouched,
   journalIdOf,
   readableRunOf,
+  readableRunsAt,
+  readableRunsOf,
   readRun,
   runOf,
   type RunRow,
@@ -31,27 +33,29 @@ import {
 } from '../state/rows.ts'
 import { type Criteria, criteriaOf, readVerdict, type Verdict } from './run-filter.ts'
 import { pagesOfRuns } from './listing.ts'
+import { queueFieldOf } from './queue-paths.ts'
 import { searchPages } from './search.ts'
 import { readSteps, shown, type StepRange } from './step-pages.ts'
-import { type Holdup, holdupOf, type ProblemOf, type Situation } from './stuck-children.ts'
+import { type Holdup, holdupOf, type ProblemOf, type Situation } from '../wait/stuck-children.ts'
 import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunSummary } from '../../types.ts'
 import { enter } from '../state/transitions.ts'
+import { owingText } from '../undos/owed-undos.ts'
 
-export { Deletion, type DeletionRules } from '../deletion.ts'
+export { Deletion, type DeletionRules } from '../control/deletion.ts'
 export { criteriaOf, existingRun, unreadOf }
 export { newestPages, type PageReader, pageOfRuns, pagesOfRuns, readerOf } from './listing.ts'
 export { isCountable, selectorOf } from './run-filter.ts'
 export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { Versions } from '../code/versions.ts'
-export { decideChild, reportOf, retentionOfChild } from '../state/children.ts'
-export { isOver } from '../state/key-reuse.ts'
+export { decideChild, reportOf, retentionOfChild } from '../wait/children.ts'
+export { isOver } from '../start/key-reuse.ts'
 export { type EndedState, stoppedRun } from '../state/rows.ts'
-export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../state/decisions.ts'
+export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../end/decisions.ts'
 export type { Outcome, Suspension } from '../../../../platform/journal.ts'
 export { stepsOfJournal } from './step-pages.ts'
 export { removeDamagedRow, type UnreadableRow, unreadableRows } from './damaged-rows.ts'
-export { type VersionInUse, versionsInUse } from './release-listing.ts'
+export { releasedModules, type VersionInUse, versionsInUse } from './release-listing.ts'
 export {
   forgetMove,
   knownModules,
@@ -63,13 +67,15 @@ export {
   runsOfModule,
 } from '../code/module-moves.ts'
 export { countRuns, failedRuns, failingRuns, type RunCounts, stuckRuns, totalOf } from './survey.ts'
+export { allOwedUndos } from '../undos/owed-undos.ts'
 export { isDelayed } from './backoffs.ts'
 export { wholeValueOf } from './whole-values.ts'
-export { holdupBy } from './stuck-children.ts'
+export { holdupBy } from '../wait/stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'
 export { isPinned } from '../../replay/marks.ts'
 
 const membersPerRunMax = 4
+const childrenReadMax = 128
 
 /** Why the run cannot continue, as far as its own row tells. */
 export function storedProblemOf({ state }: Pick<RunRow, 'state'>): string | undefined {
@@ -87,7 +93,42 @@ export async function describeRun(
   const run = await existingRun(engine, key)
   const { steps, cursor, problem } = await readSteps(engine, run, range)
   const outline = await outlineOf(engine, run, problemOf, problem)
-  return { ...outline, steps, ...(cursor !== undefined && { stepsCursor: cursor }) }
+  const owing = await owingChildOf(engine, key, steps)
+  return {
+    ...outline,
+    ...(owing !== undefined && {
+      owingChild: owing.key,
+      problem: `${outline.problem ?? ''} ${owing.text}`.trimStart(),
+    }),
+    steps,
+    ...(cursor !== undefined && { stepsCursor: cursor }),
+  }
+}
+
+/** Names a descendant that owes an undo. It is looked up, so it disappears as soon as the undo is done or waived. */
+export async function owingChildOf(
+  engine: Engine,
+  key: string,
+  steps: readonly { readonly child?: string | undefined }[],
+): Promise<{ readonly key: string; readonly text: string } | undefined> {
+  const children = steps.flatMap(({ child }) => child ?? [])
+  if (children.length === 0) return undefined
+  const prefix = `${encodeURI(key.toWellFormed())}/`
+  const chosenKeys = children.filter((child) => !child.startsWith(prefix)).slice(-childrenReadMax)
+  const runs = readableRunsOf(
+    await engine.runs.find({ flag: 'owing', prefix }, { by: 'key', runsMax: childrenReadMax }),
+  )
+  if (chosenKeys.length > 0) runs.push(...(await readableRunsAt(engine, chosenKeys)))
+  for (const { key: child, row } of runs)
+    if (row.owedUndos !== undefined && row.parent !== undefined)
+      return { key: child, text: `Its child ${JSON.stringify(child)} ${owingText(row.owedUndos)}` }
+  return undefined
+}
+
+/** What an ended run has left over. Its last execution may have put the owed undos into words already. */
+function leftoversOf({ unfinished = '', owedUndos = [] }: RunRow, inbox: readonly InboxItem[]): string {
+  const isWorded = owedUndos.every(({ step, reason }) => reason !== 'continued' && unfinished.includes(`"${step}"`))
+  return [!isWorded && `It ${owingText(owedUndos)}`, unfinished, unreadOf(inbox)].filter(Boolean).join(' ')
 }
 
 /** The description without the steps. */
@@ -103,11 +144,12 @@ export async function outlineOf(
     run.row.hasOutput && readHead(engine, run.key).catch(unlessUnreadable),
   ])
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
-  const { input, state, versions, failures, continuation, instance, unfinished } = run.row
-  const leftovers = hasEnded(state) ? [unfinished, unreadOf(inbox.items)].filter(Boolean).join(' ') : ''
+  const { input, state, versions, failures, continuation, instance } = run.row
+  const leftovers = hasEnded(state) ? leftoversOf(run.row, inbox.items) : ''
   const doubt = state.kind === 'waiting' ? state.doubt : undefined
   return {
     ...summaryOf(run, stuck.problem ?? journalProblem ?? inbox.problem ?? (leftovers || doubt)),
+    ...(await queueFieldOf(engine, run.row)),
     input: shown(input),
     ...(instance !== undefined && { instance }),
     ...(continuation !== undefined && {
@@ -181,8 +223,9 @@ export async function summariesOf(
       .filter((_, at) => verdicts[at] === 'match')
       .map(async ({ entry, run }) => {
         if (run === undefined) return summaryOfUnreadable(entry)
-        if (hasEnded(run.row.state)) return summaryOf(run)
-        return { ...summaryOf(run), ...(await problemFieldsOf(engine, run, problemOf)) }
+        const summary = { ...summaryOf(run), ...(await queueFieldOf(engine, run.row)) }
+        if (hasEnded(run.row.state)) return summary
+        return { ...summary, ...(await problemFieldsOf(engine, run, problemOf)) }
       }),
   )
 }
@@ -247,11 +290,17 @@ export async function listedRunOf(
   const owner = state.kind === 'running' ? state.owner : undefined
   const cause = storedProblemOf(run.row) ?? owner
   const members = [...recordersOf(run.row), ...(owner === undefined ? [] : [memberOf(owner)])]
+  const isPausing = await mayRunNow(engine, run)
+  const retrying = isPausing ? await retryingOf(engine, run) : undefined
   return {
-    summary: summaryOf(run, undefined, facts.failure),
+    summary: {
+      ...summaryOf(run, undefined, facts.failure),
+      ...(await queueFieldOf(engine, run.row)),
+      ...(retrying && { retrying }),
+    },
     atMs: facts.atMs,
     version,
-    mayRunNow: await mayRunNow(engine, run),
+    mayRunNow: isPausing,
     awaiter: parent?.awaits === true ? parent.key : undefined,
     members: members.filter((member, at) => members.indexOf(member, at + 1) < 0).slice(-membersPerRunMax),
     situation: hasEnded(state)
@@ -302,6 +351,13 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
     ...(state.kind === 'waiting' &&
       state.wakeAtMs !== undefined &&
       row.delayMs !== Infinity && { wakeAtMs: state.wakeAtMs }),
+    ...(state.kind === 'waiting' && {
+      awaiting: {
+        messages: state.messages,
+        children: state.children,
+        isDelayed: isDelayed(row) || row.delayMs === Infinity,
+      },
+    }),
     ...(state.kind === 'ready' && state.isTimed === true && { wakeAtMs: state.sinceMs }),
     ...(state.kind === 'running' && { member: memberOf(state.owner) }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
@@ -310,7 +366,11 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
     ...(row.forkedFrom !== undefined && { forkedFrom: row.forkedFrom.key }),
     ...(row.pin !== undefined && { pinnedTo: row.pin.release ?? row.pin.version }),
     ...(job !== undefined && { priority: priorityOf(job.priority), ...(job.group !== '' && { group: job.group }) }),
-    ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1 }),
+    ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1, attempts: retries.attempts }),
+    ...(row.movedFrom !== undefined && { movedFrom: row.movedFrom }),
+    ...(row.owedUndos !== undefined && { owedUndos: row.owedUndos }),
+    // A problem of a run that has not ended would make it count as stuck.
+    ...(row.owedUndos !== undefined && hasEnded(state) && { problem: `It ${owingText(row.owedUndos)}` }),
     ...(problem !== undefined && { problem }),
     ...(state.kind === 'failed' && { failure: failure ?? failureTextOf(state.value) }),
   }
@@ -320,6 +380,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
 export interface SavedRun
   extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs'> {
   readonly module: string
+  readonly carried?: Uint8Array | undefined
   /** The function that the run is in, which `step.continueAs` changes. */
   readonly functionName: string
 }
@@ -370,6 +431,7 @@ export async function savedRunWith(
     attempt: (row.failures?.count ?? 0) + 1,
     attempts: row.retries?.attempts,
     startedAtMs: row.startedAtMs,
+    ...(row.carried && { carried: row.carried }),
   }
   if (isUntouched(row)) return { ...head, input: new Uint8Array(0), journal: [] }
   const journal: JournalEntry[] = []

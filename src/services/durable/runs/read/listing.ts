@@ -28,18 +28,13 @@ export async function* pagesOfRuns(
   if (selector !== undefined) yield* foundPages(engine.runs, selector, first)
 }
 
-/** For a reader of thousands of runs. Each search has a fixed cost, so pages grow if their runs are small. */
-export async function* newestPages(engine: Engine, selector: RunSelector): AsyncGenerator<readonly RunEntry[]> {
-  for (let page = newestFirst; ; ) {
-    const entries = await engine.runs.find(selector, page)
-    yield entries
-    const last = entries[page.runsMax - 1]
-    if (last === undefined) return
+/** Reads thousands of runs, the newest first. Each search has a fixed cost, so pages grow if their runs are small. */
+export function newestPages(engine: Engine, selector: RunSelector): AsyncGenerator<readonly RunEntry[]> {
+  return foundPages(engine.runs, selector, newestFirst, (entries) => {
     const sizeBytes = entries.reduce((sum, { input, details }) => sum + input.length + details.length, 0)
     const fitting = Math.floor((largePageBytes * entries.length) / sizeBytes)
-    const runsMax = Math.min(runsPerLargePage, Math.max(runsPerPage, fitting))
-    page = { ...page, after: { key: last.key, ms: last.facts.atMs }, runsMax }
-  }
+    return Math.min(runsPerLargePage, Math.max(runsPerPage, fitting))
+  })
 }
 
 /** The first page in the order of keys. */

@@ -2,7 +2,7 @@
 import { memberOf } from '../../../../base/identifiers.ts'
 import { entriesBelow, entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import { bundleOf, bundlePrefix } from '../state/bundle-rows.ts'
+import { bundleOf, bundlePrefix } from '../code/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
 import { hasTried } from '../code/routing.ts'
 import { hasEnded, isUntouched, readableRunsOf, type RunRow } from '../state/rows.ts'
@@ -32,6 +32,11 @@ export interface VersionInUse {
   runs: number
   needed: number
   readonly neededBy: string[]
+}
+
+/** The works and modules of which a version has ever appeared. */
+export async function releasedModules(engine: Engine): Promise<string[]> {
+  return (await entriesBelow(engine, releasesPrefix)).map(({ key }) => key.slice(releasesPrefix.length))
 }
 
 /** Lists the versions by module, newest first. Versions without members, runs and a bundle are left out. */

@@ -12,7 +12,7 @@ import { type RunSelector, type RunState, runStates } from '../../../../platform
 import { pathOf } from '../../../../store/rows.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { RunFilter } from '../../types.ts'
-import { failureTextOf } from '../state/failure-text.ts'
+import { failureTextOf } from '../end/failure-text.ts'
 import { hasEnded, queueOf, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { mayBeRetrying, openAttemptsOf, readOpenAttempts } from './backoffs.ts'
 
@@ -34,6 +34,8 @@ export async function criteriaOf(engine: Engine, filter: RunFilter): Promise<Cri
     if (filter[name] !== undefined && (typeof filter[name] !== 'string' || filter[name] === ''))
       throw invalidOption(name, filter[name], 'a text that is not empty')
   for (const name of ['sinceMs', 'untilMs'] as const) if (filter[name] !== undefined) checkInstant(name, filter[name])
+  if (typeof (filter.owesUndos ?? false) !== 'boolean')
+    throw invalidOption('owesUndos', filter.owesUndos, 'true or false')
   const { queue, redact, ...others } = filter
   const criteria = { ...others, hidden: new HiddenFields(redact) }
   if (queue === undefined) return criteria
@@ -59,12 +61,13 @@ export function selectorOf(criteria: Criteria): RunSelector | undefined {
     queue,
     sinceMs,
     untilMs,
+    flag: criteria.owesUndos === true ? 'owing' : undefined,
   }
 }
 
 /** Whether the runs of `selectorOf` all match, so that the store can count them. */
-export function isCountable({ functionName, release, error, awaits, text }: Criteria): boolean {
-  return functionName !== '' && (release ?? error ?? awaits ?? text) === undefined
+export function isCountable({ functionName, release, error, awaits, text, owesUndos }: Criteria): boolean {
+  return functionName !== '' && owesUndos !== false && (release ?? error ?? awaits ?? text) === undefined
 }
 
 function mayMatchIn(stored: RunState, { state, functionName, isUnfinished, awaits, error }: Criteria): boolean {
@@ -140,6 +143,7 @@ export function matches(criteria: Criteria, key: string, row: RunRow | undefined
   if (!key.startsWith(prefix)) return false
   if (state !== undefined && state !== (row?.state.kind ?? 'stopped')) return false
   if (functionName !== undefined && functionName !== (row?.functionName ?? '')) return false
+  if (criteria.owesUndos === (row?.owedUndos === undefined)) return false
   if (row === undefined)
     return (
       (tag ?? queueId ?? release ?? error ?? awaits ?? criteria.sinceMs ?? criteria.untilMs) === undefined &&

@@ -23,7 +23,7 @@ const hiddenToken = encode('[token]')
 /** The number of the first step to return, a page of the journal, the steps before that page, and those of them not done. */
 type Cursor = readonly [first: number, page: number, count: number, ...open: string[]]
 
-export type StepRecord = Exclude<StoredEntry, { readonly kind: 'cancelled' | 'retried' | 'threw' }>
+export type StepRecord = Exclude<StoredEntry, { readonly kind: 'cancelled' | 'retried' | 'threw' | 'undo' }>
 export type StepRange = Pick<DescribeOptions, 'stepsLimit' | 'stepsAfter'>
 
 interface StepPage {
@@ -47,7 +47,7 @@ export async function readSteps(engine: Engine, { key, row }: StoredRun, range: 
 
   const add = (entry: StoredEntry): void => {
     if (entry.kind === 'cancelled' || entry.kind === 'retried') return restate(steps, entry.kind)
-    if (entry.kind === 'threw') return
+    if (entry.kind === 'threw' || entry.kind === 'undo') return
     const id = idOf(entry)
     let isWanted = steps.has(id)
     if (!isWanted && !open.has(id)) {
@@ -81,7 +81,8 @@ export function stepsOfJournal(journal: readonly StoredEntry[]): StepDescription
   const steps = new Map<string, StepDescription>()
   for (const entry of journal) {
     if (entry.kind === 'cancelled' || entry.kind === 'retried') restate(steps, entry.kind)
-    else if (entry.kind !== 'threw') steps.set(idOf(entry), stepAfter(entry, steps.get(idOf(entry))))
+    else if (entry.kind !== 'threw' && entry.kind !== 'undo')
+      steps.set(idOf(entry), stepAfter(entry, steps.get(idOf(entry))))
   }
   return [...steps.values()].map(withValuesShown)
 }

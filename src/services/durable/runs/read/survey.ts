@@ -6,17 +6,17 @@ import type { Engine } from '../../../../platform/engine.ts'
 import type { RunCount, RunEntry, RunPage, RunSelector, RunStore } from '../../../../platform/run-store.ts'
 import { failuresMin } from '../../../members/run-meter.ts'
 import { retryingText, type RunState } from '../../types.ts'
-import { failureTextOf } from '../state/failure-text.ts'
-import { modulePrefix } from '../state/interface.ts'
+import { failureTextOf } from '../end/failure-text.ts'
+import { modulePrefix } from '../claim/interface.ts'
 import { flawOf, hasEnded, readableRunOf, readableRunsOf, runOf, type RunRow } from '../state/rows.ts'
 import { retryingOf } from './backoffs.ts'
 import { newestFirst } from './listing.ts'
 import { queueTablePrefix } from './run-filter.ts'
-import type { ProblemOf } from './stuck-children.ts'
+import type { ProblemOf } from '../wait/stuck-children.ts'
 
 /** A survey looks at this many functions, and at this many modules and queues. */
 const groupsMax = 200
-/** It learns of them from this many runs of a state. */
+/** A survey finds those groups among this many runs of a state. */
 const countedRunsMax = 10_000
 const sampleRunsMax = 256
 /** Where there are more than a few groups, each gets a small sample. */
@@ -82,7 +82,12 @@ async function failedRunsOf(store: RunStore, functionName: string, runsMax: numb
 }
 
 /** Reads only the first runs of each module and queue: whatever blocks a later run usually blocks the first runs too. */
-export async function stuckRuns(engine: Engine, nowMs: number, problemOf: ProblemOf): Promise<ProblemRuns[]> {
+export async function stuckRuns(
+  engine: Engine,
+  nowMs: number,
+  problemOf: ProblemOf,
+  isDueOnly = false,
+): Promise<ProblemRuns[]> {
   const samples = await Promise.all([
     ...(['unreadable', 'incompatible'] as const).map((flag) => sampleOf(engine, { flag }, 'key')),
     ...(['stopped', 'running'] as const).map((state) => sampleOf(engine, { states: [state] }, 'atMs')),
@@ -97,6 +102,7 @@ export async function stuckRuns(engine: Engine, nowMs: number, problemOf: Proble
     const sinceMs = row && standsSinceMs(row, nowMs)
     const isTold = row !== undefined && (row.state.kind === 'stopped' || 'trouble' in row.state)
     if (row !== undefined && (hasEnded(row.state) || (!isTold && nowMs - (sinceMs ?? nowMs) < graceMs))) continue
+    if (isDueOnly && !isTold && row?.state.kind === 'waiting' && (row.state.wakeAtMs ?? Infinity) > nowMs) continue
     const cause = row === undefined ? flawOf(() => runOf(entry))?.message : await problemOf(row)
     const functionName = row?.functionName ?? ''
     if (cause !== undefined) stuck.push({ functionName, count: 1, isCut, sinceMs, key, cause })

@@ -56,7 +56,7 @@ export interface StepChoice {
 }
 
 export interface TimelinePage {
-  /** In the order of their first records. */
+  /** The steps, in the order of their first records. */
   readonly steps: readonly TimedStep[]
   /** The number of chosen steps before these, and of all chosen ones. */
   readonly start: number
@@ -140,7 +140,7 @@ export class Timeline {
 
   #add(entry: StoredEntry, position: number): void {
     const { kind, atMs } = entry
-    if (kind === 'threw') return
+    if (kind === 'threw' || kind === 'undo') return
     if (kind === 'cancelled' || kind === 'retried') {
       if (this.#orders.push({ kind, atMs, position }) > ordersMax) this.#orders.shift()
       return
@@ -191,6 +191,7 @@ function spansOf(history: readonly StoredEntry[]): Span[] {
   for (const entry of history) {
     if (
       entry.kind === 'threw' ||
+      entry.kind === 'undo' ||
       'cancels' in entry ||
       'isCopy' in entry ||
       (entry.kind === 'attempt' && (entry.attempt === 0 || entry.isPostponed === true))

@@ -5,38 +5,38 @@
  * executes a partial copy, and the sweep removes it after a crash.
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
-import { encode } from '../../../../base/codec/codec.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { type Recorded, recordsInForce } from '../../replay/recorded-steps.ts'
-import { changeOfRun, firstRow, startOf, together, writeOf } from '../state/changes.ts'
-import { appended } from '../state/decisions.ts'
+import { changeOfRun, firstRow, isSameCall, reservedRow, startOf, together, writeOf } from '../state/changes.ts'
+import { appended } from '../end/decisions.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
-import { type Claim, isOver, vacate, withInstance } from '../state/key-reuse.ts'
-import type { MessageParts } from '../state/messages.ts'
+import { type Claim, isOver, vacate, withInstance } from './key-reuse.ts'
+import type { MessageParts } from '../wait/messages.ts'
 import { holderKeyOf, pagePartOf, readJournal } from '../state/parts.ts'
 import {
   existingRun,
   journalIdOf,
   readRun,
   runIdOf,
-  type RunRow,
   type RunSpec,
   type StoredEntry,
   type StoredRun,
   unknownRun,
 } from '../state/rows.ts'
-import { enter } from '../state/transitions.ts'
+import { type KeptUndos, undosKeptByFork } from '../undos/kept-by-fork.ts'
 import type { Started, StartParts } from './starts.ts'
 
 /** A page has at most 16 KiB and one inline value. */
 const pagesPerCommit = 8
-const unfinishedCopyKeptMs = 3_600_000
 
 export interface Fork extends Claim {
   readonly startId: string
+  readonly isForced: boolean
   readonly from: NonNullable<RunSpec['forkedFrom']>
+  /** The arguments of a fork that begins before the first step. Its `from.step` is empty. */
+  readonly input?: Uint8Array | undefined
 }
 
 /** @throws CardumenError `run-unknown`, `step-unknown`, `run-exists`. */
@@ -53,19 +53,22 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (existing !== undefined) return sameFork(existing, fork)
     const source = await existingRun(engine, from.key)
     if (source.row.isBeingRemoved === true) throw unknownRun()
-    const journal = await readJournal(engine, source.key, source.row)
+    const journal = fork.input === undefined ? await readJournal(engine, source.key, source.row) : []
     // The source may have called `continueAs` during the read, and overwritten its pages.
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
-    const entries = recordsBefore(journal, from, clock.wallMs())
-    await guard.write(() => versions.adopt(source.row.module))
+    const kept = fork.input === undefined ? recordsBefore(journal, from) : []
+    const undos = undosKeptByFork(source, journal, kept, fork.isForced, clock.wallMs())
+    const entries = [...entriesOf(kept, journal, clock.wallMs()), ...undos.notes]
+    if (fork.input === undefined) await guard.write(() => versions.adopt(source.row.module))
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
-    if (await copy(parts, fork, source.row, entries, guard)) return { isNew: true, runId: startId }
+    if (await copy(parts, fork, source, entries, undos, guard)) return { isNew: true, runId: startId }
   }
 }
 
-function sameFork({ key, row }: StoredRun, { from, startId }: Fork): Started {
+function sameFork({ key, row }: StoredRun, { from, startId, input }: Fork): Started {
   const { forkedFrom: own } = row
-  if (own?.key === from.key && own.step === from.step && own.occurrence === from.occurrence)
+  const isSamePoint = own?.key === from.key && own.step === from.step && own.occurrence === from.occurrence
+  if (isSamePoint && (input === undefined || isSameCall({ ...row, input }, row)))
     return { isNew: row.startId === startId, runId: runIdOf(row) }
   throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to another run.`, {
     hint: 'Choose another key for the fork, or leave it out.',
@@ -73,11 +76,7 @@ function sameFork({ key, row }: StoredRun, { from, startId }: Fork): Started {
 }
 
 /** The records of the steps that ended before the chosen step's first record, and before any cancellation. */
-function recordsBefore(
-  journal: readonly StoredEntry[],
-  { step, occurrence }: Fork['from'],
-  nowMs: number,
-): StoredEntry[] {
+function recordsBefore(journal: readonly StoredEntry[], { step, occurrence }: Fork['from']): Recorded[] {
   const isChosen = (entry: StoredEntry): boolean =>
     'name' in entry && entry.name === step && entry.occurrence === occurrence
   if (!journal.some(isChosen)) {
@@ -89,8 +88,11 @@ function recordsBefore(
   const endPosition = inForce.some(({ entry }) => isChosen(entry)) ? Infinity : journal.findIndex(isChosen)
   const before = inForce.slice(0, end === -1 ? undefined : end).filter(({ position }) => position < endPosition)
   const ended = new Set(before.flatMap(({ id, entry }) => (entry.kind === 'done' || entry.kind === 'failed' ? id : [])))
-  const kept = before.filter(({ id }) => ended.has(id))
-  refuseIfUndone(kept, inForce)
+  return before.filter(({ id }) => ended.has(id))
+}
+
+function entriesOf(kept: readonly Recorded[], journal: readonly StoredEntry[], nowMs: number): StoredEntry[] {
+  const ended = new Set(kept.map(({ id }) => id))
   const entries: StoredEntry[] = kept.map(({ entry }) => entry)
   // The code need not ask for some records, such as those of the cleanup after a failure that was retried.
   if (kept.some(({ isOptional }) => isOptional)) {
@@ -105,38 +107,25 @@ function recordsBefore(
   return entries
 }
 
-/** A fork must not build on a result that the run has taken back later. */
-function refuseIfUndone(kept: readonly Recorded[], inForce: readonly Recorded[]): void {
-  const undoneIn = (records: readonly Recorded[]): Set<string> =>
-    new Set(records.flatMap(({ entry }) => (entry.kind === 'done' ? (entry.undoes ?? []) : [])))
-  const undone = undoneIn(inForce)
-  const undoneInFork = undoneIn(kept)
-  const first = kept.find(({ id }) => undone.has(id) && !undoneInFork.has(id))
-  if (first === undefined) return
-  const name = JSON.stringify(first.name)
-  throw new CardumenError('option-invalid', `The fork would keep the result of step ${name}, which has been undone.`, {
-    hint: `Fork the run at ${name}, or at an earlier step.`,
-  })
-}
-
-/** Returns false if the key was taken or the source was removed meanwhile. */
+/** Returns false if the key was taken meanwhile, or the source was removed or may have begun an undo. */
 async function copy(
-  { member: { clock }, contents }: MessageParts,
+  { member: { engine, clock }, contents }: MessageParts,
   fork: Fork,
-  source: RunRow,
+  { row: source }: StoredRun,
   entries: readonly StoredEntry[],
+  undos: KeptUndos,
   guard: WriteGuard,
 ): Promise<boolean> {
   const { key, startId, from } = fork
   const { module, retries, attemptTimeoutMs, crashes, tags, deadlineAtMs, versions } = source
-  const call = source.continuation ?? source
+  const call = fork.input === undefined ? (source.continuation ?? source) : source
   const held = async (value: RunSpec['input']): Promise<RunSpec['input']> =>
     value instanceof Uint8Array ? value : await contents.store(await contents.load(value), holderKeyOf(key))
   const startedAtMs = clock.wallMs()
   const spec: RunSpec = {
     module,
     functionName: call.functionName,
-    input: await held(call.input),
+    input: await (fork.input === undefined ? held(call.input) : contents.store(fork.input, holderKeyOf(key))),
     startedAtMs,
     startId,
     ...retentionFor(retentionTimesOf(source)),
@@ -145,20 +134,13 @@ async function copy(
     ...(attemptTimeoutMs !== undefined && { attemptTimeoutMs }),
     ...(crashes !== undefined && { crashes }),
     ...(tags !== undefined && { tags }),
+    ...(source.given !== undefined && { given: source.given }),
     job: source.job ?? source.formerJob,
+    carried: source.carried,
     forkedFrom: from,
   }
-  const value = encode(new CardumenError('cancelled', 'The records of this fork have not all been copied.'))
-  const state = enter.ended('reserve', startedAtMs, { kind: 'cancelled', value })
   const first = firstRow(withInstance(spec, fork))
-  const unfinished: RunRow = {
-    ...first,
-    state,
-    job: undefined,
-    retentionMs: unfinishedCopyKeptMs,
-    retentionByOutcome: undefined,
-    isBeingRemoved: true,
-  }
+  const unfinished = reservedRow(first, startedAtMs)
   const { succeeded, version = 0 } = await guard.transact(startOf(key, unfinished))
   if (!succeeded) return false
 
@@ -171,7 +153,14 @@ async function copy(
     const written = await guard.transact(changeOfRun({ key, ifVersion: version, parts: pages.splice(-pagesPerCommit) }))
     if (!written.succeeded) return false
   }
-  const row = { ...first, pages: grown.row.pages, tail: grown.row.tail, versions: entries.length > 0 ? versions : [] }
+  const row = {
+    ...first,
+    pages: grown.row.pages,
+    tail: grown.row.tail,
+    hasUndos: grown.row.hasUndos,
+    versions: entries.length > 0 ? versions : [],
+  }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })
-  return (await guard.transact(together(changeOfRun(writeOf({ key, row: unfinished, version }, row)), note))).succeeded
+  const start = changeOfRun(writeOf({ key, row: unfinished, version }, row))
+  return (await guard.transact(together(start, note, await undos.changeFor(engine, { key, row })))).succeeded
 }

@@ -13,9 +13,9 @@ import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
 import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { withStoredKey } from '../read/short-keys.ts'
-import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../state/cancelling.ts'
+import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../control/cancelling.ts'
 import { noChange } from '../state/changes.ts'
-import { type Claim, isFree, isFreedByCancellation, isPending } from '../state/key-reuse.ts'
+import { type Claim, isFree, isFreedByCancellation, isPending } from './key-reuse.ts'
 import {
   endedRun,
   heldUntilMsOf,
@@ -24,7 +24,7 @@ import {
   type MessageParts,
   storeMessage,
   wasSent,
-} from '../state/messages.ts'
+} from '../wait/messages.ts'
 import { existingRun, hasEnded, readRun, runLaneOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
 import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
@@ -53,13 +53,14 @@ export async function stageStart(
 ): Promise<Staged & { readonly isNew: boolean }> {
   const { member, starts } = parts
   const { key, isKeyDrawn, startId, replace, onConflict } = plan
-  const claim = { key, isKeyDrawn, startId, replace, onConflict, startedAtMs: member.clock.wallMs() }
   const lane = runLaneOf(key)
   let isNew = true
   checkValueSize(plan.input)
   if (message !== undefined) checkValueSize(message.bytes)
   const row = await staged.stage(transaction, () =>
     request(member, asked, async () => {
+      // A thin client's time is current only inside a request.
+      const claim = { key, isKeyDrawn, startId, replace, onConflict, startedAtMs: member.clock.wallMs() }
       const whole = await starts.templateOf(plan)
       // An earlier staged write may still change the run.
       if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)

@@ -9,7 +9,7 @@ import type { World } from '../../../../simulator/members/world.ts'
 import type { ModuleFactory } from '../../../../simulator/running/virtual-worker.ts'
 import type { System } from '../../../system.ts'
 import type { ChildOptions, Step, StepOptions } from '../../replay/step.ts'
-import { sweepEveryMs } from '../state/retention.ts'
+import { sweepEveryMs } from '../end/retention.ts'
 import { existingRun } from '../state/rows.ts'
 
 const queue = '/queues/q'

@@ -10,8 +10,8 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
-import { arrivalOf } from '../state/decisions.ts'
-import { type Claim, isFree, vacate, withInstance } from '../state/key-reuse.ts'
+import { arrivalOf } from '../end/decisions.ts'
+import { type Claim, isFree, vacate, withInstance } from './key-reuse.ts'
 import {
   deliveryOfMessage,
   type Message,
@@ -19,7 +19,7 @@ import {
   type MessageParts,
   storeMessage,
   wasSent,
-} from '../state/messages.ts'
+} from '../wait/messages.ts'
 import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
 import type { RunTemplate, Started, Starts } from './starts.ts'
 
@@ -77,7 +77,7 @@ export function unreadStartsOf(inbox: ReadonlyMap<string, Arrival>, entries: rea
   return unread.length === 0 ? undefined : fingerprintOf(unread.map(({ id }) => id))
 }
 
-/** It changes when a message is taken or added, since a later one has a later id. */
+/** The fingerprint changes when a message is taken or added, since a later one has a later id. */
 function fingerprintOf(ids: readonly string[]): string {
   return `${ids.length} ${ids.at(-1)}`
 }

@@ -8,11 +8,11 @@ import type { TransactionResult } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { type Request, request, type WriteGuard } from '../../../../store/request.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
-import { cancelRun } from '../cancel-and-retry.ts'
+import { cancelRun } from '../control/cancel-and-retry.ts'
 import { type KnownWorkers, whileWorker } from '../code/workers.ts'
-import { cancellingRun, retryWhileCancelling } from '../state/cancelling.ts'
+import { cancellingRun, retryWhileCancelling } from '../control/cancelling.ts'
 import { type RunChange, startOf, together } from '../state/changes.ts'
-import { enforceDeadline } from '../state/deadlines.ts'
+import { enforceDeadline } from '../end/deadlines.ts'
 import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
 import { StartOrder, type Ticket } from './start-order.ts'
 import {
@@ -65,6 +65,9 @@ export class Starter {
     const template = templateFor(plan, await this.#destinationOf(plan))
     if (ticket.earlier !== undefined) await ticket.earlier
     if (ticket.admitted !== undefined) await ticket.admitted
+    const { engine } = this.#parts.member
+    // The wait for admission may have been long.
+    if (engine.time?.isStale === true) await engine.measureTime?.()
     const attempt = { plan, template, startedAtMs: this.#parts.member.clock.wallMs(), guard, ticket }
     try {
       if (plan.replace === undefined || !this.#successors.has(plan.key)) return await this.#store(attempt)

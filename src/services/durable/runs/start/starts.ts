@@ -9,7 +9,14 @@ import { CardumenError, invalidOption, isCardumenError, restated } from '../../.
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkDuration, checkOneOf, warnOnce } from '../../../../base/options.ts'
 import type { Signal } from '../../../../base/signal.ts'
-import { delayMsOf, jobOptionNames, type JobSettings, jobSettingsOf } from '../../../../platform/job-options.ts'
+import {
+  carrying,
+  delayMsOf,
+  jobOptionNames,
+  type JobSettings,
+  jobSettingsOf,
+} from '../../../../platform/job-options.ts'
+import { givenOf, withDefaults } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { checkedRetention, type Retention } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
@@ -24,7 +31,7 @@ import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import type { Versions } from '../code/versions.ts'
-import { cancellingRun, isBeingCancelled } from '../state/cancelling.ts'
+import { cancellingRun, isBeingCancelled } from '../control/cancelling.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf } from '../state/changes.ts'
 import {
   cannotCancel,
@@ -36,7 +43,7 @@ import {
   replacementOf,
   vacate,
   withInstance,
-} from '../state/key-reuse.ts'
+} from './key-reuse.ts'
 import { readRun, runIdOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 
 /** These options need a transaction of their own. */
@@ -66,6 +73,8 @@ interface Call extends Retention {
 
 export interface PlannedStart extends Call, Claim, RunCallOptions {
   readonly url: string
+  /** `url` is the identifier of a module that the system knows, so its files are not needed here. */
+  readonly isIdentified?: true
   readonly isKeyDrawn: boolean
   readonly settings: JobSettings<QueueTarget>
 }
@@ -99,7 +108,7 @@ export interface Destination {
   readonly queueId: string
 }
 
-interface CheckedOptions extends Pick<PlannedStart, 'settings' | 'replace'> {
+interface CheckedOptions extends Pick<PlannedStart, 'settings' | 'replace' | 'deadlineMs'> {
   readonly target: RemoteTarget
   readonly retention: Retention
 }
@@ -138,7 +147,7 @@ export class Starts {
    * @param target - a function from `system.open` or `system.import`, with the options that `with` gave it.
    * @throws CardumenError `option-invalid`, `name-invalid`, `cannot-travel`.
    */
-  plan(target: unknown, args: readonly unknown[]): PlannedStart {
+  plan(target: unknown, args: readonly unknown[], { callsCarry = true } = {}): PlannedStart {
     const remote = (target as { readonly [targetKey]?: () => RemoteTarget } | undefined)?.[targetKey]
     if (remote === undefined) throw notStartable(target)
     const found = remote()
@@ -148,16 +157,17 @@ export class Starts {
         'option-invalid',
         `A schedule or an object cannot start a run with the option "${unfit}".`,
       )
-    const plan = this.planOf(found, args)
+    const plan = this.planOf(callsCarry ? found : { ...found, middleware: undefined }, args)
     if (plan.replace?.includes('any') === true) throw cannotCancel('A schedule or an object')
     return plan
   }
 
   planOf(target: RemoteTarget, args: readonly unknown[]): PlannedStart {
-    const { settings, replace, retention } = this.#checked?.target === target ? this.#checked : this.#check(target)
+    const { settings, replace, retention, deadlineMs } =
+      this.#checked?.target === target ? this.#checked : this.#check(target)
     const { url, functionName } = target
     const options: StartOptions & RunCallOptions = target.options
-    const { deadlineMs = Infinity, onConflict, signal, timeoutMs } = options
+    const { onConflict, signal, timeoutMs } = options
     const isKeyDrawn = options.key === undefined
     const key = options.key === undefined ? this.drawKey() : keyOfText(options.key)
     const input = encodeAs(`${functionName}: args`, args)
@@ -174,7 +184,7 @@ export class Starts {
       deadlineMs,
       retentionMs: retention.retentionMs,
       retentionByOutcome: retention.retentionByOutcome,
-      settings,
+      settings: settings.carried ? settings : carrying(settings, target.middleware?.carry?.(), invalidOption),
       signal,
       timeoutMs,
       traceContext,
@@ -183,31 +193,34 @@ export class Starts {
 
   #check(target: RemoteTarget): CheckedOptions {
     checkOptionNames(target)
-    const options: StartOptions & RunCallOptions = target.options
+    const options = withDefaults<StartOptions & RunCallOptions>(target.defaults?.run, target.options)
     const { deadlineMs = Infinity, retentionMs } = options
     checkDuration('deadlineMs', deadlineMs)
     checkOnConflict(options)
     const retention = checkedRetention(retentionMs, invalidOption)
+    const settings = jobSettingsOf(options, invalidOption)
+    const isOnlyNamed = target.defaults === undefined && workNameOf(target.url) !== undefined
     const checked = {
       target,
       retention,
-      settings: jobSettingsOf(options, invalidOption),
+      deadlineMs,
+      settings: isOnlyNamed ? { ...settings, given: givenOf(options) } : settings,
       replace: replaceablesOf(options),
     }
-    warnOfTimeout(target.functionName, options)
+    warnOfTimeout(target.functionName, target.options)
     // Options with a list or an object are not cached, since the program may mutate them between two starts.
     const isFixed =
-      (options.tags ?? options.backoff ?? options.replace ?? options.runAt) === undefined &&
+      (options.tags ?? options.backoff ?? options.replace ?? options.runAt ?? options.carried) === undefined &&
       typeof retentionMs !== 'object'
     this.#checked = isFixed ? checked : undefined
     return checked
   }
 
   /** @throws CardumenError `module-failed`, or an error from opening the queue or from the engine. */
-  async destinationOf({ url, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
+  async destinationOf({ url, isIdentified, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
     const { versions, queueIdOf } = this.#parts
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
-    if (workNameOf(url) !== undefined) return { module: url, queueId }
+    if (isIdentified === true || workNameOf(url) !== undefined) return { module: url, queueId }
     refuseCopiedModule(url)
     const module = await versions.idOf(url)
     if (workNameOf(module) === undefined) {
@@ -290,7 +303,6 @@ export class Starts {
   ): RunSpec {
     const { module, functionName, deadlineMs, retentionMs, job, retries, tags } = template
     const delayMs = delayMsOf(template, startedAtMs)
-    const placed = job && { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
     const spec: DraftSpec = {
       module,
       functionName,
@@ -298,18 +310,24 @@ export class Starts {
       startedAtMs,
       retentionMs,
       startId,
-      job: placed,
+      job: this.placementOf(job),
       delayMs,
       retries,
       tags,
     }
     if (deadlineMs !== Infinity) spec.deadlineAtMs = startedAtMs + deadlineMs
     if (template.attemptTimeoutMs !== undefined) spec.attemptTimeoutMs = template.attemptTimeoutMs
+    if (template.carried !== undefined) spec.carried = template.carried
+    if (template.given !== undefined) spec.given = template.given
     if (template.crashes !== undefined) spec.crashes = template.crashes
     if (template.retentionByOutcome !== undefined) spec.retentionByOutcome = template.retentionByOutcome
     const traceContext = template.traceContext ?? this.#newTrace(template)
     if (traceContext !== undefined) spec.traceContext = traceContext
     return spec
+  }
+
+  placementOf(job: JobSettings['job']): RunSpec['job'] {
+    return job && { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
   }
 
   /** Gives a run that starts outside any span, such as a scheduled run, one trace for all its executions. */
@@ -346,12 +364,14 @@ export function creationOf(spec: RunSpec, claim: Claim): StartDecision {
 
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
   const { functionName, input, deadlineMs, retentionMs, retentionByOutcome, traceContext } = plan
-  const { job, delayMs, runAtMs, retries, attemptTimeoutMs, crashes, tags } = plan.settings
+  const { job, delayMs, runAtMs, retries, attemptTimeoutMs, crashes, tags, given, carried } = plan.settings
   const placed = job && { queue: queueId, group: job.group, priority: job.priority }
   const call = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
   let template: RunTemplate = tags === undefined ? call : { ...call, tags }
   if (attemptTimeoutMs !== undefined) template = { ...template, attemptTimeoutMs }
   if (runAtMs !== undefined) template = { ...template, runAtMs }
+  if (carried !== undefined) template = { ...template, carried }
+  if (given !== undefined) template = { ...template, given }
   if (crashes !== undefined) template = { ...template, crashes }
   if (retentionByOutcome !== undefined) template = { ...template, retentionByOutcome }
   return traceContext === undefined ? template : { ...template, traceContext }

@@ -19,10 +19,10 @@ import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { heldConditions } from '../../../contents/interface.ts'
 import type { StartOptions } from '../../types.ts'
 import { namesOf, readMoves } from '../code/module-moves.ts'
-import { isBeingCancelled } from '../state/cancelling.ts'
+import { isBeingCancelled } from '../control/cancelling.ts'
 import { delayedState, firstRow, type RunChange, startOf, together, updateOf } from '../state/changes.ts'
-import { isPending } from '../state/key-reuse.ts'
-import type { MessageParts } from '../state/messages.ts'
+import { isPending } from './key-reuse.ts'
+import type { MessageParts } from '../wait/messages.ts'
 import { readRun, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import type { PlannedStart, Starts } from './starts.ts'
 
@@ -95,7 +95,7 @@ export async function startTriggered(
     const change =
       pending === undefined
         ? startOf(run, firstRow(firstSpec(starts.specOf(template, input, nowMs), trigger, rowKey, dueAtMs)))
-        : mergeInto(pending, input, dueAtMs, nowMs, plan.deadlineMs)
+        : mergeInto(pending, input, dueAtMs, nowMs, plan)
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
     const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
     if ((await guard.transact(together(change, own))).succeeded) return run
@@ -126,13 +126,13 @@ function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, d
   return { ...spec, retentionMs, retentionByOutcome, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
 }
 
-/** Gives the run the arguments and deadline of the latest start. A run that stays due keeps its position in its queue. */
+/** Gives the run the arguments, carried value and deadline of the latest start. A run that stays due keeps its position in its queue. */
 function mergeInto(
   run: StoredRun,
   input: RunSpec['input'],
   dueAtMs: number,
   nowMs: number,
-  deadlineMs: number,
+  { deadlineMs, settings: { carried } }: PlannedStart,
 ): RunChange {
   const deadlineAtMs = deadlineMs === Infinity ? undefined : nowMs + deadlineMs
   const later = dueAtMs > nowMs && {
@@ -140,7 +140,7 @@ function mergeInto(
     state: delayedState({ deadlineAtMs }, dueAtMs),
   }
   const held = { conditions: heldConditions(input, rowNameOf(run.key)), then: [] }
-  return together(updateOf(run, { input, deadlineAtMs, ...later }), held)
+  return together(updateOf(run, { input, carried, deadlineAtMs, ...later }), held)
 }
 
 /** A row that cannot be read is written again by the next trigger. */

@@ -4,6 +4,8 @@
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { toHex } from '../../../../base/bytes.ts'
+import { CardumenError } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
 import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import type { Condition, Operation } from '../../../../platform/engine.ts'
@@ -42,6 +44,7 @@ export interface RunChange {
 export type ClaimRun = (key: string, row: RunRow, item?: InboxItem) => Promise<RunRow | undefined>
 
 export const noChange: RunChange = { conditions: [], then: [] }
+const unfinishedCopyKeptMs = 3_600_000
 const empty = new Uint8Array(0)
 
 export function together(...changes: readonly RunChange[]): RunChange {
@@ -99,6 +102,20 @@ export function firstRow(spec: RunSpec): RunRow {
   const state =
     delayMs === undefined ? enter.ready('start', startedAtMs) : delayedState(spec, startedAtMs + delayMs, 'start')
   return Object.assign(emptyRow(spec, spec.input, spec.retentionMs, state), spec)
+}
+
+/** The row that holds a key while records are copied to it. No worker executes it, and the sweep removes it after a crash. */
+export function reservedRow(row: RunRow, nowMs: number): RunRow {
+  const value = encode(new CardumenError('cancelled', 'The records of this run have not all been copied.'))
+  return {
+    ...row,
+    state: enter.ended('reserve', nowMs, { kind: 'cancelled', value }),
+    job: undefined,
+    formerJob: undefined,
+    retentionMs: unfinishedCopyKeptMs,
+    retentionByOutcome: undefined,
+    isBeingRemoved: true,
+  }
 }
 
 /** The state of a run that its owner could not finish. */
@@ -184,6 +201,8 @@ export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): Run
     referredTo: undefined,
     unfinished: undefined,
     obstructedAtMs: undefined,
+    owedUndos: undefined,
+    seeksUndo: undefined,
     ...(run.row.keepsSlot === true && { keepsSlot: false }),
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })

@@ -2,8 +2,8 @@
 import { priorityOf } from '../../../../platform/job-options.ts'
 import type { RunFacts, RunPut } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { isSuspect } from './crashes.ts'
-import { failureTextOf, shortLine } from './failure-text.ts'
+import { isSuspect } from '../claim/crashes.ts'
+import { failureTextOf, shortLine } from '../end/failure-text.ts'
 import {
   hasEnded,
   isFinished,
@@ -111,7 +111,7 @@ function factsOf(row: RunRow): RunFacts {
     keepsSlot: row.keepsSlot === true && !isFinished(state) ? true : undefined,
     isExempt: job === row.job ? undefined : true,
     deadlineMs: unownedDeadlineOf(row),
-    expiresMs: hasEnded(state) ? ifFinite(state.atMs + row.retentionMs) : undefined,
+    expiresMs: hasEnded(state) && row.owedUndos === undefined ? ifFinite(state.atMs + row.retentionMs) : undefined,
     pin: pinOf(row)?.version,
     tags: row.tags,
     flag: flagOf(row),
@@ -124,13 +124,13 @@ export function versionRouteOf(version: string): string {
   return `version ${version}`
 }
 
-/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../owner/trial.ts`). */
+/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../claim/trial.ts`). */
 export function suspectRouteOf(route: string): string {
   return `suspect ${route}`
 }
 
 /**
- * The deadline, if the run may wait beyond it without an owner (`deadlines.ts`). A run with steps does so only if it is
+ * The deadline, if the run may wait beyond it without an owner (`../end/deadlines.ts`). A run with steps does so only if it is
  * stopped or queued. Otherwise it is ready, or wakes by its deadline.
  */
 export function unownedDeadlineOf(row: RunRow): number | undefined {
@@ -144,8 +144,9 @@ function dueMsOf({ state, startedAtMs }: RunRow): number | undefined {
   return isFinished(state) ? undefined : (state.sinceMs ?? startedAtMs)
 }
 
-function flagOf({ state, trigger }: RunRow): RunFacts['flag'] {
+function flagOf({ state, trigger, owedUndos }: RunRow): RunFacts['flag'] {
   if ('isMisfit' in state) return 'incompatible'
+  if (owedUndos !== undefined) return 'owing'
   return trigger !== undefined && hasEnded(state) ? 'triggered' : undefined
 }
 

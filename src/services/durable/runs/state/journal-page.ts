@@ -1,7 +1,7 @@
 /** Encodes a page of a journal, together with the summary that the SQL views read. */
 import { type StepSummary, summaryFieldOf } from '../../../../platform/step-summaries.ts'
 import { encodeFields } from '../../../../store/rows.ts'
-import { failureTextOf } from './failure-text.ts'
+import { failureTextOf } from '../end/failure-text.ts'
 import type { StoredEntry } from './rows.ts'
 
 const charactersMax = 300
@@ -13,7 +13,8 @@ export function encodePage(entries: readonly StoredEntry[]): Uint8Array {
 
 /** Undefined for an entry that only serves the replay. */
 function summaryOf(entry: StoredEntry): StepSummary | undefined {
-  if (!('name' in entry) || entry.kind === 'threw' || 'cancels' in entry || 'isCopy' in entry) return undefined
+  if (!('name' in entry) || entry.kind === 'threw' || entry.kind === 'undo') return undefined
+  if ('cancels' in entry || 'isCopy' in entry) return undefined
   const { type } = entry
   const name = sqlTextOf(entry.name)
   const number = entry.occurrence + 1

@@ -10,7 +10,7 @@ import type { Address } from '../../../../base/identifiers.ts'
 import { malformed } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { JobSettings, Retries, StoredPriority } from '../../../../platform/job-options.ts'
-import type { Arrival, Entry as JournalEntry } from '../../../../platform/journal.ts'
+import type { Arrival, Entry as JournalEntry, RetryObstacle } from '../../../../platform/journal.ts'
 import type { Retention } from '../../../../platform/run-retention.ts'
 import {
   type FinishedState,
@@ -24,9 +24,9 @@ import {
 import type { TraceContext } from '../../../../platform/tracer.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { runStates } from '../../types.ts'
+import { type OwedUndo, runStates } from '../../types.ts'
 
-/** Keys of the engine: the outcomes of runs whose key another has taken (`key-reuse.ts`). */
+/** Keys of the engine: the outcomes of runs whose key another has taken (`../start/key-reuse.ts`). */
 export const replacedPrefix = 'durable/ended/~replaced.'
 /** Keys of the engine, by owner and run: the inbox of a running run has changed. */
 export const notificationPrefix = 'durable/bell/'
@@ -52,6 +52,11 @@ export interface EndedState {
   readonly value: StoredValue
   /** Steps have followed the failure or the cancellation, and may have undone earlier ones. */
   readonly mayBeUndone?: true
+  /** These four are as in the `Outcome` of an execution. */
+  readonly needsForce?: true
+  readonly retryObstacle?: RetryObstacle
+  readonly hasOpenUndos?: true
+  readonly keepsResults?: true
 }
 
 export type StoredState =
@@ -83,6 +88,8 @@ export type StoredState =
       readonly trouble?: string
       /** A warning that the function may still have been busy. Correct programs can cause it, so the run is not stuck. */
       readonly doubt?: string
+      /** A member watches whether the function goes on (`../wait/parked-executions.ts`). */
+      readonly isParked?: true
       /** The run is incompatible with all live code that may execute it. */
       readonly isMisfit?: true
     }
@@ -114,7 +121,7 @@ export interface RunSpec extends Retention {
     | undefined
   /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
-  /** Set if the key may be reused. The run's generations and offsets count from this number (`key-reuse.ts`). */
+  /** Set if the key may be reused. The run's generations and offsets count from this number (`../start/key-reuse.ts`). */
   readonly instance?: number | undefined
   readonly job?: JobPlacement | undefined
   /** The delay is Infinity while the run is in the backlog of a schedule. */
@@ -123,6 +130,9 @@ export interface RunSpec extends Retention {
   readonly attemptTimeoutMs?: number | undefined
   readonly crashes?: number | undefined
   readonly tags?: readonly string[] | undefined
+  /** These two are as in `JobSettings`. */
+  readonly carried?: Uint8Array | undefined
+  readonly given?: readonly string[] | undefined
   /** The key of the row that leads later triggers to this run (`triggers.ts`). */
   readonly trigger?: string
   /** For a fork: the source run, and the step before which the copied records end. */
@@ -179,7 +189,7 @@ export interface RunRow extends RunSpec {
     | undefined
   /** The owner sets this before the first step begins, because a step has no record until it ends. */
   readonly hasSteps?: true | undefined
-  /** The run has events, a log or progress (`output-rows.ts`). */
+  /** The run has events, a log or progress (`../output/output-rows.ts`). */
   readonly hasOutput?: true | undefined
   /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
   readonly continuation?: Continuation | undefined
@@ -191,10 +201,24 @@ export interface RunRow extends RunSpec {
   readonly formerJob?: JobPlacement | undefined
   /** The queue had `keepSlot` when the job was last claimed. */
   readonly keepsSlot?: boolean
-  /** The run has created tokens (`tokens.ts`). */
+  /** The function is known to await something that is not a step, so its next execution is not parked. */
+  readonly staysAwake?: true | undefined
+  /** The run has created tokens (`../wait/tokens.ts`). */
   readonly hasTokens?: true
   /** The messages of starts that were unread when the function last began (`start-with-message.ts`). */
   readonly unreadStarts?: string
+  /** An entry of the journal concerns an undo. */
+  readonly hasUndos?: true | undefined
+  /** The first undos that the run owes (`../undos/owed-undos.ts`). Never empty. */
+  readonly owedUndos?: readonly OwedUndo[] | undefined
+  /** The undos that were open at a `step.continueAs`. The run owes them unless it succeeds. */
+  readonly earlierUndos?: readonly OwedUndo[] | undefined
+  /** Set while the run only repeats undos: the outcome that it gets back afterwards. */
+  readonly endedAs?: EndedState | undefined
+  /** Only undos are left to run, so the run may go to older code that has them. False once it has tried all. */
+  readonly seeksUndo?: boolean | undefined
+  /** The run's former key, from which the keys of its steps follow (`../undos/moves.ts`). */
+  readonly movedFrom?: string
   /** The run's journal is incomplete, as while a fork is copied. It can only be removed. */
   readonly isBeingRemoved?: true
 }
@@ -275,6 +299,16 @@ export function hasEnded(state: StoredState): state is EndedState {
   return state.kind === 'done' || state.kind === 'failed' || state.kind === 'cancelled'
 }
 
+/** The run's outcome, also while it repeats undos. */
+export function endOf({ state, endedAs }: RunRow): EndedState | undefined {
+  return hasEnded(state) ? state : endedAs
+}
+
+/** Whether the entry is neither a note about an undo, nor that of an undo which an operator has asked for. */
+export function isOfFunction(entry: StoredEntry): boolean {
+  return entry.kind !== 'undo' && !('isRequested' in entry)
+}
+
 /** Whether the run has a queue, a delay, further attempts or a time limit for them. */
 export function isJob({ job, delayMs, retries, attemptTimeoutMs }: JobSettings<unknown>): boolean {
   return (job ?? delayMs ?? retries ?? attemptTimeoutMs) !== undefined
@@ -345,9 +379,9 @@ export function scoped(prefix: string, name: string): string {
   return `${prefix}${JSON.stringify(name)}/`
 }
 
-/** A run that has failed or was cancelled keeps its pin, for a retry. */
-export function pinOf({ pin, state }: Pick<RunRow, 'pin' | 'state'>): Pin | undefined {
-  return state.kind === 'done' ? undefined : pin
+/** A run that has failed or was cancelled keeps its pin, for a retry. So does one that owes an undo. */
+export function pinOf({ pin, state, owedUndos }: Pick<RunRow, 'pin' | 'state' | 'owedUndos'>): Pin | undefined {
+  return state.kind === 'done' && owedUndos === undefined ? undefined : pin
 }
 
 /** The fields that most runs have are stored by position, with null if they are unset. Others keep their names. */
@@ -506,11 +540,15 @@ export function readableRunsOf(entries: readonly RunEntry[]): StoredRun[] {
   return entries.flatMap((entry) => readableRunOf(entry) ?? [])
 }
 
-/** Yields all pages of a query, from `first` on. No page is empty. */
+/**
+ * Yields all pages of a query, from `first` on. No page is empty.
+ * @param runsMaxAfter - chooses the size of the page that follows a full one.
+ */
 export async function* foundPages(
   store: Pick<RunStore, 'find'>,
   selector: RunSelector,
   first: RunPage = { by: 'key', runsMax: 128 },
+  runsMaxAfter: (entries: readonly RunEntry[]) => number = () => first.runsMax,
 ): AsyncGenerator<readonly RunEntry[]> {
   for (let page = first; ; ) {
     const entries = await store.find(selector, page)
@@ -518,7 +556,8 @@ export async function* foundPages(
     if (last === undefined) return
     yield entries
     if (entries.length < page.runsMax) return
-    page = { ...page, after: { key: last.key, ms: page.by === 'key' ? undefined : last.facts[page.by] } }
+    const after = { key: last.key, ms: page.by === 'key' ? undefined : last.facts[page.by] }
+    page = { ...page, after, runsMax: runsMaxAfter(entries) }
   }
 }
 

@@ -25,9 +25,11 @@ export const transitions = {
   resume: { from: ['waiting', 'stopped'], to: ['ready'] },
   /** The run must be claimed again: to clean up, for a new parent, or after its row was restored. */
   requeue: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['ready'] },
-  /** A cancellation or a deadline ends the run without its code. */
-  abort: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['failed', 'cancelled'] },
+  /** A cancellation or a deadline ends the run without its code. One that only repeats undos may have been done. */
+  abort: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['done', 'failed', 'cancelled'] },
   retry: { from: ['waiting', 'stopped', 'failed', 'cancelled'], to: ['ready'] },
+  /** An operator repeats the undos that a run owes. */
+  undo: { from: ['done', 'failed', 'cancelled'], to: ['ready'] },
 } as const satisfies Record<string, Edges>
 
 interface Edges {
@@ -58,8 +60,19 @@ export const enter = {
     built(by, { kind: 'waiting', wakeAtMs, messages: [], children: 0, ...details }),
   stopped: (atMs: number, message: string, details?: Details<'stopped'>): StoredState =>
     built('stop', { kind: 'stopped', atMs, message, ...details }),
-  ended: (by: Into<'cancelled'>, atMs: number, { kind, value, mayBeUndone }: Omit<EndedState, 'atMs'>): EndedState =>
-    built(by, mayBeUndone === true ? { kind, atMs, value, mayBeUndone } : { kind, atMs, value }),
+  ended: (by: Into<'cancelled'>, atMs: number, end: Omit<EndedState, 'atMs'>): EndedState => {
+    const state: { -readonly [Field in keyof EndedState]: EndedState[Field] } = {
+      kind: end.kind,
+      atMs,
+      value: end.value,
+    }
+    if (end.mayBeUndone === true) state.mayBeUndone = true
+    if (end.needsForce === true) state.needsForce = true
+    if (end.retryObstacle !== undefined) state.retryObstacle = end.retryObstacle
+    if (end.hasOpenUndos === true) state.hasOpenUndos = true
+    if (end.keepsResults === true) state.keepsResults = true
+    return built(by, state)
+  },
 }
 
 /** A wrong transition fails a simulation. In production it only warns, since a refused write would strand the run. */

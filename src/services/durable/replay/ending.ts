@@ -1,0 +1,284 @@
+/**
+ * Decides how an execution ends once its function can go no further: which undo comes next, what the run still owes, and
+ * whether a retry would be sound. The replayer runs the undos and reports the end. `run-ends.ts` has the wording.
+ */
+import type { CardumenError } from '../../../base/cardumen-error.ts'
+import { encode } from '../../../base/codec/codec.ts'
+import type { Clock } from '../../../platform/clock.ts'
+import { outcomeOfCancellation } from '../../../platform/execution-messages.ts'
+import type {
+  AttemptLimit,
+  CancelReason,
+  ReplayEnd,
+  RetryObstacle,
+  RetryVerdict,
+  RunHistory,
+  StepIdentity,
+} from '../../../platform/journal.ts'
+import type { Cleanup } from './cleanup.ts'
+import type { NextAttempt } from './failed-steps.ts'
+import type { FunctionCall, Returned } from './function-call.ts'
+import type { JournalWriter } from './journal-writer.ts'
+import { isOnce } from './live-steps.ts'
+import { identityOf, idOf, isCoveredByRetry, type RecordedSteps } from './recorded-steps.ts'
+import type { Rehearsals, StandIns } from './rehearsal.ts'
+import { missingUndoText, type RequestedUndos } from './requested-undos.ts'
+import { cleanupFailureOf, divergenceOf, failureOf, unstoredJobEndOf } from './run-ends.ts'
+import type { StepErrors } from './step-errors.ts'
+import { hasEffect, listOf } from './step-requests.ts'
+import type { OpenUndo } from './undo-ledger.ts'
+
+/** An execution at the moment of the decision. */
+export interface Situation {
+  readonly history: RunHistory
+  readonly thread: { readonly clock: Clock; readonly dateMs?: () => number; readonly standIns?: StandIns }
+  readonly call: FunctionCall
+  readonly writer: JournalWriter
+  readonly recorded: RecordedSteps
+  readonly errors: StepErrors
+  readonly rehearsals: Rehearsals | undefined
+  readonly cancelReason: CancelReason | undefined
+  readonly exceeded: AttemptLimit | undefined
+  readonly cleanup: Cleanup | undefined
+  readonly requested: RequestedUndos | undefined
+  /** The execution has added no record. */
+  readonly isOnlyReplayed: boolean
+}
+
+/** Undefined while an undo or a rehearsal is under way. Its end causes another turn. */
+export type Decision = ReplayEnd | { readonly kind: 'wait'; readonly untilMs: number } | undefined
+
+/** Whether an earlier execution has begun to undo the failed or cancelled run, or this one has. */
+export function isUndoing({ call, cleanup, recorded }: Situation): boolean {
+  if (cleanup === undefined && call.isLeft) return true
+  const latest = call.undos?.latest
+  return recorded.unasked?.undoes !== undefined || (latest !== undefined && recorded.hasUndoOf(latest.step.id))
+}
+
+/** Leaves the function, and asks for the undo of its latest step. Returns false if there is none. */
+export function undoNext({ call, recorded }: Situation): boolean {
+  call.noteLeftOvers()
+  // The release that has begun the undos may have lacked some.
+  const undoable = call.undos?.openOf(recorded.unasked?.undoes) ?? call.undos?.latest
+  if (undoable === undefined) return false
+  call.leave()
+  call.live.ended.clear()
+  call.undo(undoable)
+  return true
+}
+
+export function afterReturn(situation: Situation, returned: Returned): Decision {
+  if ('error' in returned) return afterThrow(situation, returned.error)
+  const { call, recorded, writer, history } = situation
+  call.noteSkipped(recorded.reusedReactions)
+  call.noteOwed(true)
+  if ('continuation' in returned) return { kind: 'continued', entries: writer.takeUnsent(), ...returned.continuation }
+  const { bytes: value, error } = call.live.values.ofRun(returned.result, history.key)
+  if (error !== undefined) return call.askedCount > 0 ? failedEndOf(situation, error) : unstoredJobEndOf(error)
+  const hasOpenUndos = (writer.ledger?.open.length ?? 0) > 0
+  return { kind: 'done', entries: writer.takeUnsent(), value, ...(hasOpenUndos && { hasOpenUndos }) }
+}
+
+function afterThrow(situation: Situation, error: unknown): Decision {
+  const { call, writer, thread, errors, cancelReason, exceeded, isOnlyReplayed } = situation
+  const { key, journal, attempt = 1, attempts = 1 } = situation.history
+  call.noteLeftOvers()
+  const atMs = thread.clock.wallMs()
+  const cause = errors.stepThatCaused(error)
+  const step = cause ?? call.failed.latest
+  const next = nextAttemptOf(situation, step)
+  if (next === 'needs replay') return { kind: 'again', entries: writer.takeUnsent() }
+  if (next === undefined) return undefined
+  const retry = call.undos?.retry(next.from, call.isLeft ? call.live.latestUnread : undefined)
+  const retryObstacle = retry?.obstacle ?? next.obstacle
+  const kind = retryObstacle === undefined ? next.kind : 'unsound'
+  const isRetried = isOnlyReplayed && cause !== undefined && kind !== 'unsound' && isCoveredByRetry(journal, cause)
+  const thrown = { error, step, record: errors.recordOf(error) }
+  const failure = failureOf(key, thrown, kind, call.live.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
+  const hasAttemptLeft = attempt < attempts || failure.isPostponed === true
+  const isLast = failure.mayRepeat !== true || !hasAttemptLeft || cancelReason !== undefined
+  if (isLast && !isRetried && thread.standIns === undefined) {
+    const untilMs = call.undosDueAtMs
+    if (atMs < untilMs && (cancelReason ?? exceeded) === undefined) return { kind: 'wait', untilMs }
+    call.noteLeftChildren()
+    if (undoNext(situation)) return undefined
+  }
+  noteVoided(situation, retry?.voided ?? [])
+  for (const each of next.repeated) writer.append({ kind: 'threw', ...each, atMs })
+  if (isRetried) {
+    writer.append({ kind: 'retried', atMs })
+    return { kind: 'wait', untilMs: 0 }
+  }
+  // The next attempt would only throw here again, with no step at which a cancellation could reach it.
+  const wouldOnlyReplay = failure.mayRepeat === true && hasAttemptLeft && next.repeated.length === 0
+  const mustEnd = failure.isPostponed === true ? cancelReason !== undefined : cancelReason === 'timed-out'
+  if (wouldOnlyReplay && mustEnd) return cancelledEndOf(situation)
+  if (isLast) call.noteOwed(false)
+  const lacksUndo = isLast && missingUndosOf(situation).length > 0
+  const owesUndos = call.undos?.latest !== undefined
+  return {
+    kind: 'failed',
+    entries: writer.takeUnsent(),
+    ...failure,
+    ...keptBefore(situation, next.from, kind === 'unsound'),
+    ...(retryObstacle && { retryObstacle }),
+    ...(lacksUndo && { lacksUndo }),
+    ...(owesUndos && { owesUndos }),
+  }
+}
+
+/** Undefined while a rehearsal finds out which steps depend on the failures. */
+function nextAttemptOf(
+  situation: Situation,
+  cause: StepIdentity | undefined,
+): NextAttempt | 'needs replay' | undefined {
+  const { failed, askedAtReturn, live } = situation.call
+  const doubted = situation.thread.standIns === undefined ? failed.inDoubt(cause, askedAtReturn) : []
+  const rehearsals = situation.isOnlyReplayed ? situation.rehearsals : undefined
+  if (doubted.length > 0 && rehearsals === undefined) return 'needs replay'
+  const isIndependent = doubted.length > 0 && rehearsals?.isIndependentOf(doubted)
+  if (isIndependent === undefined) return undefined
+  return failed.nextAttempt(cause, askedAtReturn, isIndependent, live.areCleanupsDeclared)
+}
+
+/** The cancelled function has ended or was left, and its bodies and children have stopped. */
+export function afterCleanup(situation: Situation): Decision {
+  if (undoNext(situation)) return undefined
+  const { call, errors, cleanup, cancelReason } = situation
+  const remark = cleanup?.cutShort?.remark ?? cleanupFailureOf(call, errors, cancelReason)
+  return stopForUndos(situation) ?? cancelledEndOf(situation, remark)
+}
+
+/** The function does not fit the journal. */
+export function afterMismatch(situation: Situation, message: string): ReplayEnd {
+  const stop = stopForUndos(situation, message)
+  if (stop !== undefined) return stop
+  if (situation.cancelReason !== undefined) return cancelledEndOf(situation, `It could not clean up. ${message}`)
+  if (situation.history.code === 'same') return failedEndOf(situation, divergenceOf(message))
+  return { kind: 'stopped', entries: situation.writer.takeUnsent(), message }
+}
+
+/**
+ * The undos that an operator has asked for have run, so a retry is judged again.
+ * @param situation - as it was when the replay had got as far as it could.
+ */
+export function afterRequestedUndos(situation: Situation, requested: RequestedUndos): Decision {
+  const { call, writer, history } = situation
+  call.undos?.onRepeated(requested.ids, call.askedCount)
+  const verdict = verdictAfterUndos(situation)
+  if (verdict === undefined) return undefined
+  const entries = writer.takeUnsent()
+  const { missing } = requested
+  const unfinished = listOf(call.remarksOnRestartedUndos, ' ') || undefined
+  if (missing.length === 0)
+    return { kind: 'done', entries, value: encode(undefined), isUndoOnly: true, unfinished, ...verdict }
+  return { kind: 'stopped', entries, message: missingUndoText(history.key, missing), lacksUndo: true, verdict }
+}
+
+/** A step whose undo another release has begun. This code lacks that undo, and cannot tell what has built on the step. */
+function undoneElsewhere({ history: { journal }, call }: Situation): StepIdentity | undefined {
+  for (const entry of journal.slice(journal.findLastIndex(({ kind }) => kind === 'retried') + 1)) {
+    const id = entry.kind === 'undo' ? entry.note === 'undoing' && idOf(entry) : 'undoes' in entry && entry.undoes
+    if (typeof id === 'string' && call.undos?.offered.has(id) !== true) return identityOf(id)
+  }
+  return undefined
+}
+
+/** Undefined while a rehearsal is under way. */
+function verdictAfterUndos(situation: Situation): RetryVerdict | undefined {
+  const { call, errors, recorded, cleanup } = situation
+  const { returned, failed, live } = call
+  const unasked = recorded.records.find(
+    ({ entry, isTaken, isOptional }) => !isTaken && !isOptional && 'name' in entry && entry.undoes === undefined,
+  )
+  if (unasked !== undefined) return refusalOf({ reason: 'unasked', step: unasked.name })
+  const undoneStep = undoneElsewhere(situation)
+  if (undoneStep !== undefined) return refusalOf({ reason: 'unasked', step: `${undoneStep.name}.undo` })
+  if (cleanup !== undefined) return verdictOfCancellation(situation)
+  let from = call.askedCount
+  if (returned !== undefined && 'error' in returned) {
+    const next = nextAttemptOf(situation, errors.stepThatCaused(returned.error) ?? failed.latest)
+    if (next === undefined) return undefined
+    if (next === 'needs replay') return { mayBeUndone: true, needsForce: true }
+    if (next.obstacle !== undefined) return refusalOf(next.obstacle)
+    from = next.from
+  }
+  const { obstacle, voided = [], undone = [] } = call.undos?.retry(from, live.latestUnread) ?? {}
+  if (obstacle !== undefined) return refusalOf(obstacle)
+  // After a forced end the journal does not say where the run has failed, nor which undos have followed that.
+  noteVoided(situation, [...undone, ...voided])
+  return {}
+}
+
+export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd {
+  const { call, writer, history, cleanup, cancelReason = 'cancelled', exceeded } = situation
+  call.noteLeftOvers()
+  call.noteOwed(false)
+  const verdict = verdictOfCancellation(situation)
+  return {
+    ...outcomeOfCancellation(history.key, cancelReason, remark, exceeded),
+    entries: writer.takeUnsent(),
+    ...verdict,
+    ...keptBefore(situation, cleanup?.from ?? 0, verdict.needsForce === true),
+  }
+}
+
+/**
+ * Also notes the steps that a retry begins again. As after a failure, a `step.cleanup` may have undone any earlier effect.
+ * If a retry keeps none, the cleanup may run again.
+ */
+function verdictOfCancellation(situation: Situation): RetryVerdict {
+  const { call, cleanup, cancelReason, exceeded } = situation
+  const { from = 0, steps = [], firstEffect } = cleanup ?? {}
+  const { obstacle, voided = [] } = call.undos?.retry(from, call.live.latestUnread) ?? {}
+  if (obstacle !== undefined) return refusalOf(obstacle)
+  const marked = steps.find(({ identity }) => hasEffect(identity))
+  if (marked !== undefined && call.keepsEffectBefore({ number: from, branch: undefined }))
+    return refusalOf({ reason: 'cleanup', step: marked.identity.name })
+  noteVoided(situation, [...voided, ...steps.filter((step) => !isOnce(step)).map(({ identity }) => identity)])
+  const isRetriedByCall = cancelReason !== 'timed-out' || exceeded !== undefined
+  if (!isRetriedByCall) return {}
+  if (firstEffect !== undefined)
+    return { mayBeUndone: true, retryObstacle: { reason: 'cleanup', step: firstEffect.name } }
+  const child = call.live.unresumableChild
+  return child === undefined ? {} : { mayBeUndone: true, retryObstacle: { reason: 'child', step: child } }
+}
+
+/** The run fails although its function has not thrown. */
+export function failedEndOf({ call, writer }: Situation, error: CardumenError): ReplayEnd {
+  call.noteNotUndone()
+  return { kind: 'failed', entries: writer.takeUnsent(), value: encode(error) }
+}
+
+function refusalOf(retryObstacle: RetryObstacle): RetryVerdict {
+  return { mayBeUndone: true, needsForce: true, retryObstacle }
+}
+
+function noteVoided({ writer, thread }: Situation, steps: readonly StepIdentity[]): void {
+  for (const step of steps) writer.note(step, 'voided', thread.clock.wallMs())
+}
+
+/** Tells a parent whether a retry of this run would keep something from before the step with this number. */
+function keptBefore(
+  { history, call }: Situation,
+  from: number,
+  needsForce: boolean,
+): { readonly keepsResults: true } | undefined {
+  const keepsResults = history.isAwaited === true && (needsForce || call.firstKept < from)
+  return keepsResults ? { keepsResults } : undefined
+}
+
+/** Once this code has run its undos: those that another release may still have. */
+function missingUndosOf({ history, writer }: Situation): OpenUndo[] {
+  if (history.code === 'same') return []
+  return writer.ledger?.open.filter(({ reason }) => reason === 'open') ?? []
+}
+
+/** Stops a cancelled run if another release may have the undos that it still owes. */
+function stopForUndos(situation: Situation, problem?: string): ReplayEnd | undefined {
+  const { requested, cancelReason, history, writer } = situation
+  const missing = missingUndosOf(situation)
+  if (requested === undefined && (cancelReason === undefined || missing.length === 0)) return undefined
+  const message = problem ?? missingUndoText(history.key, missing)
+  return { kind: 'stopped', entries: writer.takeUnsent(), message, lacksUndo: true }
+}

@@ -1,0 +1,206 @@
+/**
+ * An execution inside `middleware.execution` or `around`, for a worker and for a test.
+ *
+ * A middleware fails closed. The function is called only through its `next`, and the end is reported only when the middleware
+ * has ended too, so that its error can still fail the attempt. `around` has no say in either.
+ */
+import { decodeCopy } from '../../../base/codec/codec.ts'
+import { messageOf } from '../../../base/thrown.ts'
+import { afterAnyDelay, type Cancel } from '../../../platform/clock.ts'
+import { outcomeOfCancellation, outcomeOfTimeout, type ToReplayer } from '../../../platform/execution-messages.ts'
+import type { CancelReason, Outcome, ReplayEnd, RunHistory } from '../../../platform/journal.ts'
+import type { DurableFunction } from './function-call.ts'
+import type { Replayer, ReplayThread } from './replayer.ts'
+import { failureOf } from './run-ends.ts'
+import { StepErrors } from './step-errors.ts'
+import { type StepWrapper, withSystem, type WorkRun } from './step.ts'
+import { type Middleware, nextNotCalled, wrapBody } from './middleware.ts'
+
+/** A cancellation or a hook waits this long for the context of a wrapper. */
+export const wrapperMsMax = 30_000
+
+export type Executing = Pick<Replayer, 'start' | 'onMessage' | 'close' | 'output' | 'step'>
+type Create = (history: RunHistory, thread: ReplayThread) => Executing
+
+export interface Wrapping {
+  readonly run: WorkRun
+  readonly middleware: Middleware | undefined
+  /** Takes the place of `middleware.execution`. */
+  readonly around?: Middleware['execution'] | undefined
+  /** Called in the wrapper's context, before the function. */
+  readonly onEntered?: (() => void) | undefined
+  /** The wrapper has thrown an error that does not become the outcome. */
+  onIgnored?(error: unknown): void
+}
+
+export function wrapExecution(wrapping: Wrapping, history: RunHistory, plain: ReplayThread, create: Create): Executing {
+  const { run, middleware, around } = wrapping
+  const isWrapped = around !== undefined || middleware?.execution !== undefined
+  if (!isWrapped && middleware?.step === undefined) return create(history, plain)
+  const wrapStep: StepWrapper = (name, { key, attempt }, body) =>
+    wrapBody('step', (next) => middleware?.step?.({ name, key, attempt, run }, next), body)
+  // A warm run would continue in the context of an earlier execution, and comes without its arguments.
+  const cold = { ...plain, warmRuns: undefined }
+  const thread = middleware?.step === undefined ? cold : { ...cold, wrapStep }
+  return isWrapped ? new WrappedExecution(wrapping, history, thread, create) : create(history, thread)
+}
+
+class WrappedExecution implements Executing {
+  readonly #wrapping: Wrapping
+  readonly #history: RunHistory
+  readonly #thread: ReplayThread
+  readonly #inner: Executing
+  /** What `next` returns. */
+  readonly #executed = Promise.withResolvers<void>()
+  /** Resolves when a cancellation has waited long enough for `around`. */
+  readonly #overdue = Promise.withResolvers<void>()
+  /** A replayer must take no turn before its function is called. Undefined from then on. */
+  #held: ToReplayer[] | undefined = []
+  #innerEnd: ReplayEnd | undefined
+  /** The error with which `next` has rejected. */
+  #failure: unknown
+  #wrapperEnd: 'returned' | { readonly error: unknown } | undefined
+  #cancelReason: CancelReason | undefined
+  #cancelTimer: Cancel | undefined
+  #isClosed = false
+
+  constructor(wrapping: Wrapping, history: RunHistory, thread: ReplayThread, create: Create) {
+    this.#wrapping = wrapping
+    this.#history = history
+    this.#thread = thread
+    this.#cancelReason = history.cancel
+    this.#inner = create(history, { ...thread, onEnd: (end) => this.#onInnerEnd(end) })
+    // The wrapper need not await the execution.
+    this.#executed.promise.catch(() => undefined)
+  }
+
+  get output(): Executing['output'] {
+    return this.#inner.output
+  }
+
+  get step(): Executing['step'] {
+    return this.#inner.step
+  }
+
+  start(target: DurableFunction): void {
+    this.#limitWrapper()
+    // Unlike a timer, this reaction has the context of the job.
+    void this.#overdue.promise.then(() => void this.#next(target))
+    void this.#wrap(() => this.#next(target))
+  }
+
+  onMessage(message: ToReplayer): void {
+    if (this.#held === undefined) this.#inner.onMessage(message)
+    else this.#held.push(message)
+    if (message.kind !== 'cancel' || this.#cancelReason !== undefined) return
+    this.#cancelReason = message.reason
+    if (this.#held !== undefined || this.#innerEnd !== undefined) this.#limitWrapper()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#cancelTimer?.()
+    if (this.#innerEnd === undefined) this.#inner.close()
+    this.#executed.resolve()
+  }
+
+  async #wrap(next: () => Promise<void>): Promise<void> {
+    const { run, middleware, around } = this.#wrapping
+    try {
+      await (around === undefined ? middleware?.execution?.(run, next) : around(run, next))
+      this.#wrapperEnd = 'returned'
+    } catch (error) {
+      const isPassedOn = this.#failure !== undefined && error === this.#failure
+      this.#wrapperEnd = isPassedOn ? 'returned' : { error }
+      if (!isPassedOn && (around !== undefined || this.#isClosed)) this.#wrapping.onIgnored?.(error)
+    }
+    if (around !== undefined) void next()
+    else if (this.#innerEnd !== undefined) this.#conclude(this.#innerEnd)
+    else if (this.#held !== undefined)
+      this.#fail(this.#wrapperEnd === 'returned' ? nextNotCalled('execution') : this.#wrapperEnd.error)
+  }
+
+  #next(target: DurableFunction): Promise<void> {
+    const held = this.#held
+    if (held !== undefined && !this.#isClosed) {
+      this.#held = undefined
+      this.#cancelTimer?.()
+      this.#wrapping.onEntered?.()
+      for (const message of held) this.#inner.onMessage(message)
+      withSystem(this.#thread.system, () => this.#inner.start(target))
+    }
+    return this.#executed.promise
+  }
+
+  #onInnerEnd(end: ReplayEnd): void {
+    this.#innerEnd = end
+    if (end.kind === 'failed') {
+      this.#failure = decodeCopy(end.value)
+      this.#executed.reject(this.#failure)
+    } else this.#executed.resolve()
+    if (this.#wrapping.around !== undefined) this.#end(end)
+    else if (this.#wrapperEnd === undefined) this.#limitWrapper()
+    else this.#conclude(end)
+  }
+
+  /** Both the function and the middleware have ended. */
+  #conclude(end: ReplayEnd): void {
+    if (this.#isClosed || typeof this.#wrapperEnd !== 'object') return this.#end(end)
+    if (this.#mayStillFail(end)) return this.#fail(this.#wrapperEnd.error)
+    this.#wrapping.onIgnored?.(this.#wrapperEnd.error)
+    this.#end(end)
+  }
+
+  /** A failure keeps its own error, and a cleanup goes on. */
+  #mayStillFail(end: ReplayEnd): boolean {
+    if (end.kind === 'suspended') return this.#cancelReason === undefined
+    return end.kind === 'continued' || (end.kind === 'done' && end.isUndoOnly !== true)
+  }
+
+  /** Call this while only the wrapper is at work. If it hangs, it must not keep the run from ending. */
+  #limitWrapper(): void {
+    if (this.#isClosed) return
+    const { key, attemptLimit, untouched } = this.#history
+    const reason = this.#cancelReason
+    const end = this.#innerEnd
+    const giveUpAfter = (delayMs: number, outcome: () => Outcome): void => {
+      this.#cancelTimer?.()
+      this.#cancelTimer = afterAnyDelay(this.#thread.clock, delayMs, () =>
+        end === undefined || this.#mayStillFail(end) ? this.#endWithoutCode(outcome()) : this.#end(end),
+      )
+    }
+    const remark = 'Its middleware was still running.'
+    if (reason !== undefined && end === undefined && untouched !== undefined)
+      giveUpAfter(0, () => outcomeOfCancellation(key, reason))
+    else if (reason !== undefined && this.#wrapping.around !== undefined)
+      this.#cancelTimer = this.#thread.clock.after(wrapperMsMax, this.#overdue.resolve)
+    else if (reason !== undefined)
+      giveUpAfter(wrapperMsMax, () => outcomeOfCancellation(key, reason, `It could not clean up. ${remark}`))
+    else if (attemptLimit !== undefined && this.#wrapping.around === undefined)
+      giveUpAfter(attemptLimit.timeoutMs, () => outcomeOfTimeout(key, attemptLimit, remark))
+  }
+
+  #fail(error: unknown): void {
+    const { key } = this.#history
+    if (this.#cancelReason !== undefined) {
+      const remark = `It could not clean up. Its middleware threw: ${messageOf(error)}`
+      return this.#endWithoutCode(outcomeOfCancellation(key, this.#cancelReason, remark))
+    }
+    const thrown = { error, record: new StepErrors(this.#thread).recordOf(error), step: undefined }
+    const nowMs = this.#thread.dateMs?.() ?? this.#thread.clock.wallMs()
+    this.#endWithoutCode({ kind: 'failed', entries: [], ...failureOf(key, thrown, 'sound', true, nowMs) })
+  }
+
+  #endWithoutCode(outcome: Outcome): void {
+    const { journal, isAwaited } = this.#history
+    const entries = this.#innerEnd?.entries ?? []
+    const keepsResults = isAwaited === true && (journal.length > 0 || this.#innerEnd !== undefined)
+    this.#end({ ...outcome, entries, isWithoutCode: true, ...(keepsResults && { keepsResults }) })
+  }
+
+  #end(end: ReplayEnd): void {
+    if (this.#isClosed) return
+    this.close()
+    this.#thread.onEnd(end)
+  }
+}

@@ -1,0 +1,501 @@
+/**
+ * The runs that this member owns or is claiming. The table is bounded; runs that find no room stay in the store as ready.
+ *
+ * A run has a place and a slot before the write that makes this member its owner, and its function begins only after
+ * that write. The write is a claim of the run store (`claim`), or a transaction in which this member would otherwise
+ * make a run without a queue ready (`withClaims`).
+ */
+import { reportAs } from '../../../../base/background-errors.ts'
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { Counters } from '../../../../base/counters.ts'
+import { crc32 } from '../../../../base/crc32.ts'
+import { Roster } from '../../../../base/roster.ts'
+import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import {
+  type Claimed,
+  type Offer,
+  type RunEntry,
+  type RunPart,
+  runsPerClaimMax,
+} from '../../../../platform/run-store.ts'
+import { executionsMax } from '../../../../platform/workers.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import type { OfferedCode } from '../code/code.ts'
+import type { OwnRuns, ToldOutcome, Written } from '../code/workers.ts'
+import { changeOfRun, type ClaimRun, interruptedState, outOfQueue, type RunChange, writeOf } from '../state/changes.ts'
+import { isSuspect } from './crashes.ts'
+import { suspectRouteOf } from '../state/facts.ts'
+import { inboxPrefix, isCancelAsked, partsBelow } from '../state/parts.ts'
+import {
+  asClaimed,
+  foundPages,
+  type InboxItem,
+  isUntouched,
+  notificationPrefixOf,
+  readableRunOf,
+  type RunRow,
+  writtenRowOf,
+} from '../state/rows.ts'
+import { settingAsideOf } from '../state/set-aside.ts'
+import { enter } from '../state/transitions.ts'
+import { ClaimPause } from './claim-pause.ts'
+import { type ClaimedRun, OwnedRun } from '../execute/owned-run.ts'
+import { ParkedExecutions } from '../wait/parked-executions.ts'
+import { PeerLoads } from './peer-loads.ts'
+import type { RunContext } from '../execute/run-record.ts'
+import type { Slots } from './slots.ts'
+import { type Trial, Trials } from './trial.ts'
+
+/** A queue may fill this many places per free place. So one queue takes at most 7/8, and several still leave room. */
+const placesPerFreePlace = 7
+/** A longer journal is usually still in a thread's memory. */
+const pagesReadEarlyMax = 16
+
+type ClaimedEntry = Claimed['runs'][number]
+
+interface Executable extends ClaimedRun {
+  readonly code: OfferedCode
+}
+
+/** A place in the table, with a slot of the run's work. */
+interface Reservation {
+  readonly module: string
+  readonly queue: string | undefined
+  readonly slots: Slots | undefined
+  hasSlot: boolean
+  /** The version that the store's claim has given the run. */
+  claimedAs: number | undefined
+  trial: Trial | undefined
+  run: OwnedRun | undefined
+  /** A notification arrived before the reply to the claim. */
+  isInboxStale: boolean
+  outcome: Promise<ToldOutcome | undefined> | undefined
+}
+
+/** The worker has given back a run with this route, and should claim no others like it until `isOver` says so. */
+export interface Refusal {
+  readonly route: string
+  isOver(): boolean
+}
+
+interface Room {
+  readonly runsMax: number
+  readonly fullQueues: readonly string[]
+}
+
+/** What the runs of one claim have in common. */
+interface Batch {
+  readonly module: string
+  readonly slots: Slots | undefined
+  readonly sentAtMs: number
+  readonly code: Promise<OfferedCode | undefined>
+  readonly onRefused: (refusal: Refusal) => void
+}
+
+export class RunTable implements OwnRuns {
+  /** Called when a slot or a place has become free, with the module if it was that of a queue's job. */
+  onRoom: ((jobModule?: string) => void) | undefined
+  readonly #context: RunContext
+  readonly #places = new Map<string, Reservation>()
+  /** By queue, the places that its runs fill. */
+  readonly #filled = new Counters()
+  readonly #trials: Trials
+  readonly #parked: ParkedExecutions
+  readonly #peerLoads: PeerLoads
+  /** The claims that the store has not answered, and the places that they may fill. */
+  readonly #openClaims = new Roster<Promise<unknown>>()
+  #promisedPlaces = 0
+  readonly #onCodeFailed: (error: unknown) => undefined
+  #isDraining = false
+  #pause: ClaimPause | undefined
+
+  constructor(context: RunContext) {
+    this.#context = context
+    this.#onCodeFailed = reportAs(context.member, 'find the code of a run', anyOutage)
+    this.#trials = new Trials(context.member.clock)
+    this.#parked = new ParkedExecutions(context, () => this.onRoom?.())
+    this.#peerLoads = new PeerLoads(context.member)
+  }
+
+  /** Undefined for a module, whose runs have no slots. */
+  #slotsOf(module: string, queue: string | undefined): Slots | undefined {
+    return this.#context.offer.workOf(module, queue)?.slots
+  }
+
+  get #freePlaces(): number {
+    return this.#isDraining ? 0 : executionsMax - this.#places.size - this.#promisedPlaces - this.#parked.size
+  }
+
+  /** Whether the queue's jobs fill as many places as they may. */
+  isFilledBy(queue: string): boolean {
+    return this.#filled.of(queue) >= placesPerFreePlace * this.#freePlaces
+  }
+
+  /** How many runs a claim may take now. @param queue - one of the queues that it takes them from. */
+  roomFor(module: string, queue: string | undefined): Room {
+    const free = this.#freePlaces
+    const runsMax = Math.min(roomBeside(0, free), runsPerClaimMax, this.#slotsOf(module, queue)?.free ?? Infinity)
+    return roomBeside(this.#places.size, free) < runsMax ? this.#roomAmongQueues(runsMax) : { runsMax, fullQueues: [] }
+  }
+
+  #roomAmongQueues(wanted: number): Room {
+    let runsMax = wanted
+    const fullQueues: string[] = []
+    for (const id of this.#filled.keys()) {
+      if (this.isFilledBy(id)) fullQueues.push(id)
+      else runsMax = Math.min(runsMax, roomBeside(this.#filled.of(id), this.#freePlaces))
+    }
+    return { runsMax, fullQueues }
+  }
+
+  /** The caller must have checked that there is room, and must set `outcome` with `#execute`. */
+  #reserve(key: string, module: string, queue: string | undefined, slots: Slots | undefined): Reservation {
+    const place: Reservation = {
+      module,
+      queue,
+      slots,
+      hasSlot: true,
+      claimedAs: undefined,
+      trial: undefined,
+      run: undefined,
+      isInboxStale: false,
+      outcome: undefined,
+    }
+    slots?.take()
+    if (queue !== undefined) this.#filled.add(queue, 1)
+    this.#places.set(key, place)
+    return place
+  }
+
+  /**
+   * Claims runs and executes them. The offer must be within `roomFor`.
+   * @throws CardumenError what the engine throws. This member then owns no run that it does not execute.
+   */
+  async claim(offer: Offer, queue: string | undefined, onRefused: (refusal: Refusal) => void): Promise<Claimed> {
+    const { member, engine } = this.#context
+    const { module, runsMax } = offer
+    const slots = this.#slotsOf(module, queue)
+    const sentAtMs = member.clock.now()
+    const claiming = engine.runs.claim(offer)
+    const onAnswered = this.#openClaims.add(claiming)
+    slots?.take(runsMax)
+    this.#promisedPlaces += runsMax
+    let failure: unknown
+    try {
+      // This is the first reaction to the answer, so all others find the runs in their places.
+      const claimed = await claiming
+      if (claimed.runs.length === 0) return claimed
+      // The code is chosen after the claim, so that it is no older than the files from which these runs were started.
+      const code = this.#context.offer.codeOf(module, queue).catch(this.#onCodeFailed)
+      const batch = { module, slots, sentAtMs, code, onRefused }
+      claimed.runs.forEach((entry) => this.#take(entry, batch))
+      return claimed
+    } catch (error) {
+      failure = error
+    } finally {
+      onAnswered()
+      slots?.release(runsMax)
+      this.#promisedPlaces -= runsMax
+      this.onRoom?.()
+    }
+    return await this.#onClaimFailed(offer, failure)
+  }
+
+  async #onClaimFailed(offer: Offer, error: unknown): Promise<never> {
+    if (!isCardumenError(error) || error.executed !== 'no')
+      await this.#context.retry(() => this.#returnUnknownRuns(offer))
+    throw error
+  }
+
+  #take(entry: ClaimedEntry, batch: Batch): void {
+    const { key, facts } = entry
+    const earlier = this.#places.get(key)
+    const place = this.#reserve(key, batch.module, facts.isExempt ? undefined : facts.queue || undefined, batch.slots)
+    place.claimedAs = entry.version
+    // This member has just given the run up, or has lost it without noticing.
+    earlier?.run?.abandon()
+    const code = earlier?.outcome?.then(() => batch.code) ?? batch.code
+    const admitted = code.then((found) => this.#admit(entry, place, found, batch))
+    place.outcome = this.#execute(key, place, admitted)
+  }
+
+  /** Gives a claimed run back if this member cannot execute it now. */
+  #admit(
+    entry: ClaimedEntry,
+    place: Reservation,
+    code: OfferedCode | undefined,
+    batch: Batch,
+  ): Executable | Promise<Executable | undefined> {
+    const before = attempt(() => writtenRowOf(entry))
+    if (before === undefined) return this.#giveBack(entry)
+    if (code === undefined) {
+      batch.onRefused({ route: entry.facts.route, isOver: () => true })
+      return this.#giveBack(entry)
+    }
+    const { key, version, facts, claim, parts } = entry
+    let row = asClaimed(before, facts, { label: code.version, isMarked: claim?.isMarked === true })
+    if (row.referredTo !== undefined && row.misfits === undefined) row = { ...row, referredTo: undefined }
+    const run = { run: { key, row, version }, parts, code, wasUntouched: isUntouched(before), sentAtMs: batch.sentAtMs }
+    if (this.#context.workers.isUsual(before, code.version) && !isSuspect(before)) return run
+    return this.#examine(entry, before, place, run, batch)
+  }
+
+  /** Refers a run that needs other code to that code, and puts a suspect on trial. */
+  async #examine(
+    entry: RunEntry,
+    before: RunRow,
+    place: Reservation,
+    run: Executable,
+    { onRefused }: Batch,
+  ): Promise<Executable | undefined> {
+    const { workers, retry } = this.#context
+    const { facts } = entry
+    const isUsual = workers.isUsual(before, run.code.version)
+    const referredTo = isUsual ? undefined : await retry(() => workers.referralOf(before))
+    if (referredTo !== undefined) {
+      // The others may know of a worker that this member has yet to hear of, and it would claim the run again at once.
+      if ([referredTo, suspectRouteOf(referredTo)].includes(facts.route))
+        onRefused({ route: facts.route, isOver: () => true })
+      return await this.#giveBack(entry, { referredTo })
+    }
+    if (isSuspect(before)) {
+      place.trial = this.#trials.begin(before)
+      if (place.trial === undefined) {
+        onRefused({ route: facts.route, isOver: () => this.#trials.makeRoomFor(before) })
+        return await this.#giveBack(entry)
+      }
+    }
+    return run
+  }
+
+  /** Undoes a claim. The run keeps its place and its slot in its queue. */
+  async #giveBack(entry: RunEntry, fields?: Partial<RunRow>): Promise<undefined> {
+    const { engine, retry } = this.#context
+    await retry(async () => await engine.transact(await returnOf(engine, entry, fields)))
+    return undefined
+  }
+
+  /** After a claim in doubt, gives back the runs that it may have got. */
+  async #returnUnknownRuns(offer: Offer): Promise<void> {
+    const { runs } = this.#context.engine
+    await runs.claim({ ...offer, runsMax: 0 })
+    for await (const entries of foundPages(runs, { states: ['running'], owner: offer.worker })) {
+      // Other claims may have got some of these runs.
+      await Promise.allSettled(this.#openClaims)
+      const unknown = entries.filter(
+        ({ key, version, claim }) => claim !== undefined && this.#places.get(key)?.claimedAs !== version,
+      )
+      await Promise.all(unknown.map((entry) => this.#giveBack(entry)))
+    }
+  }
+
+  async withClaims<Result extends Written>(write: (claim: ClaimRun) => Promise<Result>): Promise<Result> {
+    const written = Promise.withResolvers<Written | undefined>()
+    let result: Result | undefined
+    try {
+      result = await write((key, row, item) => this.#claimBeside(key, row, item, written.promise))
+      return result
+    } finally {
+      written.resolve(result)
+    }
+  }
+
+  /** Returns the row that claims the run, and reserves a place until it is known whether that row was written. */
+  async #claimBeside(
+    key: string,
+    before: RunRow,
+    item: InboxItem | undefined,
+    written: Promise<Written | undefined>,
+  ): Promise<RunRow | undefined> {
+    const { member, workers, offer, memory } = this.#context
+    const { module } = before
+    // A queued job must wait for earlier jobs, and for the limits of its queue.
+    if (before.job !== undefined || isSuspect(before) || !workers.takes(module)) return undefined
+    const code = await offer.codeOf(module)
+    if (code === undefined || code.kind === 'absent' || !workers.isUsual(before, code.version)) return undefined
+    if (this.#places.has(key) || this.roomFor(module, undefined).runsMax <= 0 || !this.#mayKeep(key, before, item))
+      return undefined
+    const place = this.#reserve(key, module, undefined, this.#slotsOf(module, undefined))
+    const state = enter.running(item === undefined ? 'start' : 'claim', member.address)
+    const row = memory.withStepsFlag({ ...before, state }, code)
+    const wasUntouched = isUntouched(before)
+    const sentAtMs = member.clock.now()
+    const claiming = this.#outcomeOfClaim(key, row, item, written).then(
+      (found) => found && { run: found.run, parts: found.parts, code, wasUntouched, sentAtMs },
+    )
+    place.outcome = this.#execute(key, place, claiming)
+    return row
+  }
+
+  /**
+   * A run is cheapest on the member that starts it. It is left to the worker that its key hashes to only if that worker
+   * has fewer than half as many runs as this member.
+   */
+  #mayKeep(key: string, { module, parent }: RunRow, item: InboxItem | undefined): boolean {
+    const otherRuns = this.#places.size - Number(parent !== undefined)
+    if (item !== undefined || otherRuns <= 0) return true
+    const { member, workers } = this.#context
+    const claimers = workers.claimersOf(module, undefined)
+    const first = claimers.at(-(crc32(toUtf8(key)) % claimers.length)) ?? member.address
+    return first === member.address || this.#peerLoads.hasAtLeast(first, Math.ceil(otherRuns / 2))
+  }
+
+  async #outcomeOfClaim(
+    key: string,
+    row: RunRow,
+    item: InboxItem | undefined,
+    written: Promise<Written | undefined>,
+  ): Promise<Pick<Executable, 'run' | 'parts'> | undefined> {
+    const { member, engine, retry } = this.#context
+    // The inbox can be read during the commit: an earlier item fails the commit, and a later item sends a notification.
+    const parts = item ? await partsWith(engine, key, row, item) : []
+    const result = await written
+    if (result !== undefined && result.wasInDoubt !== true)
+      return result.succeeded ? { run: { key, row, version: result.version as number }, parts } : undefined
+    // Only another write keeps the write in doubt from committing later. No run has the part that this one deletes.
+    await retry(() => engine.transact(changeOfRun({ key, parts: [{ name: inboxPrefix }] })))
+    const [entry] = await retry(() => engine.runs.read([key]))
+    const run = entry?.facts.owner === member.address && entry.claim === undefined ? readableRunOf(entry) : undefined
+    return run && { run, parts: undefined }
+  }
+
+  async #execute(
+    key: string,
+    place: Reservation,
+    claiming: Promise<Executable | undefined>,
+  ): Promise<ToldOutcome | undefined> {
+    let claimed: Executable | undefined
+    try {
+      claimed = await claiming
+      if (claimed === undefined) return undefined
+      place.run = new OwnedRun(this.#context, claimed, place.trial, this.#parked, () => this.#freeSlot(place))
+      if (place.isInboxStale) place.run.notifyInboxChanged()
+      if (this.#isDraining || this.#isPausedBacklog(key, place)) place.run.drain()
+      const end = await place.run.execute(claimed.code)
+      return end && { end, startId: claimed.run.row.startId }
+    } catch (error) {
+      return this.#context.member.background.report('execute a run', error)
+    } finally {
+      this.#vacate(key, place, claimed)
+    }
+  }
+
+  #freeSlot(place: Reservation): void {
+    const { hasSlot } = place
+    place.hasSlot = false
+    if (hasSlot) place.slots?.release()
+    this.onRoom?.(hasSlot && place.queue !== undefined ? place.module : undefined)
+  }
+
+  #vacate(key: string, place: Reservation, claimed: ClaimedRun | undefined): void {
+    const { member, meter } = this.#context
+    if (this.#places.get(key) === place) this.#places.delete(key)
+    if (place.run?.hasUnreadNotification ?? place.isInboxStale) this.onNotified(key)
+    if (place.queue !== undefined) {
+      this.#filled.add(place.queue, -1)
+      if (claimed !== undefined) meter.onBusy(place.queue, member.clock.now() - claimed.sentAtMs)
+    }
+    place.trial?.end()
+    this.#freeSlot(place)
+    // V8's discarded hash tables of the map still refer to the place, and would retain the run until a full collection.
+    place.run = undefined
+    place.outcome = undefined
+  }
+
+  outcome(key: string): Promise<ToldOutcome | undefined> | undefined {
+    return this.#places.get(key)?.outcome
+  }
+
+  onNotified(key: string): void {
+    const { member, engine, closed } = this.#context
+    const place = this.#places.get(key)
+    if (place !== undefined) notify(place)
+    // A notification may overtake the answer to a claim.
+    void Promise.allSettled(this.#openClaims).then(async () => {
+      const later = this.#places.get(key)
+      if (later !== undefined && later !== place) notify(later)
+      if ((place ?? later) !== undefined || closed.aborted) return
+      await engine
+        .delete(notificationPrefixOf(member.address) + key)
+        .catch(reportAs(member, 'delete a notification', engineOutage))
+    })
+  }
+
+  get pause(): ClaimPause | undefined {
+    return this.#pause
+  }
+
+  /** Also gives up the claimed runs that are not awaited, as soon as their running steps have finished. */
+  pauseClaims(awaitedKeys: Counters): void {
+    this.#pause = new ClaimPause(this.#context.engine.runs, awaitedKeys)
+    for (const [key, place] of this.#places) if (this.#isPausedBacklog(key, place)) place.run?.drain()
+  }
+
+  resumeClaims(): void {
+    this.#pause = undefined
+  }
+
+  #isPausedBacklog(key: string, place: Reservation): boolean {
+    return place.claimedAs !== undefined && this.#pause?.isAwaited(key) === false
+  }
+
+  /** Takes no more runs, and resolves when all are given up. */
+  async drain(): Promise<void> {
+    this.#isDraining = true
+    for (const { run } of this.#places.values()) run?.drain()
+    await Promise.allSettled(this.#openClaims)
+    for (const { outcome } of this.#places.values()) await outcome
+    await this.#parked.drain()
+  }
+
+  /** The runs that are left are taken over when this member's lease ends. */
+  close(): void {
+    this.#isDraining = true
+    for (const { run } of this.#places.values()) run?.abandon()
+    this.#parked.close()
+  }
+}
+
+/**
+ * A short journal, the inbox, and an item that may not be stored yet. Undefined if the read fails; the owner then reads
+ * again.
+ */
+async function partsWith(
+  engine: Engine,
+  key: string,
+  { pages }: RunRow,
+  item: InboxItem,
+): Promise<RunPart[] | undefined> {
+  const own = { name: inboxPrefix + item.id, value: encodeRow(item), version: 0 }
+  const journal =
+    pages > 0 && pages <= pagesReadEarlyMax ? engine.runs.parts(key, { prefix: 'journal/', partsMax: pages }) : []
+  const read = await Promise.all([partsBelow(engine, key, inboxPrefix), journal]).catch(() => undefined)
+  const others = read?.flat().filter(({ name }) => name !== own.name)
+  return others?.toSpliced(others.findLastIndex(({ name }) => name < own.name) + 1, 0, own)
+}
+
+/** The change that undoes a claim. A run that cannot be read is set aside. */
+async function returnOf(engine: Engine, entry: RunEntry, fields: Partial<RunRow> | undefined): Promise<RunChange> {
+  const run = readableRunOf(entry)
+  if (run === undefined) return settingAsideOf(entry)
+  const before = writtenRowOf(entry)
+  const state = interruptedState(run.row)
+  // A job that was cancelled since its claim does not wait in its queue again.
+  const isCancelled = before.job !== undefined && (await isCancelAsked(engine, entry.key))
+  return changeOfRun(
+    writeOf(run, { ...before, input: run.row.input, ...fields, ...(isCancelled && outOfQueue(before)), state }),
+  )
+}
+
+function notify(place: Reservation): void {
+  if (place.run === undefined) place.isInboxStale = true
+  else place.run.notifyInboxChanged()
+}
+
+/** How many more jobs a queue may get. Each fills a place of its queue, and takes away a free place. */
+function roomBeside(filled: number, free: number): number {
+  return Math.ceil((placesPerFreePlace * free - filled) / (placesPerFreePlace + 1))
+}

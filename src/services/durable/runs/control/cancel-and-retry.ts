@@ -1,0 +1,234 @@
+/** Cancels, retries, wakes and unpins a run from outside, whether or not it has an owner. */
+import { CardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
+import { chunksBySize } from '../../../../base/chunks.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { isDelayed, openAttemptsOf } from '../read/backoffs.ts'
+import type { Endings } from '../end/endings.ts'
+import { cancellingRun } from './cancelling.ts'
+import { changeOfRun, deliveryOf, noChange, notificationOf, retryOf, together, updateOf } from '../state/changes.ts'
+import { awaitedChildren, reportToParent, withdrawalFromParent } from '../wait/children.ts'
+import type { DeadlineParts } from '../end/deadlines.ts'
+import { appended, commitBytesMax, withNotes } from '../end/decisions.ts'
+import { untilRead } from '../claim/fresh-claims.ts'
+import type { MessageParts } from '../wait/messages.ts'
+import { isCancelAsked, readableJournal, readInbox, readJournal } from '../state/parts.ts'
+import {
+  cancelItem,
+  existingRun,
+  hasEnded,
+  hasRecords,
+  isJob,
+  isOfFunction,
+  isUntouched,
+  journalEndOf,
+  notificationPrefixOf,
+  pinOf,
+  type RunRow,
+  type StoredRun,
+  unknownRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+import { noticeOfOwed } from '../undos/notices.ts'
+import {
+  listOfOwed,
+  mayOwe,
+  notesOf,
+  notesOfChildren,
+  obstacleIn,
+  owedIn,
+  unreadChildrenOf,
+  withObstacle,
+} from '../undos/owed-undos.ts'
+import { passingOf } from '../undos/shared-steps.ts'
+
+type Parts = MessageParts & Pick<DeadlineParts, 'reports'>
+
+const trialMsMax = 10_000
+const replayMsMax = 3_000
+const pollMs = 50
+
+/** A stopped run has no code that could clean up, so it always ends at once. */
+export async function cancelRun(parts: Parts, key: string, isForced: boolean, guard: WriteGuard): Promise<boolean> {
+  const { engine, clock } = parts.member
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const { state } = run.row
+    // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
+    if (state.kind === 'cancelled')
+      for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, guard)
+    if (hasEnded(state)) return state.kind === 'cancelled'
+    if (run.row.endedAs !== undefined && !isForced) return run.row.endedAs.kind === 'cancelled'
+    const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
+    if (isForced || hasNoCleanup) await endAtOnce(parts, run, guard)
+    else if ((await guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) {
+      // A job that was just claimed may be about to begin.
+      if (state.kind === 'running' && !hasRecords(run.row))
+        await untilRead(parts.member, [notificationPrefixOf(state.owner) + key], guard.signal)
+      return true
+    }
+  }
+}
+
+async function endAtOnce({ member, contents, reports }: Parts, run: StoredRun, guard: WriteGuard): Promise<void> {
+  const { engine, clock } = member
+  const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
+  const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
+  const {
+    key,
+    row: { endedAs },
+  } = run
+  const atMs = clock.wallMs()
+  const keepsResults = run.row.parent?.awaits === true && hasRecords(run.row)
+  const end = endedAs ?? { kind: 'cancelled', atMs, value, ...(keepsResults && { keepsResults }) }
+  const inbox = hasRecords(run.row) ? await readInbox(engine, key).catch(unlessUnreadable) : []
+  const children = unreadChildrenOf(inbox ?? [])
+  const recorded = mayOwe(run.row) || children.length > 0 ? await readableJournal(engine, run) : []
+  const owedIds = owedIn(recorded, end).map(({ id }) => id)
+  const passing = await passingOf(engine, run, owedIds)
+  const notes = [...notesOf(passing.ids, 'passed', atMs), ...notesOfChildren(recorded, children, atMs)]
+  const journal = [...recorded, ...notes]
+  const state = enter.ended('abort', atMs, withObstacle(end, obstacleIn(journal, true)))
+  const { row, parts } = withNotes({ ...run.row, state, endedAs: undefined }, notes)
+  row.owedUndos = listOfOwed(journal, row)
+  const report = endedAs === undefined ? await reportToParent({ engine, contents }, key, row, state) : noChange
+  // A notification makes the owner find out that it is fenced, and abort the run.
+  const before = run.row.state
+  const notification = before.kind === 'running' ? notificationOf(run.key, before.owner) : noChange
+  const notice = (reports ?? endedAs) === undefined ? noticeOfOwed(run, row) : noChange
+  const change = together(updateOf(run, row), changeOfRun({ key, parts }), passing.change, report, notification, notice)
+  if ((await guard.transact(change)).succeeded && endedAs === undefined) reports?.onStoredWithoutOwner(key, row)
+}
+
+/** Reads the run after newly deployed code has tried it. A retry during that attempt would find nothing to do. */
+export function afterTrial(member: Participant, key: string): Promise<StoredRun> {
+  return whileUnderWay(member, key, trialMsMax, ({ misfits }) => misfits !== undefined)
+}
+
+/** Whether a retry could build on steps that were taken back. Undeclared cleanups count only after a failure. */
+export async function mayBeUndone(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  if (!hasEnded(row.state) || row.state.mayBeUndone !== true) return false
+  if (row.state.kind === 'failed' || row.state.needsForce === true) return true
+  return (await readJournal(engine, key, row)).some((entry) => 'undoes' in entry)
+}
+
+/** A retry with no failed step to repeat only replays the run. Resolves to whether the run soon ends the same way. */
+export async function endsAsBefore(member: Participant, { key, row }: StoredRun): Promise<boolean> {
+  if (row.state.kind !== 'stopped') {
+    if (row.state.kind !== 'failed' || !hasRecords(row)) return false
+    const latest = await readJournal(member.engine, key, row, row.pages - Number(row.tail.length === 0))
+    if ((latest.findLast(isOfFunction)?.kind ?? 'threw') === 'threw') return false
+  }
+  const isUnchanged = (later: RunRow): boolean => journalEndOf(later) === journalEndOf(row)
+  const later = await whileUnderWay(member, key, replayMsMax, isUnchanged).catch(recoverWith(undefined, 'run-unknown'))
+  return later?.row.state.kind === row.state.kind && isUnchanged(later.row)
+}
+
+/** Whether a retried run soon fails again. Unless its code has changed, it cannot get past a child that cleaned up. */
+export async function failsAgain(member: Participant, key: string): Promise<boolean> {
+  const later = await whileUnderWay(member, key, replayMsMax, () => true).catch(recoverWith(undefined, 'run-unknown'))
+  return later?.row.state.kind === 'failed'
+}
+
+async function whileUnderWay(
+  { engine, clock }: Participant,
+  key: string,
+  timeoutMs: number,
+  holds: (row: RunRow) => boolean,
+): Promise<StoredRun> {
+  const untilMs = clock.now() + timeoutMs
+  for (;;) {
+    const run = await existingRun(engine, key)
+    if (!['ready', 'running'].includes(run.row.state.kind) || !holds(run.row) || clock.now() > untilMs) return run
+    await sleep(clock, pollMs, undefined)
+  }
+}
+
+/** If the run has changed since it was read, it was continued or removed meanwhile. */
+export async function retryRun(
+  member: Participant,
+  endings: Endings,
+  run: StoredRun,
+  skipsUnasked: boolean,
+  guard: WriteGuard,
+): Promise<void> {
+  const { engine, clock } = member
+  const { state, isBeingRemoved } = run.row
+  if (isBeingRemoved === true) throw unknownRun()
+  if (state.kind === 'running' || state.kind === 'ready') return
+  const isPostponed = run.row.failures?.postponedUntilMs !== undefined
+  // Do not wake a delayed run: a replay resumes a sleep, but the rest of a delay would be lost.
+  if (state.kind === 'waiting' && state.trouble === undefined && (isJob(run.row) || isPostponed)) return
+  // Children that were cancelled with the run are retried first, or the run would fail with their error at once.
+  if (hasEnded(state))
+    for await (const child of awaitedChildren(engine, run, 'needed')) {
+      const settled = await afterCleanup(engine, endings, child, guard)
+      if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, skipsUnasked, guard)
+    }
+  const nowMs = clock.wallMs()
+  const change =
+    state.kind === 'waiting' && state.isMisfit !== true
+      ? updateOf(run, { state: enter.ready('retry', nowMs) })
+      : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
+  if ((await guard.transact(change)).succeeded) return
+  const later = skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
+  if (later.row.isBeingRemoved === true) throw unknownRun()
+  if (skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, true, guard)
+}
+
+/** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */
+async function afterCleanup(engine: Engine, endings: Endings, run: StoredRun, guard: WriteGuard): Promise<StoredRun> {
+  const { key, row } = run
+  if (hasEnded(row.state) || !(await isCancelAsked(engine, key))) return run
+  guard.obstacle = cancellingRun(key).message
+  await endings.wait(key, guard.signal)
+  guard.obstacle = undefined
+  return await existingRun(engine, key)
+}
+
+/** Resolves to false if the run has no pin. Waits until the run has no owner, since the write would cut off a step. */
+export async function unpinRun({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const pin = pinOf(run.row)
+    const { state } = run.row
+    if (pin === undefined) return false
+    if (state.kind === 'running') {
+      guard.obstacle = `The run ${JSON.stringify(key)} is being executed: try again when it waits.`
+      await sleep(clock, pollMs, guard.signal)
+      continue
+    }
+    guard.obstacle = undefined
+    const change = updateOf(run, {
+      pin: undefined,
+      referredTo: undefined,
+      unpinnedFrom: pin.version,
+      ...('isMisfit' in state && { state: enter.ready('resume', clock.wallMs()) }),
+    })
+    if ((await guard.transact(change)).succeeded) return true
+  }
+}
+
+/**
+ * Ends a run's delay or backoff. A step's backoff comes from the step's latest entry, so this appends a
+ * copy of that entry that is already due.
+ */
+export async function runNow({ engine, clock }: Participant, key: string, guard: WriteGuard): Promise<boolean> {
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const { state, versions } = run.row
+    if (state.kind !== 'waiting' || state.trouble !== undefined) return false
+    const nowMs = clock.wallMs()
+    const paused = openAttemptsOf(await readJournal(engine, key, run.row)).filter(({ untilMs }) => untilMs > nowMs)
+    if (paused.length === 0 && !isDelayed(run.row)) return false
+    const copies = paused.map(({ patches: _, ...entry }) => ({ ...entry, untilMs: entry.atMs, isCopy: true as const }))
+    const [first = []] = chunksBySize(copies, (entry) => encode(entry).length, commitBytesMax)
+    const { row, parts } = appended(run.row, first, versions.at(-1) ?? '')
+    const change = updateOf(run, { pages: row.pages, tail: row.tail, state: enter.ready('wake', nowMs) })
+    if ((await guard.transact(together(change, changeOfRun({ key, parts })))).succeeded) return true
+  }
+}

@@ -1,0 +1,105 @@
+/** Why an action leaves a run as it is. The API, the command line and the console all report these reasons. */
+import { invalidOption } from '../../../../base/cardumen-error.ts'
+import { checkOneOf } from '../../../../base/options.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { RetryObstacle } from '../../../../platform/journal.ts'
+import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from '../../types.ts'
+import { childrenToRetry, type UndoneChild } from '../wait/children.ts'
+import { wasForked } from '../state/fork-notes.ts'
+import { isCancelAsked } from '../state/parts.ts'
+import { endOf, readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
+
+export type Reason = UnchangedRun['reason']
+
+const messages: Readonly<Record<Reason, string>> = {
+  cancelled: 'It was cancelled, or its parent or child was.',
+  forked: 'It was already started again as a fork, or its parent or child was.',
+  ended: 'It has already ended.',
+  'under-way': 'It is already under way.',
+  'no-worker': 'No live member can take it: start one that has its code.',
+  'cleaned-up': 'It has cleaned up, which may have undone its earlier steps. Start a new run if it has.',
+  'child-cleaned-up': 'It has a child that has cleaned up: retry that child first.',
+  'ends-again': 'It was replayed, and failed or stopped again: fix its code, or fork it at an earlier step.',
+  'not-delayed': 'It is not waiting for a delay or for its next attempt.',
+  'not-pinned': 'It is done, or has no pin.',
+  'nothing-owed': 'It owes no such undo.',
+  'cannot-undo': 'The records of that step are gone: take it back by hand, and waive its undo.',
+}
+
+export function unchangedRun(key: string, reason: Reason): UnchangedRun {
+  return { key, reason, message: messages[reason], canForce: reason === 'cleaned-up' || reason === 'child-cleaned-up' }
+}
+
+/** A retry that needs `force` because of the run itself, or of this descendant. */
+export function refusedRetry(key: string, run: StoredRun, child: UndoneChild | undefined): UnchangedRun {
+  const refusal = unchangedRun(key, child === undefined ? 'cleaned-up' : 'child-cleaned-up')
+  const { row } = child ?? run
+  if (row === undefined) {
+    const message = `Its child ${JSON.stringify(child?.key)} has been removed, so steps that it has undone would run again under their old keys. Fork the run, or start a new one.`
+    return { ...refusal, message }
+  }
+  const obstacle = endOf(row)?.retryObstacle
+  const sentences = [refusal.message]
+  if (child !== undefined) sentences.push(`The child is ${JSON.stringify(child.key)}.`)
+  if (obstacle !== undefined) sentences.push(obstacleText(obstacle))
+  return { ...refusal, message: sentences.join(' ') }
+}
+
+function obstacleText({ reason, step, undone }: RetryObstacle): string {
+  const name = JSON.stringify(step)
+  const earlier = `the undone step ${JSON.stringify(undone)}`
+  return {
+    kept: `A retry would keep step ${name}, which followed ${earlier}.`,
+    unknown: `The step ${name} followed ${earlier}, and may have taken effect.`,
+    unread: `The unread message ${name} may be the answer to ${earlier}.`,
+    cleanup: `Its cleanup includes step ${name}.`,
+    child: `Its cancelled child ${name} cannot continue.`,
+    undoing: `Its undos have failed or were interrupted at step ${name}.`,
+    overdue: `The step ${name} ignored its signal, and may have taken effect after its undo.`,
+    fixed: `The undone step ${name} cannot run again, since it has won a race.`,
+    'given-up': `The undo of step ${name} was waived, or has passed to another run.`,
+    unasked: `The code that ran its undos did not ask for its step ${name}.`,
+  }[reason]
+}
+
+export function checkChangeOptions({ onUnchanged, unless = [] }: RetryOptions): void {
+  if (onUnchanged !== undefined && typeof onUnchanged !== 'function')
+    throw invalidOption('onUnchanged', onUnchanged, 'a function')
+  if (!Array.isArray(unless as unknown)) throw invalidOption('unless', unless, "a list such as ['cancelled', 'forked']")
+  for (const each of unless) checkOneOf('unless', each, exclusions)
+}
+
+/** The first exclusion in `unless` that applies to the run, or to a relative whose work a retry would continue. */
+export async function exclusionOf(
+  engine: Engine,
+  run: StoredRun,
+  unless: readonly Exclusion[],
+): Promise<Exclusion | undefined> {
+  if (unless.length === 0) return undefined
+  for (const each of await withRelatives(engine, run)) {
+    if (unless.includes('cancelled') && (await wasCancelled(engine, each))) return 'cancelled'
+    if (unless.includes('forked') && (await wasForked(engine, each))) return 'forked'
+  }
+  return undefined
+}
+
+/** A run that was asked to cancel can fail or get stuck in its cleanup. */
+async function wasCancelled(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  return row.state.kind === 'cancelled' || (await isCancelAsked(engine, key))
+}
+
+async function withRelatives(engine: Engine, run: StoredRun): Promise<StoredRun[]> {
+  const runs = new Map([[run.key, run]])
+  // The loop also visits the runs that it adds, each once: a key that was used again can make a run its own ancestor.
+  for (const each of runs.values()) for await (const child of childrenToRetry(engine, each)) runs.set(child.key, child)
+  let parent = await awaitingParent(engine, run)
+  while (parent !== undefined && !runs.has(parent.key)) {
+    runs.set(parent.key, parent)
+    parent = await awaitingParent(engine, parent)
+  }
+  return [...runs.values()]
+}
+
+async function awaitingParent(engine: Engine, { row: { parent } }: StoredRun): Promise<StoredRun | undefined> {
+  return parent?.awaits === true ? await readRun(engine, parent.key).catch(unlessUnreadable) : undefined
+}

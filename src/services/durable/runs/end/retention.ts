@@ -1,0 +1,96 @@
+/** Removes ended runs when their retention is over, or sooner on request. Every write is conditional, so two members may do this at once. */
+import { reportAs } from '../../../../base/background-errors.ts'
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { asRead, pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import { type Engine, type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import { decodeRow } from '../../../../store/rows.ts'
+import { changeOfRun, noChange, type RunChange, together, unchanged } from '../state/changes.ts'
+import { type EndedState, replacedPrefix, type StoredRun } from '../state/rows.ts'
+import { readableOrSetAside } from '../state/set-aside.ts'
+
+/** A run also stays this long beyond its retention, so that waiting callers can read its result. */
+export const sweepEveryMs = 10_000
+const replacedKeptMs = 60_000
+const runsAtOnce = 1_000
+const deletionsAtOnce = operationsPerTransactionMax / 2
+
+export interface ReplacedRow {
+  readonly state: EndedState
+  readonly replacedAtMs: number
+}
+
+/** Sweeps until the signal aborts. A failed removal is left to the next sweep. Does not keep the process alive. */
+export async function removeExpiredRuns(
+  { engine, clock }: Pick<Member, 'engine' | 'clock'>,
+  signal: Signal,
+  afterSweep: () => Promise<void>,
+): Promise<void> {
+  while (!signal.aborted) {
+    await sweep(engine, clock.wallMs() - sweepEveryMs, signal).catch(
+      reportAs(engine, 'remove expired runs', engineOutage),
+    )
+    await sweepReplaced(engine, clock.wallMs() - replacedKeptMs).catch(
+      reportAs(engine, 'remove the outcomes of replaced runs', engineOutage),
+    )
+    await afterSweep().catch(reportAs(engine, 'tidy up after removed runs', anyOutage))
+    await sleep(clock, sweepEveryMs, signal, { background: true }).catch(() => undefined)
+  }
+}
+
+async function sweep(engine: Engine, untilMs: number, signal: Signal): Promise<void> {
+  for (let removed = runsAtOnce; removed > 0 && !signal.aborted; )
+    removed = await engine.runs.removeExpired(untilMs, runsAtOnce)
+  // A debounced or throttled run is removed with the key that points to it. Often none is due, so the first page has one.
+  for (let runsMax = 1; !signal.aborted; runsMax = deletionsAtOnce) {
+    const entries = await engine.runs.find({ flag: 'triggered' }, { by: 'expiresMs', runsMax })
+    const due = entries.filter(({ facts }) => (facts.expiresMs ?? Infinity) <= untilMs)
+    if ((await purgeRuns(engine, await readableOrSetAside(engine, due))) < runsMax) return
+  }
+}
+
+async function sweepReplaced(engine: Engine, untilMs: number): Promise<void> {
+  for await (const { entries } of pagesOf(engine, replacedPrefix)) {
+    const due = entries.filter(
+      (entry) => !((attempt(() => decodeRow(entry) as ReplacedRow)?.replacedAtMs ?? 0) > untilMs),
+    )
+    while (due.length > 0)
+      await engine.transact({ then: due.splice(-deletionsAtOnce).map(({ key }) => deletionOf(key)) })
+  }
+}
+
+/** Removes an ended run, and commits `also` with that. Resolves to false if the run has changed since it was read. */
+export async function removeRun(engine: Engine, run: StoredRun, also: RunChange = noChange): Promise<boolean> {
+  if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
+  const removal = changeOfRun({ key: run.key, ifVersion: run.version, removes: true })
+  return (await engine.transact(together(removal, also))).succeeded
+}
+
+/**
+ * Removes ended runs before their time, also from an etcd that is full. Resolves to how many it has removed; a run that
+ * has changed since it was read stays.
+ */
+export async function purgeRuns(engine: Engine, runs: readonly StoredRun[]): Promise<number> {
+  return (await Promise.all(runs.map((run) => removeRun(engine, run)))).filter(Boolean).length
+}
+
+function deletionOf(key: string): Operation {
+  return { kind: 'delete', key }
+}
+
+/** Deletes the row of a debounced or throttled key if this run is its latest. */
+async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
+  const entry = await engine.get(key)
+  if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
+  try {
+    await engine.transact({ ...unchanged(run), conditions: [asRead(key, entry)], then: [deletionOf(key)] })
+  } catch (error) {
+    if (!isCardumenError(error, 'disk-full') || engine.deleteWhileFull === undefined) throw error
+    // No member can write while the engine is full, so this deletion needs no condition.
+    await engine.deleteWhileFull(key)
+  }
+}

@@ -1,0 +1,585 @@
+/**
+ * The rows of one run, as its owner reads and writes them. The owner makes one call at a time.
+ *
+ * Every write is fenced, and fails with `lease-lost` if the run or the membership is no longer this member's. A write
+ * waits while the engine is away or a disk is full, so a finished step is not lost as long as its member lives.
+ */
+import { equalBytes } from '../../../../base/bytes.ts'
+import { CardumenError, type Executed } from '../../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
+import { revision } from '../../../../base/identifiers.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { Wakeup } from '../../../../base/wakeup.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Owned, Settled } from '../../../../kernel/ownership.ts'
+import type { Condition } from '../../../../platform/engine.ts'
+import type {
+  Arrival,
+  CancelReason,
+  Entry,
+  Outcome,
+  ReplayEnd,
+  RunHistory,
+  RunOrigin,
+  Suspension,
+} from '../../../../platform/journal.ts'
+import type { OutputItem } from '../../../../platform/run-output.ts'
+import type { PartWrite, RunPart, RunPut, RunWrite } from '../../../../platform/run-store.ts'
+import type { Retry } from '../../../../store/retry.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
+import type { RunMeter } from '../../../members/run-meter.ts'
+import { concernsUndo } from '../../replay/undo-ledger.ts'
+import type { CodeOffer } from '../code/code-offer.ts'
+import { type Code, recorderOf } from '../code/code.ts'
+import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
+import type { ReleaseOrder } from '../code/release-order.ts'
+import type { KnownWorkers } from '../code/workers.ts'
+import type { Starts } from '../start/starts.ts'
+import {
+  asCutOff,
+  changeOfRun,
+  type ClaimRun,
+  interruptedState,
+  noChange,
+  outOfQueue,
+  type RunChange,
+  together,
+  unchanged,
+  writeOf,
+} from '../state/changes.ts'
+import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../wait/children.ts'
+import {
+  afterExecution,
+  appended,
+  arrivalOf,
+  cancelsChildren,
+  commitsOf,
+  type ReleaseFields,
+} from '../end/decisions.ts'
+import type { RunStores } from '../start/key-reuse.ts'
+import { receiptsBefore } from '../wait/messages.ts'
+import {
+  bellPart,
+  generationPartOf,
+  holderKeyOf,
+  inboxAmong,
+  inboxPrefix,
+  pagePartOf,
+  readInbox,
+  readJournal,
+} from '../state/parts.ts'
+import {
+  type DraftRow,
+  generationOf,
+  hasEnded,
+  type InboxItem,
+  notificationPrefixOf,
+  type RunRow,
+  type StoredEntry,
+  type StoredRun,
+} from '../state/rows.ts'
+import { settingAsideOf } from '../state/set-aside.ts'
+import { usedTokenParts } from '../wait/tokens.ts'
+import { type Details, enter } from '../state/transitions.ts'
+import { isFailedUndo, mayOwe } from '../undos/owed-undos.ts'
+import type { FailureReports } from '../end/failure-reports.ts'
+import { OutputRecord } from '../output/output-record.ts'
+import type { StuckWarnings } from '../wait/stuck-warnings.ts'
+import { continueWithUndos, noteUnreadChildren, withOwedUndos } from '../undos/undo-record.ts'
+import type { WarmPosition, WorkerMemory } from './worker-memory.ts'
+
+const cancellationsAtOnce = 64
+const deletionsAtOnce = 100
+/** With more entries, a transaction may have no room for both a child and a release. */
+const entriesWithChildMax = 32
+/** However short a run's retention, a message that is sent again within this time counts once. */
+const receiptsKeptMsMin = 3_600_000
+const withoutBell: RunWrite['ifParts'] = [{ name: bellPart, version: 0 }]
+
+/** What all runs of this member share. */
+export interface RunContext extends RunStores {
+  readonly member: Member
+  /** The key of this member's row as a worker. Every claim and every write of an owner needs that row. */
+  readonly workerKey: string
+  readonly starts: Starts
+  readonly meter: RunMeter
+  readonly reports: FailureReports
+  readonly memory: WorkerMemory
+  readonly workers: KnownWorkers
+  readonly order: ReleaseOrder
+  readonly offer: CodeOffer
+  /** Aborts when the member stops taking part. */
+  readonly closed: Signal
+  readonly retry: Retry
+  readonly warnings: StuckWarnings | undefined
+}
+
+export class RunRecord {
+  readonly context: RunContext
+  readonly key: string
+  readonly owned: Pick<Owned, 'isOurs' | 'isOver' | 'whenLost' | 'forget'>
+  /** The items that were read and are not consumed yet. */
+  readonly inbox = new Map<string, Arrival>()
+  isCancelAsked = false
+  /** The inbox may have changed since it was read. */
+  isInboxStale = false
+  /** Undefined while the run has no output. */
+  output: OutputRecord | undefined
+  /** The code whose entries are appended. */
+  code: Code | undefined
+  /** Ends the owner's wait for something to do. */
+  readonly wakeup = new Wakeup()
+  /** An undo has failed, so what the run owes may have changed. */
+  hasFailedUndo = false
+  #row: RunRow
+  /** The fence. */
+  #version: number
+  /** The parts that came with the claim, until the journal is read. */
+  #knownParts: readonly RunPart[] | undefined
+
+  constructor(context: RunContext, { key, row, version }: StoredRun, parts: readonly RunPart[] | undefined) {
+    this.owned = context.member.ownership.adopt(key, revision(version))
+    this.#version = version
+    this.#knownParts = parts
+    this.context = context
+    this.key = key
+    this.#row = row
+    if (row.hasOutput === true) this.output = new OutputRecord(this)
+  }
+
+  get row(): RunRow {
+    return this.#row
+  }
+
+  get nowMs(): number {
+    return this.context.member.clock.wallMs()
+  }
+
+  get cancelReason(): CancelReason | undefined {
+    if (this.#row.endedAs !== undefined) return undefined
+    if (this.isCancelAsked) return 'cancelled'
+    const { deadlineAtMs } = this.#row
+    return deadlineAtMs !== undefined && deadlineAtMs <= this.nowMs ? 'timed-out' : undefined
+  }
+
+  get origin(): RunOrigin {
+    const { startedAtMs, startId } = this.#row
+    return { systemId: this.context.engine.systemId, startedAtMs, startId, fence: this.#version }
+  }
+
+  /** The run's input, if that is all of its history and needs no read. It takes the place of `history`. */
+  takeBareInput(): Uint8Array | undefined {
+    const { pages, tail, continuation } = this.#row
+    const { input } = continuation ?? this.#row
+    if (pages + tail.length > 0 || this.output !== undefined || !(input instanceof Uint8Array)) return undefined
+    this.#knownParts = undefined
+    return input
+  }
+
+  /**
+   * @param after - the position that a warm thread has reached. The input and the entries up to it are left out.
+   * @throws CardumenError `content-missing`, `state-damaged`, `state-newer`.
+   */
+  history(after?: WarmPosition): Promise<Pick<RunHistory, 'input' | 'journal'>> {
+    const { engine, contents } = this.context
+    return this.context.retry(async () => {
+      const journal: Entry[] = []
+      const stored = await readJournal(engine, this.key, this.#row, after?.pages, this.#knownParts)
+      this.#knownParts = undefined
+      for (const entry of after === undefined ? stored : stored.slice(after.tailLength)) {
+        const isInFile = 'value' in entry && !(entry.value instanceof Uint8Array)
+        journal.push(isInFile ? { ...entry, value: await contents.load(entry.value) } : (entry as Entry))
+      }
+      const { input } = this.#row.continuation ?? this.#row
+      return { input: after === undefined ? await contents.load(input) : new Uint8Array(0), journal }
+    })
+  }
+
+  /** Unlike the other methods, this may be called at any time. */
+  addOutput(item: OutputItem): void {
+    this.output ??= new OutputRecord(this)
+    this.output.add(item)
+  }
+
+  /** Commits writes of the output by themselves, and sets `hasOutput`. */
+  async commitOutput(parts: readonly PartWrite[]): Promise<void> {
+    if (this.#row.hasOutput === true) await this.#commit(this.#changeOfParts(parts))
+    else await this.update({ hasOutput: true }, this.#changeOfParts(parts))
+  }
+
+  async isQueuePaused(): Promise<boolean> {
+    const { engine, retry } = this.context
+    const queue = this.#row.job?.queue
+    return queue !== undefined && (await retry(() => engine.runs.queues([queue])))[0]?.pausedUntilMs !== undefined
+  }
+
+  /** False if the claim has shown that the run has no parts. */
+  get mayHaveInbox(): boolean {
+    return this.#knownParts?.length !== 0
+  }
+
+  /** Call this first, if the run may have an inbox. */
+  async openInbox(): Promise<void> {
+    await this.readInbox(this.#knownParts && inboxAmong(this.key, this.#knownParts))
+  }
+
+  /** Returns the items that are new. */
+  async readInbox(known?: readonly InboxItem[]): Promise<readonly Arrival[]> {
+    const { engine, contents } = this.context
+    const items = known ?? (await this.context.retry(() => readInbox(engine, this.key)))
+    this.isCancelAsked = items.some((item) => item.kind === 'cancel')
+    const arrivals: Arrival[] = []
+    for (const item of items) {
+      if (item.kind === 'cancel' || this.inbox.has(item.id)) continue
+      const arrival = { ...item, value: await this.context.retry(() => contents.load(item.value)) }
+      this.inbox.set(item.id, arrival)
+      arrivals.push(arrival)
+    }
+    return arrivals
+  }
+
+  /** Deletes the notification before it reads, so an item that comes later notifies this member again. */
+  async refreshInbox(): Promise<readonly Arrival[]> {
+    this.isInboxStale = false
+    const key = notificationPrefixOf(this.context.member.address) + this.key
+    try {
+      await this.#commit({ ...this.#changeOfParts([{ name: bellPart }]), then: [{ kind: 'delete', key }] })
+    } catch (error) {
+      this.isInboxStale = true
+      throw error
+    }
+    return await this.readInbox()
+  }
+
+  /** Notes that an execution has ended without a report. The next write stores it. */
+  onCutOff(): void {
+    this.#row = asCutOff(this.#row)
+  }
+
+  /**
+   * Appends entries, and with `release` gives the run up. Returns false if the run cannot become waiting, stopped or
+   * done because its inbox has changed. The entries are appended even then.
+   */
+  write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
+    if (release === undefined && entries.length === 0) return Promise.resolve(true)
+    const isIndivisible = entries.length + Number(release !== undefined) === 1
+    return isIndivisible ? this.#writePart(entries, release) : this.#writeInParts(entries, release)
+  }
+
+  async #writeInParts(entries: readonly Entry[], release: ReleaseFields | undefined): Promise<boolean> {
+    const parts = commitsOf(entries)
+    const children = parts.at(-1)?.filter(isChild).length ?? 0
+    const isOneCall = children === 1 && entries.length <= entriesWithChildMax && release?.state.kind === 'waiting'
+    const last = release === undefined || (children > 0 && !isOneCall) ? [] : (parts.pop() ?? [])
+    for (const part of parts) await this.#writePart(part)
+    if (release === undefined || (await this.#writePart(last, release))) return true
+    if (last.length > 0) await this.#writePart(last)
+    // The first try may have failed because the child exists. An ended child causes a notification, which must not be
+    // written by the transaction that checks for notifications, so the release is tried separately.
+    return isOneCall && (await this.#writePart([], release))
+  }
+
+  /**
+   * Commits the result of an execution. Returns false in the same cases as `write`.
+   * @param isWithoutCode - the owner ends the run, since no code can.
+   */
+  settle(end: Outcome | Suspension, isWithoutCode = false): Promise<boolean> {
+    const { entries, fields } = afterExecution(this.key, this.#row, end, this.isCancelAsked, this.nowMs)
+    const { state } = fields
+    if (state.kind === 'ready') return this.write(entries, { ...fields, state: interruptedState(this.#row) })
+    if (end.kind === 'suspended' || !hasEnded(state)) return this.#writeWithUndos(entries, fields, false)
+    // A function that is gone, or no longer fits its journal, has not cancelled its children.
+    const isAborted = end.kind === 'cancelled' || (end.kind === 'failed' && this.cancelReason !== undefined)
+    if (isAborted && !entries.some(({ kind }) => kind === 'cancelled'))
+      return this.context
+        .retry(() => this.#cancelAwaited())
+        .then(() => noteUnreadChildren(this, entries))
+        .then(() => this.#writeEnd(end, fields, isWithoutCode))
+    return this.#writeEnd(end, fields, isWithoutCode)
+  }
+
+  #writeEnd(end: Outcome, fields: ReleaseFields, isWithoutCode: boolean): Promise<boolean> {
+    if (end.value.length <= inlineBytesMax) return this.#writeWithUndos(end.entries, fields, isWithoutCode)
+    return this.#store(end.value).then((value) => {
+      const state = enter.ended('end', this.nowMs, { ...end, value })
+      return this.#writeWithUndos(end.entries, { ...fields, state }, isWithoutCode)
+    })
+  }
+
+  #writeWithUndos(entries: readonly Entry[], fields: ReleaseFields, isWithoutCode: boolean): Promise<boolean> {
+    const mayChange = hasEnded(fields.state)
+      ? mayOwe(this.#row) || entries.some(concernsUndo)
+      : this.#row.endedAs === undefined && (this.hasFailedUndo || entries.some(isFailedUndo))
+    if (!mayChange) return this.write(entries, fields)
+    return withOwedUndos(this, entries, fields, isWithoutCode).then((all) => this.write(entries, all))
+  }
+
+  /** Gives the run up, so that any member can take it. */
+  async release(fields?: Partial<RunRow>): Promise<void> {
+    await this.write([], { ...fields, state: interruptedState(this.#row) })
+  }
+
+  /** Changes the details of the running state while this member keeps the run. */
+  async annotate(details: Omit<Details<'running'>, 'owner'>): Promise<void> {
+    const { state } = this.#row
+    if (state.kind === 'running')
+      await this.update({ state: enter.running('claim', state.owner, { ...state, ...details }) })
+  }
+
+  /** Changes fields of the row while this member keeps the run, unless a condition of `also` fails. */
+  async update(fields: Partial<RunRow>, also: RunChange = noChange): Promise<void> {
+    const row = { ...this.#row, ...fields }
+    const change = together(changeOfRun(this.#writeOf(row)), also)
+    if (await this.#commit(change)) this.#row = row
+  }
+
+  /** Replaces the run's call with another and empties its journal. Rows that a crash leaves behind are harmless. */
+  async continueAs(
+    { entries, functionName, value, unfinished }: Extract<ReplayEnd, { kind: 'continued' }>,
+    code: Code,
+    fields?: Pick<RunRow, 'unreadStarts'>,
+  ): Promise<void> {
+    await this.write(entries)
+    if (this.output !== undefined) await this.output.flush()
+    const { engine, memory, retry } = this.context
+    const key = this.key
+    const before = this.#row
+    const generation = generationOf(before) + 1
+    const holder = holderKeyOf(key, generation)
+    const now = { revision: this.#version, atMs: this.nowMs }
+    const last = before.continuation?.receipts ?? now
+    const forgetsReceipts = now.atMs - last.atMs > Math.max(before.retentionMs, receiptsKeptMsMin)
+    const input = await this.#store(value, holder)
+    const row: RunRow = {
+      ...before,
+      ...fields,
+      continuation: { generation, functionName, input, receipts: forgetsReceipts ? now : last },
+      versions: [code.version],
+      pages: 0,
+      tail: [],
+      losses: 0,
+      failures: undefined,
+      misfits: undefined,
+      referredTo: undefined,
+      hasSteps: undefined,
+      ...((before.pin ?? before.unpinnedFrom) !== undefined && { pin: undefined, unpinnedFrom: undefined }),
+      unfinished: unfinished ?? before.unfinished,
+    }
+    const holding = this.#changeOfParts([{ name: generationPartOf(generation), value: encodeRow([]) }])
+    const next = memory.withStepsFlag(row, code)
+    await (before.hasUndos === true ? continueWithUndos(this, next, holding) : this.update(next, holding))
+    const unused = Array.from({ length: before.pages }, (_, page) => pagePartOf(page))
+    if (this.#row.hasTokens === true)
+      for (const used of await retry(() => usedTokenParts(engine, key))) unused.push(used)
+    if (generation > 1) unused.push(generationPartOf(generation - 1))
+    for (const { kind, id } of this.inbox.values())
+      if (kind === 'child' && this.inbox.delete(id)) unused.push(inboxPrefix + id)
+    const receipts = forgetsReceipts ? await retry(() => receiptsBefore(engine, key, last.revision)) : []
+    for (const names of chunksOf(unused.concat(receipts), deletionsAtOnce))
+      await this.#commit(this.#changeOfParts(names.map((name) => ({ name }))))
+  }
+
+  async #writePart(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
+    const prepared = entries.every(isStoredAsItIs) ? entries : await this.#prepareAll(entries)
+    const share = this.output?.shareOf(entries)
+    const output = share instanceof Promise ? await share : share
+    const { row, parts } = this.#rowAfter(prepared, release)
+    if (output !== undefined && output.writes.length > 0) {
+      row.hasOutput = true
+      parts.push(...output.writes)
+    }
+    const commit = this.#commitOf(this.#changeTo(row, parts), entries, row)
+    // A condition fails if the inbox has changed, or if a parent or child has changed since it was read.
+    while (!(await this.context.retry(commit)).succeeded)
+      if (needsFreshInbox(row)) {
+        await output?.storeAlone()
+        return false
+      }
+    const before = this.#row
+    this.#row = row
+    output?.onCommitted()
+    this.#onWritten(entries, release, before)
+    return true
+  }
+
+  #rowAfter(
+    entries: readonly StoredEntry[],
+    release: ReleaseFields | undefined,
+  ): { readonly row: DraftRow; readonly parts: PartWrite[] } {
+    const before = this.#row
+    const member = this.context.member.id
+    const stored = entries.map((entry) => Object.assign({ member }, entry))
+    const isProgress = entries.length > 0 || release?.state.kind === 'done'
+    // The claim may not have recorded a version, so a run that fails without any entry records it here.
+    const failsAtOnce = release?.state.kind === 'failed' && before.versions.length === 0
+    const code = isProgress || failsAtOnce ? this.code : undefined
+    const grown = code ? appended(before, stored, code.version) : { row: { ...before }, parts: [] }
+    const { row } = grown
+    if (code !== undefined && entries.length > 0) row.recordedBy = recorderOf(before, row, code)
+    if (release === undefined) return grown
+    Object.assign(row, release)
+    if (row.staysAwake === true && row.state.kind !== 'ready') row.staysAwake = undefined
+    // A job that is given up in the middle of its cleanup does not wait in its queue again.
+    if (this.isCancelAsked && !hasEnded(row.state)) Object.assign(row, outOfQueue(row))
+    return grown
+  }
+
+  #changeTo(row: RunRow, parts: readonly PartWrite[]): RunChange {
+    const { key, ifVersion, put } = this.#writeOf(row)
+    const ifParts = needsFreshInbox(row) ? withoutBell : undefined
+    const then = 'isMisfit' in row.state ? [noticeOfIncompatible(key, this.context.member.ownership.leaseId)] : []
+    return { conditions: [], then, runs: [{ key, ifVersion, put, ifParts, parts }] }
+  }
+
+  /** Each call of the result tries once to commit the change, with what follows from it for the parent and children. */
+  #commitOf(own: RunChange, entries: readonly Entry[], row: RunRow): () => Promise<Settled> {
+    const hasFamily =
+      (row.parent !== undefined && hasEnded(row.state) && this.#row.endedAs === undefined) || entries.some(isChild)
+    if (!hasFamily) return () => this.#transact(own)
+    const write = async (claim?: ClaimRun): Promise<Settled> =>
+      await this.#transact(await this.#withFamily(own, entries, row, claim))
+    let isFirst = true
+    return async () => {
+      const result = await (isFirst ? this.context.workers.withClaims(write) : write())
+      isFirst = false
+      return result
+    }
+  }
+
+  #onWritten(entries: readonly Entry[], release: ReleaseFields | undefined, before: RunRow): void {
+    const row = this.#row
+    const { meter } = this.context
+    for (const entry of entries) {
+      this.inbox.delete(arrivalOf(entry) ?? '')
+      this.hasFailedUndo ||= isFailedUndo(entry)
+      if ('attempt' in entry && entry.type === 'step' && entry.attempt > 0) meter.onStep(row, entry.tookMs ?? 0)
+      if (entry.kind === 'done' && entry.type === 'step') meter.onStepDone(row, entry.name, entry.tookMs ?? 0)
+      else if (entry.kind === 'attempt') meter.onAttemptFailed(this.key, entry.attempt)
+    }
+    if (hasEnded(row.state) && before.endedAs === undefined) meter.onEnded(row, row.state)
+    else meter.onAttemptFailed(this.key, release?.failures?.count)
+    this.context.reports.onStored(this.key, row, this.code, before)
+  }
+
+  async #prepareAll(entries: readonly Entry[]): Promise<StoredEntry[]> {
+    const prepared: StoredEntry[] = []
+    for (const entry of entries) prepared.push(isStoredAsItIs(entry) ? entry : await this.#prepare(entry))
+    return prepared
+  }
+
+  /** Stores the entry's large value or cancels its children, which must be durable first. Returns the stored form. */
+  async #prepare(entry: Entry): Promise<StoredEntry> {
+    if ('value' in entry) return { ...entry, value: await this.#store(entry.value) }
+    if (entry.kind === 'began' && entry.cancels !== undefined) await this.#cancelChild(entry.cancels)
+    if (entry.kind !== 'cancelled') return entry
+    for (const keys of chunksOf(entry.children, cancellationsAtOnce))
+      await Promise.all(keys.map((key) => this.#cancelChild(key)))
+    // The list can be larger than a row, and a replay does not need it.
+    return { ...entry, children: [] }
+  }
+
+  async #cancelAwaited(): Promise<void> {
+    for await (const { key, row } of awaitedChildren(this.context.engine, { key: this.key, row: this.#row }))
+      if (!hasEnded(row.state)) await this.#cancelChild(key)
+  }
+
+  async #cancelChild(child: string): Promise<void> {
+    const attempt = async (): Promise<boolean> =>
+      await this.#tryCommit(await cancellationOfChild(this.context, this.key, child, this.nowMs))
+    // The commit fails if the child has changed since it was read.
+    while (!(await this.context.retry(attempt))) continue
+  }
+
+  /** @param claim - set for the first attempt, which also expects the children to be new. */
+  async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow, claim?: ClaimRun): Promise<RunChange> {
+    const run = { key: this.key, row, version: this.#version }
+    const children = entries.filter(isChild)
+    // Children that start together are left for all workers to claim.
+    const asNew = claim && { claim: children.length === 1 ? claim : undefined }
+    const changes = children.map((entry) => startOfChild(this.context, run, entry, asNew))
+    if (hasEnded(row.state) && row.parent !== undefined)
+      changes.push(reportToParent(this.context, run.key, row, row.state, claim))
+    return together(own, ...(await Promise.all(changes)))
+  }
+
+  #commit(change: RunChange): Promise<boolean> {
+    return this.context.retry(() => this.#tryCommit(change))
+  }
+
+  async #tryCommit(change: RunChange): Promise<boolean> {
+    return (await this.#transact(change)).succeeded
+  }
+
+  /**
+   * Commits under the fence. An attempt whose answer was lost is recognised by the details that it has put. A change
+   * that does not put the run must be safe to repeat.
+   */
+  async #transact(change: RunChange): Promise<Settled> {
+    const { member, workerKey, closed } = this.context
+    if (this.owned.isOver) throw this.#lost('no')
+    const put = change.runs?.find(({ key }) => key === this.key)?.put
+    const fenced = put === undefined ? together(unchanged({ key: this.key, version: this.#version }), change) : change
+    const conditions: Condition[] = [{ kind: 'present', key: workerKey }]
+    if (fenced.conditions.length > 0) conditions.push(...fenced.conditions)
+    const result = await member.ownership.transact({ conditions, then: fenced.then, runs: fenced.runs }, closed)
+    if (!result.succeeded) return await this.#onRefused(result, put)
+    if (put !== undefined) this.#version = result.version as number
+    return result
+  }
+
+  /** Finds out whether it was the fence that has failed. */
+  async #onRefused(result: Settled, put: RunPut | undefined): Promise<Settled> {
+    const { member, workerKey, engine, retry } = this.context
+    const [[entry], worker] = await retry(() => Promise.all([engine.runs.read([this.key]), engine.get(workerKey)]))
+    if (entry?.version === this.#version) {
+      if (worker !== undefined) return result
+    } else if (
+      result.wasInDoubt &&
+      entry !== undefined &&
+      put !== undefined &&
+      equalBytes(entry.details, put.details)
+    ) {
+      this.#version = entry.version
+      return { ...result, succeeded: true, version: entry.version }
+    }
+    const error = this.#lost(result.wasInDoubt ? 'unknown' : 'no')
+    this.owned.forget(error)
+    // Only damage changes a run and leaves it to its owner. It must not keep its slot.
+    if (worker !== undefined && entry?.facts.owner === member.address && entry.claim === undefined)
+      await retry(() => engine.transact(settingAsideOf(entry)))
+    throw error
+  }
+
+  #lost(executed: Executed): CardumenError {
+    const message = `This member no longer owns the run "${this.key}"; another may have taken over.`
+    return new CardumenError('lease-lost', message, { executed })
+  }
+
+  #writeOf(row: RunRow): RunWrite {
+    return writeOf({ key: this.key, row: this.#row, version: this.#version }, row)
+  }
+
+  #changeOfParts(parts: readonly PartWrite[]): RunChange {
+    return changeOfRun({ key: this.key, parts })
+  }
+
+  #store(value: Uint8Array, holder = holderKeyOf(this.key, this.#row.continuation?.generation)): Promise<StoredValue> {
+    return this.context.retry(() => this.context.contents.store(value, holder, this.context.closed))
+  }
+}
+
+/** Whether the row may be written only if the owner has read the whole inbox. */
+function needsFreshInbox({ state, startId }: RunRow): boolean {
+  // Only a run whose key was chosen can get the message of a start.
+  const mayBeginAgain = state.kind === 'done' && startId !== undefined
+  return state.kind === 'waiting' || state.kind === 'stopped' || mayBeginAgain
+}
+
+function isChild(entry: Entry): entry is Extract<Entry, { kind: 'child' }> {
+  return entry.kind === 'child'
+}
+
+function isStoredAsItIs(entry: Entry): boolean {
+  return 'value' in entry ? entry.value.length <= inlineBytesMax : !cancelsChildren(entry)
+}

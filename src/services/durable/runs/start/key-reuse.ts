@@ -1,0 +1,174 @@
+/**
+ * Decides what a start does when a run already has its key: it returns that run, or replaces it.
+ *
+ * An ended run is removed before the start, with all its parts. A run that has
+ * not begun is overwritten by the start itself, so exactly one of the two runs is stored at all times, and the new run
+ * inherits the messages. In both cases the old outcome is kept in a separate row for callers that still wait.
+ *
+ * An instance keeps a run's step keys and offsets apart from those of other runs with its key. A removed run leaves no
+ * trace, so a run gets an instance both if its start finds an earlier run and if its options allow early reuse.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { CardumenError, invalidOption, recoverWith } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import type { Engine, Operation } from '../../../../platform/engine.ts'
+import { retentionMsDefault, retentionTimesOf, shortestRetentionMs } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import type { Values } from '../../../contents/client.ts'
+import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
+import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
+import { moveOf } from '../undos/moves.ts'
+import { isOverdue } from '../control/cancelling.ts'
+import { firstRow, noChange, type RunChange, writeOf } from '../state/changes.ts'
+import { cancelPart, readableJournal } from '../state/parts.ts'
+import { removeRun, type ReplacedRow } from '../end/retention.ts'
+import {
+  type EndedState,
+  hasEnded,
+  isUntouched,
+  replacedKeyOf,
+  runIdOf,
+  type RunRow,
+  type RunSpec,
+  type StoredRun,
+} from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+
+/** Further large values of a removed run are released when its key is free again. */
+const releasesMax = 64
+
+export interface RunStores {
+  readonly engine: Engine
+  readonly contents: Values
+}
+
+/** The key that a start wants, and on which terms. Claims are stored with staged starts. */
+export interface Claim {
+  readonly key: string
+  readonly isKeyDrawn?: boolean
+  /** Lets a retried start recognise its own run, even after the run has expired. Undefined if the key is generated. */
+  readonly startId?: string | undefined
+  readonly replace?: readonly Replaceable[] | undefined
+  readonly onConflict?: StartOptions['onConflict']
+  /** Default: now. */
+  readonly startedAtMs?: number
+  /** Set by `vacate`, so that later attempts of the start know that an earlier run had the key. */
+  isKeyUsed?: true
+}
+
+/** An instance is a hash with 16 digits, since no counter outlives the runs of a key and clocks may disagree. */
+function instanceOf(spec: RunSpec, claim: Claim): number | undefined {
+  const mayBeReused =
+    claim.isKeyUsed === true || claim.replace !== undefined || shortestRetentionMs(spec) < retentionMsDefault
+  if (claim.isKeyDrawn === true || !mayBeReused) return undefined
+  const hash = sha256(toUtf8(`${claim.startId} ${spec.startedAtMs}`))
+  return 1e15 + Number(new DataView(hash.buffer).getBigUint64(0) % BigInt(8e15))
+}
+
+export function withInstance(spec: RunSpec, claim: Claim): RunSpec {
+  const instance = instanceOf(spec, claim)
+  return instance === undefined ? spec : { ...spec, instance }
+}
+
+/** @throws CardumenError `option-invalid`. */
+export function replaceablesOf({ replace, key, transaction }: StartOptions): readonly Replaceable[] | undefined {
+  if (replace === undefined) return undefined
+  const kinds = [replace].flat()
+  if (!kinds.every((kind) => replaceables.includes(kind)))
+    throw invalidOption('replace', replace, `one of ${replaceables.join(', ')}, or a list of them`)
+  if (kinds.includes('any') && transaction !== undefined) throw cannotCancel('A transaction')
+  if (key !== undefined) return kinds.includes('any') ? replaceables : kinds
+  throw new CardumenError(
+    'option-invalid',
+    'The option "replace" needs the option "key", which names the run to replace.',
+  )
+}
+
+/** The cancellation would stay if the start were rolled back. */
+export function cannotCancel(subject: string): CardumenError {
+  return new CardumenError(
+    'option-invalid',
+    `${subject} cannot start a run with replace: "any". Cancel the run first, and use replace: "ended".`,
+  )
+}
+
+/** Whether a start may take the key as soon as the run's cancellation has ended it. */
+export function isFreedByCancellation(row: RunRow, nowMs: number, replace: readonly Replaceable[] = []): boolean {
+  const retentionMs = retentionTimesOf(row)[isOverdue(row, nowMs) ? 'failed' : 'cancelled']
+  return retentionMs === 0 || replace.includes('ended') || replace.includes('failed')
+}
+
+/** Whether the run has ended, and a start may take its key. */
+export function isOver(
+  row: Pick<RunRow, 'state' | 'retentionMs' | 'isBeingRemoved'>,
+  nowMs: number,
+  replace: readonly Replaceable[] = [],
+): boolean {
+  const { state, retentionMs, isBeingRemoved } = row
+  if (!hasEnded(state)) return false
+  // A retention of 0 is over at once, even if this clock is behind the clock that recorded the end.
+  if (isBeingRemoved === true || retentionMs === 0 || state.atMs + retentionMs <= nowMs) return true
+  return replace.includes('ended') || (state.kind !== 'done' && replace.includes('failed'))
+}
+
+/** Like `isOver`, for the start of a top-level run. @throws CardumenError `run-exists` for the key of a child. */
+export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonly Replaceable[]): boolean {
+  if (row.parent === undefined || isOver(row, nowMs)) return isOver(row, nowMs, replace)
+  const message = `The key ${JSON.stringify(key)} belongs to a child of the run ${JSON.stringify(row.parent.key)}.`
+  throw new CardumenError('run-exists', message, { hint: 'Choose another key.' })
+}
+
+/** Removes an ended run, unless it has changed since it was read. A run that owes undos moves to another key. */
+export async function vacate(
+  { engine, contents }: RunStores,
+  run: StoredRun,
+  claim: Claim,
+  nowMs: number,
+): Promise<void> {
+  const { key, row } = run
+  claim.isKeyUsed = true
+  const state = row.state as EndedState
+  const keptKey = replacedKeyOf(key, runIdOf(row))
+  const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
+  const kept = bytes && keptOutcome(run, { ...state, value: await contents.store(bytes, keptKey) }, nowMs)
+  const journal = await readableJournal(engine, run)
+  const values = [row.input, state.value, ...journal.flatMap((entry) => ('value' in entry ? [entry.value] : []))]
+  const then = [...releasesOf(key, values).slice(0, releasesMax), ...(kept === undefined ? [] : [kept])]
+  const move = row.owedUndos === undefined ? noChange : await moveOf({ engine, contents }, run, nowMs)
+  await removeRun(engine, run, { ...move, then })
+}
+
+/** Whether the run has not begun. */
+export function isPending(row: RunRow): boolean {
+  const { state, versions, tail, losses, failures, continuation, hasOutput } = row
+  if (state.kind !== 'ready' && state.kind !== 'waiting') return false
+  if (!isUntouched(row) || versions.length + tail.length + losses > 0) return false
+  return (failures ?? continuation ?? hasOutput) === undefined
+}
+
+/** The start that overwrites a run that has not begun. */
+export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): RunChange {
+  const { key, row } = run
+  const error = new CardumenError('cancelled', `The run ${JSON.stringify(key)} was replaced before it began.`)
+  return {
+    conditions: heldConditions(spec.input, rowNameOf(key)),
+    runs: [{ ...writeOf(run, firstRow(spec)), parts: [{ name: cancelPart }] }],
+    then: [
+      keptOutcome(run, enter.ended('abort', nowMs, { kind: 'cancelled', value: encode(error) }), nowMs),
+      ...releasesOf(key, isSameValue(row.input, spec.input) ? [] : [row.input]),
+    ],
+  }
+}
+
+export function keptOutcome({ key, row }: StoredRun, state: EndedState, replacedAtMs: number): Operation {
+  const value = encodeRow({ state, replacedAtMs } satisfies ReplacedRow)
+  return { kind: 'put', key: replacedKeyOf(key, runIdOf(row)), value }
+}
+
+/** Releases the run's large values. They are held by the key of its row, so the next run would keep them alive. */
+function releasesOf(key: string, values: readonly StoredValue[]): Operation[] {
+  const digests = new Set(values.flatMap((value) => (value instanceof Uint8Array ? [] : [value.digest])))
+  return Array.from(digests, (digest) => ({ kind: 'delete', key: holdKey(digest, rowNameOf(key)) }))
+}

@@ -1,0 +1,187 @@
+/**
+ * What a run owes: the undos that should have run and have not succeeded. The journal decides that. The row repeats the
+ * first few, which gives the run the flag `owing` and keeps it from being removed.
+ */
+import type { Engine } from '../../../../platform/engine.ts'
+import type { Entry, RetryObstacle, RetryVerdict, UndoNote } from '../../../../platform/journal.ts'
+import type { StoredValue } from '../../../contents/interface.ts'
+import { identityOf, idOf, recordsInForce } from '../../replay/recorded-steps.ts'
+import { hasEffect } from '../../replay/step-requests.ts'
+import { type OpenUndo, UndoLedger } from '../../replay/undo-ledger.ts'
+import type { OwedUndo, RunSummary } from '../../types.ts'
+import { failureTextOf } from '../end/failure-text.ts'
+import { readableJournal, readJournal } from '../state/parts.ts'
+import {
+  type EndedState,
+  hasEnded,
+  readRun,
+  type InboxItem,
+  type RunRow,
+  type StoredEntry,
+  type StoredRun,
+} from '../state/rows.ts'
+
+const listedMax = 20
+const wordedMax = 3
+export const notesPerCommit = 1_000
+
+export type StoredUndo = OpenUndo<StoredValue>
+type Journal = readonly StoredEntry[]
+
+/** Whether the run's end needs a look at its journal. */
+export function mayOwe({ hasUndos, earlierUndos }: RunRow): boolean {
+  return (hasUndos ?? earlierUndos) !== undefined
+}
+
+export function openUndosOf(journal: Journal): StoredUndo[] {
+  return new UndoLedger<StoredValue>(journal).open
+}
+
+/** A run that has not ended may still get to its undos, so it owes only those that have failed. */
+export function owedIn(journal: Journal, state: RunRow['state']): StoredUndo[] {
+  if (hasEnded(state)) return new UndoLedger<StoredValue>(journal).owed(state.kind === 'done')
+  return openUndosOf(journal).filter(({ reason }) => reason === 'failed')
+}
+
+/** The field `owedUndos` of a row. */
+export function listOfOwed(journal: Journal, row: Pick<RunRow, 'state' | 'earlierUndos'>): RunRow['owedUndos'] {
+  const { state, earlierUndos = [] } = row
+  const own = owedIn(journal, state).slice(0, listedMax).map(describeUndo)
+  return listed(hasEnded(state) && state.kind !== 'done' ? [...own, ...earlierUndos] : own)
+}
+
+/** All that a run owes. The journal is read only if the run's own list may be cut. */
+export async function allOwedUndos(engine: Engine, { key, owedUndos = [] }: RunSummary): Promise<readonly OwedUndo[]> {
+  const run = owedUndos.length < listedMax ? undefined : await readRun(engine, key)
+  if (run === undefined) return owedUndos
+  const { state, endedAs = state, earlierUndos = [] } = run.row
+  const own = owedIn(await readJournal(engine, key, run.row), endedAs).map(describeUndo)
+  return hasEnded(endedAs) && endedAs.kind !== 'done' ? [...own, ...earlierUndos] : own
+}
+
+/** The field `earlierUndos` after a `step.continueAs`. It has each name once, since a loop repeats its steps. */
+export function carriedOver({ earlierUndos = [] }: RunRow, journal: Journal): RunRow['earlierUndos'] {
+  const undos = new Map(earlierUndos.map((undo) => [undo.step, undo]))
+  const ledger = new UndoLedger<StoredValue>(journal)
+  const owed = new Set(ledger.owed(true).map(({ id }) => id))
+  for (const { id, step } of ledger.open) {
+    if (owed.has(id) || undos.has(step.name)) continue
+    const message = `The step ${JSON.stringify(step.name)} came before step.continueAs, so its undo cannot run.`
+    undos.set(step.name, { step: step.name, occurrence: step.occurrence + 1, reason: 'continued', message })
+  }
+  return listed([...undos.values()])
+}
+
+export function listed(undos: readonly OwedUndo[]): RunRow['owedUndos'] {
+  return undos.length === 0 ? undefined : undos.slice(0, listedMax)
+}
+
+function describeUndo({ step: { name, occurrence }, reason, error }: StoredUndo): OwedUndo {
+  const label = JSON.stringify(name) + (occurrence === 0 ? '' : ` (number ${occurrence + 1})`)
+  const message = {
+    open: `The undo of step ${label} has not run to its end.`,
+    unknown: `The step ${label} may have taken effect, and was not undone.`,
+    child: `The child of the call ${label} was not undone.`,
+    failed: `The undo of step ${label} has failed: ${error === undefined ? '' : failureTextOf(error)}`,
+  }[reason]
+  return { step: name, occurrence: occurrence + 1, reason: reason === 'open' ? 'not-run' : reason, message }
+}
+
+/** Continues a sentence whose subject is the run. */
+export function owingText(undos: readonly OwedUndo[]): string {
+  const count = undos.length < listedMax ? undos.length : `${listedMax} or more`
+  const messages = undos.slice(0, wordedMax).map(({ message }) => message)
+  return `owes ${count === 1 ? 'an undo' : `${count} undos`}. ${messages.join(' ')}`
+}
+
+export function notesOf(ids: readonly string[], note: UndoNote, atMs: number): StoredEntry[] {
+  return ids.map((id) => ({ kind: 'undo', ...identityOf(id), note, atMs }))
+}
+
+/** The keys of the children that have succeeded with open undos, and whose outcomes their parent has not read. */
+export function unreadChildrenOf(inbox: Iterable<InboxItem>): string[] {
+  return [...inbox].flatMap((item) => (item.kind === 'child' && item.hasOpenUndos === true ? item.key : []))
+}
+
+/** The notes by which a run that ends without its code owes the undos of these children. */
+export function notesOfChildren(journal: Journal, keys: readonly string[], atMs: number): StoredEntry[] {
+  const calls = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[entry.key, idOf(entry)]] : [])))
+  const ledger = new UndoLedger<StoredValue>(journal)
+  const ids = keys.flatMap((key) => calls.get(key) ?? []).filter((id) => ledger.get(id) === undefined)
+  return notesOf(ids, 'child', atMs)
+}
+
+export function isNote(entry: StoredEntry, note: UndoNote): entry is Extract<StoredEntry, { kind: 'undo' }> {
+  return entry.kind === 'undo' && entry.note === note
+}
+
+export function isFailedUndo(entry: StoredEntry): boolean {
+  return entry.kind === 'failed' && entry.undoes !== undefined
+}
+
+/** After an operator's retry of the undos, all that are left count as new. */
+export function newlyOwed({ owedUndos = [], endedAs }: RunRow, before: RunRow | undefined): readonly OwedUndo[] {
+  const known = before?.endedAs === endedAs ? (before?.owedUndos ?? []) : []
+  return owedUndos.filter(({ message }) => !known.some((undo) => undo.message === message))
+}
+
+/** The run as a retry must see it: its end also has the obstacle that only its journal shows. */
+export async function judgedForRetry(engine: Engine, run: StoredRun): Promise<StoredRun> {
+  const { state } = run.row
+  if (!hasEnded(state) || state.kind === 'done' || state.needsForce === true) return run
+  const obstacle = unjudgedCleanupIn(await readableJournal(engine, run))
+  return { ...run, row: { ...run.row, state: withObstacle(state, obstacle) } }
+}
+
+/** With an obstacle, the end of a run whose steps may no longer be in force. */
+export function withObstacle(end: EndedState, retryObstacle: RetryObstacle | undefined): EndedState {
+  return retryObstacle === undefined ? end : withVerdict(end, { mayBeUndone: true, needsForce: true, retryObstacle })
+}
+
+/** Replaces what the end says about a retry. No later verdict can tell what has become of a step that was given up. */
+export function withVerdict(end: EndedState, { mayBeUndone, needsForce, retryObstacle }: RetryVerdict): EndedState {
+  if (end.kind === 'done' || (end.needsForce === true && end.retryObstacle?.reason === 'given-up')) return end
+  const { kind, atMs, value, keepsResults } = end
+  return {
+    kind,
+    atMs,
+    value,
+    ...(keepsResults && { keepsResults }),
+    ...(mayBeUndone && { mayBeUndone }),
+    ...(needsForce && { needsForce }),
+    ...(retryObstacle && { retryObstacle }),
+  }
+}
+
+/**
+ * A cleanup after a cancellation that no replay has judged, as when the run was then ended by force or met other code. It
+ * may have released any effect that a retry keeps. A replay that allows the retry notes the cleanup as `voided`.
+ */
+function unjudgedCleanupIn(journal: Journal): RetryObstacle | undefined {
+  const latest = journal.slice(journal.findLastIndex(({ kind }) => kind === 'cancelled' || kind === 'retried'))
+  if (latest[0]?.kind !== 'cancelled' || latest.some((entry) => isNote(entry, 'voided'))) return undefined
+  const cleanup = latest.filter(isEffect).find(({ isCleanup }) => isCleanup)
+  if (cleanup === undefined) return undefined
+  const effects = recordsInForce(journal as readonly Entry[])
+    .map(({ entry }): StoredEntry => entry)
+    .filter(isEffect)
+  const undone = new Set(effects.map(({ undoes }) => undoes))
+  const keepsEffect = effects.some(
+    (entry) => (entry.isCleanup ?? entry.undoes) === undefined && !undone.has(idOf(entry)),
+  )
+  return keepsEffect ? { reason: 'cleanup', step: cleanup.name } : undefined
+}
+
+function isEffect(entry: StoredEntry): entry is Extract<StoredEntry, { kind: 'done' | 'failed' }> {
+  return entry.kind === 'done' && hasEffect(entry)
+}
+
+/** An obstacle that no replay has judged: a step was given up, or the run was ended in the middle of its undos. */
+export function obstacleIn(journal: Journal, isEndedWithoutCode: boolean): RetryObstacle | undefined {
+  const { givenUp } = new UndoLedger<StoredValue>(journal)
+  if (givenUp !== undefined) return { reason: 'given-up', step: givenUp.name }
+  const last = journal.findLast((entry) => entry.kind !== 'undo' || entry.note === 'undoing')
+  if (!isEndedWithoutCode || last === undefined) return undefined
+  if (last.kind === 'undo') return { reason: 'undoing', step: last.name }
+  return 'undoes' in last ? { reason: 'undoing', step: identityOf(last.undoes).name } : undefined
+}

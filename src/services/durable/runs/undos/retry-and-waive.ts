@@ -1,0 +1,138 @@
+/** What an operator can do about the undos that a run owes. */
+import type { Engine } from '../../../../platform/engine.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { identityOf, idOf } from '../../replay/recorded-steps.ts'
+import type { OwedUndoOptions } from '../../types.ts'
+import { changeOfRun, outOfQueue, type RunChange, together, updateOf } from '../state/changes.ts'
+import { withNotes } from '../end/decisions.ts'
+import { readableJournal, readJournal } from '../state/parts.ts'
+import { existingRun, hasEnded, readRun, type RunRow, type StoredEntry, type StoredRun } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+import type { Reason } from '../control/unchanged.ts'
+import {
+  listed,
+  listOfOwed,
+  notesOf,
+  notesPerCommit,
+  obstacleIn,
+  openUndosOf,
+  owedIn,
+  type StoredUndo,
+  withObstacle,
+} from './owed-undos.ts'
+
+type Choice = Pick<OwedUndoOptions, 'step' | 'occurrence'>
+type Journal = readonly StoredEntry[]
+
+export async function waiveUndos(
+  { engine, clock }: Participant,
+  key: string,
+  guard: WriteGuard,
+  choice: Choice,
+): Promise<true | Reason> {
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const { state, endedAs, owedUndos = [], earlierUndos = [] } = run.row
+    const journal = await readableJournal(engine, run)
+    const ids = chosenIn(journal, run.row, choice).map(({ id }) => id)
+    if (ids.length === 0 && !owedUndos.some((undo) => isChosen(undo, choice))) return 'nothing-owed'
+    if (state.kind === 'running' || endedAs !== undefined) return 'under-way'
+    const notes = notesOf(ids.slice(0, notesPerCommit), 'waived', clock.wallMs())
+    const left = listed(earlierUndos.filter((undo) => !hasEnded(state) || !isChosen(undo, choice)))
+    // A step from before `step.continueAs`, or in a damaged journal, gets no note.
+    const first = owedUndos.find((undo) => isChosen(undo, choice))
+    const end = first && hasEnded(state) && { state: withObstacle(state, { reason: 'given-up', step: first.step }) }
+    const { succeeded } = await guard.transact(changeWithNotes(run, journal, notes, { earlierUndos: left, ...end }))
+    if (succeeded && ids.length <= notesPerCommit) return true
+  }
+}
+
+/** Makes the run ready for executions that run only these undos. Its owner then gives it its former outcome back. */
+export async function retryUndos(
+  member: Participant,
+  key: string,
+  guard: WriteGuard,
+  choice: Choice,
+): Promise<true | Reason> {
+  const { engine, clock } = member
+  let hasAskedChild = false
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const { state, owedUndos = [] } = run.row
+    if (!hasEnded(state)) return owedUndos.length === 0 ? 'nothing-owed' : 'under-way'
+    const journal = await readJournal(engine, key, run.row)
+    const chosen = chosenIn(journal, run.row, choice)
+    const nowMs = clock.wallMs()
+    const handover = await handoverToChild(engine, run, journal, chosen, nowMs)
+    if (handover !== undefined) {
+      if (!(await guard.transact(handover.change)).succeeded) continue
+      await retryUndos(member, handover.child, guard, {})
+      hasAskedChild = true
+      continue
+    }
+    const ids = chosen.flatMap(({ id, reason }) => (reason === 'child' ? [] : id))
+    if (ids.length === 0)
+      return hasAskedChild || (owedUndos.some((undo) => isChosen(undo, choice)) ? 'cannot-undo' : 'nothing-owed')
+    const change = changeWithNotes(run, journal, notesOf(ids.slice(-notesPerCommit), 'requested', nowMs), {
+      ...outOfQueue(run.row),
+      state: enter.ready('undo', nowMs),
+      endedAs: withObstacle(state, { reason: 'undoing', step: identityOf(ids.at(-1) as string).name }),
+      seeksUndo: true,
+      keepsSlot: false,
+      losses: 0,
+      misfits: undefined,
+      referredTo: undefined,
+    })
+    if ((await guard.transact(change)).succeeded) return true
+  }
+}
+
+/** Only a child has the code of its undos, so it takes over what its parent owes for the call. The latest comes first. */
+async function handoverToChild(
+  engine: Engine,
+  run: StoredRun,
+  journal: Journal,
+  undos: readonly StoredUndo[],
+  nowMs: number,
+): Promise<{ readonly child: string; readonly change: RunChange } | undefined> {
+  const starts = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry]] : [])))
+  const parents = [run.row.movedFrom ?? run.key, run.row.forkedFrom?.key]
+  for (const { id, reason } of undos.toReversed()) {
+    const start = reason === 'child' ? starts.get(id) : undefined
+    const child = start && (await readRun(engine, start.key))
+    if (start === undefined || child === undefined) continue
+    // A child that has outlived its parent may have ended in any way.
+    if (!hasEnded(child.row.state) || child.row.earlierUndos !== undefined) continue
+    // A later run may have the key now, and a chosen key may be that of another parent's child.
+    if (child.row.startedAtMs > start.atMs) continue
+    if (start.isKeyChosen === true && !parents.includes(child.row.parent?.key ?? '')) continue
+    const records = await readJournal(engine, child.key, child.row)
+    const ids = openUndosOf(records).map((undo) => undo.id)
+    const change = together(
+      changeWithNotes(run, journal, notesOf([id], 'passed', nowMs)),
+      changeWithNotes(child, records, notesOf(ids, 'due', nowMs)),
+    )
+    return { child: child.key, change }
+  }
+  return undefined
+}
+
+/** Appends notes to the journal of a run without an owner, and brings what it owes up to date. */
+export function changeWithNotes(run: StoredRun, journal: Journal, notes: Journal, fields?: Partial<RunRow>): RunChange {
+  const { row, parts } = withNotes(run.row, notes)
+  const state = hasEnded(row.state) ? withObstacle(row.state, obstacleIn(notes, false)) : row.state
+  const owedUndos = listOfOwed([...journal, ...notes], { ...row, ...fields, state })
+  const update = updateOf(run, { ...row, state, owedUndos, unfinished: undefined, ...fields })
+  return together(update, changeOfRun({ key: run.key, parts }))
+}
+
+function chosenIn(journal: Journal, { state }: RunRow, choice: Choice): StoredUndo[] {
+  return owedIn(journal, state).filter(({ step }) =>
+    isChosen({ step: step.name, occurrence: step.occurrence + 1 }, choice),
+  )
+}
+
+function isChosen(undo: Choice, { step = undo.step, occurrence = undo.occurrence }: Choice): boolean {
+  return undo.step === step && undo.occurrence === occurrence
+}

@@ -1,0 +1,109 @@
+/** What an owner stores about the undos of its run. A run without undos never gets here. */
+import { encode } from '../../../../base/codec/codec.ts'
+import type { Arrival, Entry, Outcome } from '../../../../platform/journal.ts'
+import type { Retry } from '../../../../store/retry.ts'
+import type { Code } from '../code/code.ts'
+import { changeOfRun, noChange, type RunChange, together } from '../state/changes.ts'
+import { arrivalOf, type ReleaseFields, withNotes } from '../end/decisions.ts'
+import type { RunStores } from '../start/key-reuse.ts'
+import { readableJournal } from '../state/parts.ts'
+import { type EndedState, hasEnded, type RunRow, type StoredEntry } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+import { movedKeyOf, moveOf } from './moves.ts'
+import {
+  carriedOver,
+  listOfOwed,
+  notesOf,
+  notesOfChildren,
+  obstacleIn,
+  owedIn,
+  unreadChildrenOf,
+  withObstacle,
+} from './owed-undos.ts'
+import { passingOf } from './shared-steps.ts'
+import type { FailureReports } from '../end/failure-reports.ts'
+
+/** What these functions need of `RunRecord`, which calls them. */
+interface UndoRecord {
+  readonly context: RunStores & { readonly retry: Retry; readonly reports: FailureReports }
+  readonly key: string
+  readonly row: RunRow
+  readonly nowMs: number
+  readonly inbox: ReadonlyMap<string, Arrival>
+  readonly code: Code | undefined
+  update(fields: Partial<RunRow>, also: RunChange): Promise<void>
+  write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean>
+  refreshInbox(): Promise<unknown>
+}
+
+/** Gives up those of these steps on which a fork or its source still relies. Resolves to whether there were any. */
+export async function passShared(record: UndoRecord, ids: readonly string[]): Promise<boolean> {
+  const { engine, retry } = record.context
+  const before = record.row
+  for (;;) {
+    const passing = await retry(() => passingOf(engine, record, ids))
+    if (passing.ids.length === 0) return record.row !== before
+    const { row, parts } = withNotes(record.row, notesOf(passing.ids, 'passed', record.nowMs))
+    await record.update(row, together(passing.change, changeOfRun({ key: record.key, parts })))
+  }
+}
+
+/** Call this before a cancelled run ends whose function may not have got to the outcomes of its children. */
+export async function noteUnreadChildren(record: UndoRecord, entries: readonly Entry[]): Promise<void> {
+  const consumed = new Set(entries.map(arrivalOf))
+  const children = unreadChildrenOf([...record.inbox.values()].filter(({ id }) => !consumed.has(id)))
+  if (children.length === 0) return
+  const { row, parts } = withNotes(record.row, notesOfChildren(await journalOf(record), children, record.nowMs))
+  await record.update(row, changeOfRun({ key: record.key, parts }))
+}
+
+/** Adds what the run owes to the fields with which it is given up. @param entries - are committed with those fields. */
+export async function withOwedUndos(
+  record: UndoRecord,
+  entries: readonly Entry[],
+  fields: ReleaseFields,
+  isWithoutCode: boolean,
+): Promise<ReleaseFields> {
+  const { state } = fields
+  let journal = [...(await journalOf(record)), ...entries]
+  const ids = owedIn(journal, state).map(({ id }) => id)
+  if (await passShared(record, ids)) journal = [...(await journalOf(record)), ...entries]
+  const { earlierUndos } = withNotes(record.row, entries).row
+  const owedUndos = listOfOwed(journal, { state, earlierUndos })
+  if (!hasEnded(state)) return { ...fields, owedUndos }
+  const end = withObstacle(state, obstacleIn(journal, isWithoutCode))
+  const carried = end.kind === 'done' && earlierUndos !== undefined && ({ hasOpenUndos: true } as const)
+  return { ...fields, owedUndos, state: enter.ended('end', end.atMs, { ...end, ...carried }) }
+}
+
+/** Gives a run that has repeated its undos its former outcome back. @param obstacle - why they could not run. */
+export async function endAsBefore(
+  record: UndoRecord,
+  state: EndedState,
+  end: Pick<Outcome, 'entries' | 'unfinished'>,
+  obstacle?: string,
+): Promise<void> {
+  await record.write(end.entries)
+  const unfinished = obstacle === undefined ? end.unfinished : `Its undos could not be repeated. ${obstacle}`
+  const fields = { state: { ...state, atMs: record.nowMs }, endedAs: undefined, unfinished }
+  const release = await withOwedUndos(record, [], fields, false)
+  while (!(await record.write([], release))) await record.refreshInbox()
+}
+
+/** Commits the row of the next generation. If the journal that it drops has owed undos, that becomes a run of its own. */
+export async function continueWithUndos(record: UndoRecord, next: RunRow, also: RunChange): Promise<void> {
+  const { key, row: before, context, nowMs } = record
+  const journal = await journalOf(record)
+  const state = enter.ended('end', nowMs, { kind: 'done', value: encode(undefined) })
+  const row = { ...before, state, owedUndos: listOfOwed(journal, { state }), earlierUndos: undefined }
+  const fields = { ...next, hasUndos: undefined, owedUndos: undefined, earlierUndos: carriedOver(before, journal) }
+  while (record.row.continuation !== next.continuation) {
+    const move = row.owedUndos && (await context.retry(() => moveOf(context, { key, row }, nowMs)))
+    await record.update(fields, together(also, move ?? noChange))
+  }
+  context.reports.onStored(movedKeyOf({ key, row }), row, record.code, before)
+}
+
+function journalOf(record: UndoRecord): Promise<readonly StoredEntry[]> {
+  return record.context.retry(() => readableJournal(record.context.engine, record))
+}

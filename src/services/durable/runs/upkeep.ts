@@ -1,0 +1,131 @@
+/**
+ * The duties of the oldest worker (`code/duties.ts`): it releases the runs of lost owners, acts on deadlines, and
+ * removes what has expired. All writes are conditional, so two members with one duty cost only some failed writes.
+ */
+import { coalesced } from '../../../base/coalesced.ts'
+import { type Address, memberOf } from '../../../base/identifiers.ts'
+import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
+import { entriesOf } from '../../../kernel/engine-rows.ts'
+import { retryInBackground, retryWhile } from '../../../store/retry.ts'
+import { atWallTime } from '../../../store/wall-timer.ts'
+import { oldestAmong } from './code/duties.ts'
+import { resumeIncompatibleRuns } from './code/incompatible-runs.ts'
+import { workerKeyOf } from './code/workers.ts'
+import { outOfQueue, updateOf } from './state/changes.ts'
+import { enforceDeadline } from './end/deadlines.ts'
+import { afterMemberLoss } from './end/decisions.ts'
+import { isCancelAsked } from './state/parts.ts'
+import { removeExpiredRuns } from './end/retention.ts'
+import { notificationPrefix, type RunRow, type StoredRun } from './state/rows.ts'
+import { readableOrSetAside, restoreSetAside } from './state/set-aside.ts'
+import { enter } from './state/transitions.ts'
+import { takeOwedNotices } from './undos/notices.ts'
+import type { RunContext } from './execute/run-record.ts'
+
+const runsAtOnce = 256
+const retryDelayMs = 500
+
+export class RunUpkeep {
+  readonly #context: RunContext
+  /** Set while this member is the oldest worker. */
+  #asOldest: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
+
+  constructor(context: RunContext) {
+    this.#context = context
+  }
+
+  /** Call this at startup too: a lease may have ended while no member was alive. */
+  onWorkersChanged(): void {
+    const { member, workers } = this.#context
+    if (oldestAmong(workers.all()) !== member.address) return this.close()
+    if (this.#asOldest === undefined) this.#becomeOldest()
+    this.#asOldest?.onCodeChanged()
+    void this.#searchOrphans()
+  }
+
+  close(): void {
+    this.#asOldest?.stopper.abort()
+    this.#asOldest = undefined
+  }
+
+  #becomeOldest(): void {
+    const { member, workers, offer, reports } = this.#context
+    const stopper = signalSource()
+    const { signal } = stopper
+    const onCodeChanged = resumeIncompatibleRuns(member, workers, signal)
+    takeOwedNotices(member, signal, ({ key, row }) => reports.onNotice(key, row))
+    void removeExpiredRuns(member, signal, async () => {
+      await restoreSetAside(member.engine)
+      await offer.bundles.collect()
+    })
+    const isWanted = (): boolean => !signal.aborted && member.endError === undefined
+    void retryWhile(member, 'enforce deadlines', retryDelayMs, isWanted, () => this.#enforceDeadlines(signal))
+    this.#asOldest = { stopper, onCodeChanged }
+  }
+
+  async #enforceDeadlines(signal: Signal): Promise<void> {
+    const { engine, clock } = this.#context.member
+    for (let runsMax = 1; !signal.aborted; ) {
+      const entries = await engine.runs.find({}, { by: 'deadlineMs', runsMax })
+      // If the clock has just been set back, every new deadline would seem to have passed.
+      if (engine.measureTime && (entries[0]?.facts.deadlineMs ?? Infinity) <= clock.wallMs()) await engine.measureTime()
+      const nowMs = clock.wallMs()
+      const due = entries.filter(({ facts }) => (facts.deadlineMs ?? Infinity) <= nowMs)
+      const runs = await readableOrSetAside(engine, due)
+      await Promise.all(runs.map((run) => enforceDeadline(this.#context, run, nowMs)))
+      runsMax = Math.min(runsAtOnce, 4 * due.length + 1)
+      if (due.length === 0) await this.#untilDeadline(entries[0]?.facts.deadlineMs ?? Infinity, signal)
+    }
+  }
+
+  /** Also resolves when a run gets an earlier deadline, or the signal aborts. */
+  async #untilDeadline(atMs: number, signal: Signal): Promise<void> {
+    const { engine, clock } = this.#context.member
+    using wait = linkedSignal(signal)
+    const cancel = atWallTime(clock, atMs, () => wait.abort())
+    await engine.runs.until({ kind: 'deadline', beforeMs: atMs }, wait.signal)
+    cancel()
+  }
+
+  readonly #searchOrphans = coalesced(
+    async () => {
+      const { clock } = this.#context.member
+      const signal = this.#asOldest?.stopper.signal
+      if (signal !== undefined) await retryInBackground(clock, signal, () => this.#releaseOrphans(signal))
+    },
+    (error) => this.#context.member.background.report('release the runs of a lost worker', error),
+  )
+
+  async #releaseOrphans(signal: Signal): Promise<void> {
+    const { engine } = this.#context
+    for (const { owner = '' } of await engine.runs.count({ states: ['running'] }, ['owner'])) {
+      if (!(await this.#isGone(owner as Address))) continue
+      for (let hasMore = true; hasMore && !signal.aborted; ) {
+        const entries = await engine.runs.find({ states: ['running'], owner }, { by: 'key', runsMax: runsAtOnce })
+        const runs = await readableOrSetAside(engine, entries)
+        await Promise.all(runs.map((run) => this.#release(run, owner as Address)))
+        hasMore = entries.length > 0
+      }
+    }
+    for await (const { key } of entriesOf(engine, notificationPrefix))
+      if (await this.#isGone(key.slice(notificationPrefix.length).split('/', 1)[0] as Address)) await engine.delete(key)
+  }
+
+  /** An address is never used twice, so an owner that is gone stays gone. */
+  async #isGone(owner: Address): Promise<boolean> {
+    const { engine, workers } = this.#context
+    return workers.known(owner) === undefined && (await engine.get(workerKeyOf(owner))) === undefined
+  }
+
+  async #release(run: StoredRun, owner: Address): Promise<void> {
+    const { member, engine, reports } = this.#context
+    let row: RunRow = { ...run.row, ...afterMemberLoss(run.row, memberOf(owner), member.clock.wallMs()) }
+    // A cancelled run neither waits in its queue nor stays stopped.
+    const wouldWait = row.job !== undefined || row.state.kind === 'stopped'
+    if (wouldWait && (await isCancelAsked(engine, run.key)))
+      row = { ...row, ...outOfQueue(row), state: enter.ready('requeue', member.clock.wallMs()) }
+    const { succeeded } = await engine.transact(updateOf(run, row))
+    // A run that only changes its owner has already reported the undos that it owes.
+    if (succeeded && row.state.kind !== 'ready') reports.onStoredWithoutOwner(run.key, row)
+  }
+}

@@ -1,0 +1,396 @@
+/**
+ * The changes between a run and the runs that it starts.
+ *
+ * A child is created in the transaction that records it in its parent's journal, and its outcome enters the parent's
+ * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process.
+ */
+import { isCardumenError, restated } from '../../../../base/cardumen-error.ts'
+import { decodeCopy, encode } from '../../../../base/codec/codec.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
+import type { Arrival, Entry } from '../../../../platform/journal.ts'
+import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import { idOf } from '../../replay/recorded-steps.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import type { Starts } from '../start/starts.ts'
+import { noticeOfOwed } from '../undos/notices.ts'
+import { judgedForRetry, listOfOwed, notesOf, isNote, owingText } from '../undos/owed-undos.ts'
+import { isOverdue } from '../control/cancelling.ts'
+import {
+  changeOfRun,
+  type ClaimRun,
+  deliveryOf,
+  firstRow,
+  inboxWriteOf,
+  isSameCall,
+  noChange,
+  partUnchanged,
+  retryOf,
+  type RunChange,
+  startOf,
+  together,
+  unchanged,
+  updateOf,
+} from '../state/changes.ts'
+import { withNotes } from '../end/decisions.ts'
+import { type Claim, isOver, type RunStores, vacate, withInstance } from '../start/key-reuse.ts'
+import { sentPrefix } from './messages.ts'
+import { inboxPrefix, readableJournal, readPart } from '../state/parts.ts'
+import {
+  cancelItem,
+  type EndedState,
+  endOf,
+  hasEnded,
+  type InboxItem,
+  isOfFunction,
+  isUntouched,
+  outcomeIdOf,
+  readableRunOf,
+  readRun,
+  runIdOf,
+  type RunRow,
+  type StoredEntry,
+  type StoredRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
+import { settingAsideOf } from '../state/set-aside.ts'
+import { enter } from '../state/transitions.ts'
+
+/** An empty part of a parent. It outlives the children, and says that one of them or of theirs may have run undos. */
+const undoneChildrenPart = 'children/undone'
+
+/** Without `row`, the child has been removed. A retry would start it again, and its undone steps would get their old keys. */
+export interface UndoneChild {
+  readonly key: string
+  readonly row?: RunRow
+}
+
+type ChildEntry = Extract<Entry, { kind: 'child' }>
+
+/** Facts about the run that already has a child's key. */
+interface ExistingChild {
+  /** The existing run was started by the same parent. */
+  readonly isOwn: boolean
+  readonly isSameCall: boolean
+  readonly end: EndedState | undefined
+}
+
+/** `report`: the parent's call gets this outcome. `stop`: the start is refused, and no step can receive the error. */
+type ChildDecision =
+  | { readonly kind: 'leave' | 'await' | 'retry' }
+  | { readonly kind: 'report'; readonly end: EndedState }
+  | { readonly kind: 'stop'; readonly error: Error }
+
+/** Decides what to do when a run already has the child's key. Workers and tests share this decision. */
+export function decideChild(parent: string, entry: ChildEntry, existing: ExistingChild): ChildDecision {
+  const { end } = existing
+  const awaits = entry.type === 'call'
+  // A run reports to only one parent, so other parents can share it only if they need not wait for its outcome.
+  const isShared = entry.isKeyChosen === true && (!awaits || end?.kind === 'done')
+  if (!(existing.isOwn || isShared) || !existing.isSameCall) {
+    const error = childKeyTaken(parent, entry)
+    if (!awaits) return { kind: 'stop', error }
+    return { kind: 'report', end: enter.ended('abort', entry.atMs, { kind: 'failed', value: encode(error) }) }
+  }
+  if (!awaits) return { kind: 'leave' }
+  if (end === undefined) return { kind: 'await' }
+  return end.kind === 'done' || end.mayBeUndone === true ? { kind: 'report', end } : { kind: 'retry' }
+}
+
+/**
+ * An awaited child that fails or is cancelled is kept at least as long as a failed parent. A retry of the parent must
+ * find the child, which may have undone its steps.
+ */
+export function retentionOfChild(
+  parent: Retention,
+  { type, retention = parent }: Pick<ChildEntry, 'type' | 'retention'>,
+): Retention {
+  const leastMs = type === 'call' ? retentionTimesOf(parent).failed : 0
+  return retentionFor(retentionTimesOf(retention), { failed: leastMs, cancelled: leastMs })
+}
+
+/** What a parent learns of its child's end, besides the value. */
+export function reportOf(
+  key: string,
+  { kind, atMs, mayBeUndone, hasOpenUndos, keepsResults }: EndedState,
+): Omit<Extract<Arrival, { kind: 'child' }>, 'value'> {
+  const isResumable = kind === 'cancelled' && mayBeUndone !== true
+  return {
+    kind: 'child',
+    id: outcomeIdOf(key),
+    key,
+    isFailure: kind !== 'done',
+    atMs,
+    ...(isResumable && { isResumable }),
+    ...(hasOpenUndos && { hasOpenUndos }),
+    ...(keepsResults && { keepsResults }),
+  }
+}
+
+/**
+ * The change to commit with a `child` entry. The child may already exist if the parent is being retried, or reuses the
+ * key of a removed run. A failed child is then retried too, unless it has cleaned up.
+ * @param asNew - skips reading the child. The change then fails if the child exists.
+ * @throws CardumenError `option-invalid` or `run-exists` if another run has the key and no step awaits the outcome.
+ */
+export async function startOfChild(
+  stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
+  parent: StoredRun,
+  entry: ChildEntry,
+  asNew?: { readonly claim: ClaimRun | undefined },
+): Promise<RunChange> {
+  const { key, functionName, value, type, atMs, settings, deadlineMs = Infinity, isKeyChosen = false } = entry
+  const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
+  const { pin, carried } = parent.row
+  const retention = retentionOfChild(parent.row, entry)
+  const input = await stores.contents.store(value, rowNameOf(key))
+  const link = {
+    key: parent.key,
+    awaits: type === 'call',
+    id: runIdOf(parent.row),
+    ...(isKeyChosen && { isKeyChosen }),
+  }
+  const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
+  const template = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
+  const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
+  const claim: Claim = { key }
+  const child = asNew === undefined ? await readRun(stores.engine, key) : undefined
+  if (child === undefined || (await isReplaced(stores.engine, child.row, parent, entry))) {
+    if (child !== undefined) await vacate(stores, child, claim, atMs)
+    const first = firstRow(withInstance(spec, claim))
+    // Newer code may no longer have the function that a pinned parent calls.
+    const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
+    const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
+    return startOf(key, claimed ?? row)
+  }
+  const decision = decideChild(parent.key, entry, {
+    isOwn: child.row.startId === undefined && (child.row.parent ?? link).key === parent.key,
+    isSameCall: isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)),
+    end: endOf(child.row),
+  })
+  if (decision.kind === 'stop') throw decision.error
+  if (decision.kind === 'leave') return noChange
+  if (decision.kind === 'report') return await outcomeFor(stores, parent, key, decision.end)
+  if (decision.kind === 'retry')
+    return retryOf({ ...child, row: { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs } }, atMs)
+  if (child.row.parent?.awaits === true) return unchanged(child)
+  // Rewriting the row fences an owner, so the child must be claimed again.
+  return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
+}
+
+/** Whether the call starts a new run in the place of the one that has its key. */
+async function isReplaced(
+  engine: Engine,
+  child: RunRow,
+  parent: StoredRun,
+  { isKeyChosen, atMs }: ChildEntry,
+): Promise<boolean> {
+  if (isKeyChosen === true) return isOver(child, atMs)
+  if (isOfEarlierParent(child, parent)) return isOver(child, atMs, ['ended'])
+  if (!isOver(child, atMs)) return false
+  // An undone child continues even after its retention, since only its journal says which step keys are used up.
+  const isRetried = child.parent?.key === parent.key && child.state.kind !== 'done' && child.isBeingRemoved !== true
+  return !(isRetried && (await hasUndoneChildren(engine, parent.key)))
+}
+
+/** Whether the child was started by an earlier run with the key of `parent`. Earlier releases stored no `id`. */
+function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: StoredRun): boolean {
+  return (
+    link?.key === key &&
+    (link.id === undefined ? row.startId !== undefined && startedAtMs < row.startedAtMs : link.id !== runIdOf(row))
+  )
+}
+
+/** The change that delivers a run's outcome to the parent that awaits it. Commit it with the end of the run. */
+export async function reportToParent(
+  stores: RunStores,
+  key: string,
+  row: RunRow,
+  end: EndedState,
+  claim?: ClaimRun,
+): Promise<RunChange> {
+  if (row.parent?.awaits !== true) return noChange
+  const { engine } = stores
+  const [[entry], counter] = await Promise.all([
+    engine.runs.read([row.parent.key]),
+    claim && readPart(engine, row.parent.key, sentPrefix),
+  ])
+  if (entry === undefined) return noChange
+  const parent = readableRunOf(entry)
+  const item = await outcomeItemOf(stores, row.parent.key, key, end, row.owedUndos)
+  if (parent !== undefined) {
+    const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
+    const noNewMessage = claimed === undefined ? noChange : partUnchanged(parent.key, sentPrefix, counter)
+    const isLeftBehind = end.hasOpenUndos === true && hasEnded(parent.row.state) && parent.row.state.kind !== 'done'
+    const owing = isLeftBehind ? await owingForChild(engine, parent, key, end.atMs) : noChange
+    const isUndone = end.kind !== 'done' && (row.hasUndos ?? (await hasUndoneChildren(engine, key)))
+    const mark = isUndone
+      ? changeOfRun({ key: parent.key, parts: [{ name: undoneChildrenPart, value: encodeRow([]) }] })
+      : noChange
+    return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage, owing, mark)
+  }
+  // The parent's row is unreadable. The outcome waits in its inbox in case the row is repaired.
+  return together(settingAsideOf(entry), changeOfRun({ key: entry.key, parts: [inboxWriteOf(item)] }))
+}
+
+async function hasUndoneChildren(engine: Engine, key: string): Promise<boolean> {
+  return (await readPart(engine, key, undoneChildrenPart)) !== undefined
+}
+
+/** A parent that has already failed owes the undos of a child that succeeds after all. */
+async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
+  const journal = await readableJournal(engine, parent)
+  const call = journal.findLast((entry) => entry.kind === 'child' && entry.key === key)
+  if (call?.kind !== 'child' || parent.row.isBeingRemoved === true) return noChange
+  const notes = notesOf([idOf(call)], 'child', nowMs)
+  const { row, parts } = withNotes(parent.row, notes)
+  const owing = { ...row, owedUndos: listOfOwed([...journal, ...notes], row) }
+  return together(updateOf(parent, owing), changeOfRun({ key: parent.key, parts }), noticeOfOwed(parent, owing))
+}
+
+/** Removes a retried run's old outcome from its parent's inbox, so that the parent waits for the new outcome. */
+export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunChange {
+  if (parent?.awaits !== true) return noChange
+  return changeOfRun({ key: parent.key, parts: [{ name: inboxPrefix + outcomeIdOf(key) }] })
+}
+
+/**
+ * The children whose outcome the run has not recorded. Unreadable rows and journal pages are skipped.
+ * @param which - `needed` leaves out the children that a `step.all` or `step.race` has cancelled, or that an undo has voided.
+ */
+export async function* awaitedChildren(
+  engine: Engine,
+  parent: Pick<StoredRun, 'key' | 'row'>,
+  which: 'all' | 'needed' = 'all',
+): AsyncGenerator<StoredRun> {
+  for (const key of awaitedKeysIn(await readableJournal(engine, parent), which)) {
+    const child = await readRun(engine, key).catch(unlessUnreadable)
+    if (child?.row.parent?.key === parent.key) yield child
+  }
+}
+
+function awaitedKeysIn(journal: readonly StoredEntry[], which: 'all' | 'needed'): string[] {
+  const keys = new Map<string, string>()
+  for (const entry of which === 'all' ? journal : asRetried(journal)) {
+    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
+    else if (entry.kind === 'done' || entry.kind === 'failed' || (which === 'needed' && 'cancels' in entry))
+      keys.delete(idOf(entry))
+  }
+  return [...keys.values()]
+}
+
+/** The function's entries, without the starts of children that an undo has voided. A retry makes those calls again. */
+function asRetried(journal: readonly StoredEntry[]): StoredEntry[] {
+  const voidedAt = new Map(journal.flatMap((entry, index) => (isNote(entry, 'voided') ? [[idOf(entry), index]] : [])))
+  return journal.filter((entry, index) =>
+    entry.kind === 'child' ? index > (voidedAt.get(idOf(entry)) ?? -1) : isOfFunction(entry),
+  )
+}
+
+/** A descendant that has cleaned up, and whose error a retry of the run would only repeat. */
+export async function undoneChildOf(engine: Engine, parent: StoredRun): Promise<UndoneChild | undefined> {
+  if (!hasEnded(parent.row.state)) return undefined
+  for await (const child of awaitedChildren(engine, parent, 'needed')) {
+    const judged = await judgedForRetry(engine, child)
+    const undone = endOf(judged.row)?.needsForce === true ? judged : await undoneChildOf(engine, child)
+    if (undone !== undefined) return undone
+  }
+  const journal = asRetried(await readableJournal(engine, parent))
+  const keys = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry.key]] : [])))
+  for (const entry of journal.toReversed()) {
+    if (entry.kind !== 'threw') break
+    const key = entry.type === 'call' ? keys.get(idOf(entry)) : undefined
+    const child = key === undefined ? undefined : await readRun(engine, key).catch(unlessUnreadable)
+    if (child?.row.parent?.key !== parent.key) continue
+    const judged = await judgedForRetry(engine, child)
+    const undone = endOf(judged.row)?.mayBeUndone === true ? judged : await undoneChildOf(engine, child)
+    if (undone !== undefined) return undone
+  }
+  return await removedChildOf(engine, parent)
+}
+
+/** A removed child that may have run undos, and that a retry would call again. */
+async function removedChildOf(engine: Engine, parent: StoredRun): Promise<UndoneChild | undefined> {
+  if (parent.row.state.kind === 'done' || !(await hasUndoneChildren(engine, parent.key))) return undefined
+  const journal = await readableJournal(engine, parent)
+  const latest = journal.slice(journal.findLastIndex(({ kind }) => kind === 'retried') + 1)
+  const repeated = latest.flatMap((entry) => (entry.kind === 'threw' || isNote(entry, 'voided') ? idOf(entry) : []))
+  const calls = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry.key]] : [])))
+  const succeeded = new Set(latest.flatMap((entry) => (entry.kind === 'done' ? idOf(entry) : [])))
+  const failed = repeated.flatMap((id) => (succeeded.has(id) ? [] : (calls.get(id) ?? [])))
+  for (const key of [...failed, ...awaitedKeysIn(journal, 'all')]) {
+    const child = await readRun(engine, key).catch(unlessUnreadable)
+    if (child === undefined || child.row.isBeingRemoved === true) return { key }
+    const removed = child.row.parent?.key === parent.key ? await removedChildOf(engine, child) : undefined
+    if (removed !== undefined) return removed
+  }
+  return undefined
+}
+
+/**
+ * The children that the retry of a failed run would call again, except those that the run has cancelled itself: in a
+ * `step.all`, or because it was cancelled or timed out.
+ */
+export async function* childrenToRetry(engine: Engine, parent: StoredRun): AsyncGenerator<StoredRun> {
+  if (parent.row.state.kind !== 'failed') return
+  const journal = asRetried(await readableJournal(engine, parent))
+  if (journal.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried')?.kind === 'cancelled') return
+  // A run that misses its deadline without its code cancels its children, but has no entry that says so.
+  if (journal.at(-1)?.kind !== 'threw' && isOverdue(parent.row, parent.row.state.atMs)) return
+  for await (const child of awaitedChildren(engine, parent, 'needed')) if (child.row.state.kind !== 'done') yield child
+  const keys = new Map<string, string>()
+  for (const entry of journal) {
+    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
+    else if ('cancels' in entry) keys.delete(idOf(entry))
+  }
+  for (const entry of journal.toReversed()) {
+    if (entry.kind !== 'threw') return
+    const key = keys.get(idOf(entry))
+    const child = key === undefined ? undefined : await readRun(engine, key).catch(unlessUnreadable)
+    if (child?.row.parent?.key === parent.key) yield child
+  }
+}
+
+/** A child with nothing to clean up ends at once, because its parent is waiting and its queue may be paused. */
+export async function cancellationOfChild(
+  stores: RunStores,
+  parent: string,
+  key: string,
+  nowMs: number,
+): Promise<RunChange> {
+  const child = await readRun(stores.engine, key).catch(unlessUnreadable)
+  if (child?.row.parent?.key !== parent || hasEnded(child.row.state)) return noChange
+  if (child.row.state.kind === 'running' || !isUntouched(child.row) || child.row.earlierUndos !== undefined)
+    return deliveryOf(child, cancelItem, nowMs)
+  const state = enter.ended('abort', nowMs, outcomeOfCancellation(key, 'cancelled'))
+  return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
+}
+
+export async function outcomeFor(
+  stores: RunStores,
+  parent: StoredRun,
+  key: string,
+  end: EndedState,
+): Promise<RunChange> {
+  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end), end.atMs)
+}
+
+async function outcomeItemOf(
+  stores: RunStores,
+  parent: string,
+  key: string,
+  end: EndedState,
+  owed?: RunRow['owedUndos'],
+): Promise<InboxItem> {
+  const id = outcomeIdOf(key)
+  let bytes = await stores.contents.load(end.value)
+  if (owed !== undefined && end.kind !== 'done') {
+    const error = decodeCopy(bytes)
+    if (isCardumenError(error)) bytes = encode(restated(error, { message: `${error.message} (It ${owingText(owed)})` }))
+  }
+  const value = await stores.contents.store(bytes, rowNameOf(parent, inboxPrefix + id))
+  return { ...reportOf(key, end), value }
+}

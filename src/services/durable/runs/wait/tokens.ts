@@ -1,0 +1,66 @@
+/**
+ * The tokens of a run (`../replay/token-text.ts`). An answer is a message, stored together with the mark that uses the token up.
+ *
+ *     journal/token-ID    a part of the run, written with the record of the step that has created the token
+ */
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { type Token, tokenRefusal } from '../../replay/token-text.ts'
+import { changeOfRun, partUnchanged, type RunChange, together } from '../state/changes.ts'
+import { type MessageParts, storeMessage } from './messages.ts'
+import { partsBelow, readPart, rowOfPart } from '../state/parts.ts'
+import { runIdOf, type StoredRun } from '../state/rows.ts'
+
+interface TokenRow {
+  readonly kind: 'open' | 'used'
+  readonly runId: string
+}
+
+const tokenPrefix = 'journal/token-'
+
+export function tokenWriteOf(id: string, row: TokenRow): PartWrite {
+  return { name: tokenPrefix + id, value: encodeRow([row]) }
+}
+
+/**
+ * @param answer - its key lets a repeated attempt recognise its own write.
+ * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
+ */
+export async function completeToken(
+  parts: MessageParts,
+  { id, runKey, expiresAtMs, messageName }: Token,
+  answer: { readonly key: string; readonly bytes: Uint8Array },
+  progress: WriteGuard,
+  heldUntilMs: number,
+): Promise<void> {
+  const { engine, clock } = parts.member
+  const use = async ({ row }: StoredRun): Promise<RunChange | Error> => {
+    const part = await readPart(engine, runKey, tokenPrefix + id)
+    const runId = runIdOf(row)
+    if (part === undefined || tokenRowOf(runKey, part).runId !== runId) return tokenRefusal('callback-unknown')
+    if (tokenRowOf(runKey, part).kind === 'used') return tokenRefusal('callback-used')
+    if (expiresAtMs <= clock.wallMs()) return tokenRefusal('callback-expired')
+    const used = changeOfRun({ key: runKey, parts: [tokenWriteOf(id, { kind: 'used', runId })] })
+    return together(partUnchanged(runKey, part.name, part), used)
+  }
+  // Check the token first: a caller without the secret must learn nothing, not even that the run's row is damaged.
+  if ((await readPart(engine, runKey, tokenPrefix + id)) === undefined) throw tokenRefusal('callback-unknown')
+  await storeMessage(parts, runKey, { ...answer, name: messageName }, progress, { heldUntilMs, admit: use }).catch(
+    (error: unknown) => {
+      throw isCardumenError(error, 'run-unknown') ? tokenRefusal('callback-unknown') : error
+    },
+  )
+}
+
+/** The parts of the used tokens, which `continueAs` deletes with the journal. */
+export async function usedTokenParts(engine: Engine, key: string): Promise<string[]> {
+  const parts = await partsBelow(engine, key, tokenPrefix)
+  return parts.filter((part) => tokenRowOf(key, part).kind === 'used').map(({ name }) => name)
+}
+
+function tokenRowOf(key: string, part: RunPart): Partial<TokenRow> {
+  return (decodeRow(rowOfPart(key, part)) as TokenRow[])[0] ?? {}
+}

@@ -1,0 +1,243 @@
+/** The context of a run: empty by default, and that of its middleware for all of its code, or else none of it runs. */
+import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { execFileSync } from 'node:child_process'
+import { it } from 'node:test'
+import { defineWork, type Middleware, NonRetryableError, step, type System } from 'cardumen'
+import { simulate } from 'cardumen/simulate'
+import { checkCrashes, checkJournals, saveJournal, testRun } from 'cardumen/testing'
+import { z } from 'zod'
+import { slow } from '../support/effort.ts'
+import { fc } from '../support/seeded-properties.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+
+const tenant = new AsyncLocalStorage<string | undefined>()
+const who = (): string => tenant.getStore() ?? 'none'
+const hang = (): Promise<never> => new Promise(() => undefined)
+const ofTenant: Middleware<string | undefined> = {
+  carry: () => tenant.getStore(),
+  execution: ({ carried }, next) => tenant.run(carried, next),
+}
+
+async function simulated(test: (system: System) => Promise<void>): Promise<void> {
+  await simulate({ members: 1, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+    world.on('m1', test),
+  )
+}
+
+it('jobs, schedules and handlers see nothing of the request that has loaded the package', slow, () => {
+  const env = { ...process.env, CARDUMEN_HOME: temporaryFolder().path }
+  const output = execFileSync(process.execPath, [`${import.meta.dirname}/fixtures/first-visitor.ts`], { env })
+  assert.deepEqual(JSON.parse(String(output)), { seen: Array(6).fill('empty'), handles: [] })
+})
+
+const other = defineWork('other', { who }, { middleware: ofTenant })
+const family = defineWork(
+  'family',
+  {
+    first: (): Promise<string[]> => step.continueAs(family.parent),
+    parent: async (): Promise<string[]> => [
+      await step(`as ${who()}`, who),
+      await step.call('child', other.who),
+      await step.with({ attempts: 2 }).call('with options', other.who),
+      await step.with({ carried: 'zeta' }).call('stranger', other.who),
+    ],
+  },
+  { middleware: ofTenant },
+)
+const ofFamily = ['acme', 'acme', 'acme', 'zeta']
+
+it('a value is carried on every route of a start', () =>
+  simulated(async (system) => {
+    for (const work of [family, other]) await system.serve(work)
+    const run = await tenant.run('acme', () => system.open(family).first.start())
+    assert.deepEqual(await run.result(), ofFamily)
+    assert.deepEqual(await (await run.fork('child')).result(), ofFamily)
+    const named = system.open(defineWork<typeof other>('other', undefined, { middleware: ofTenant })).who
+    for (const options of [{}, { queue: '/queues/q' }, { key: 'k', message: { name: 'n', value: 1 } }])
+      assert.equal(await tenant.run('acme', named.with(options)), 'acme')
+    const debounced = named.with({ debounce: { key: 'k', periodMs: 1_000 } })
+    await tenant.run('acme', () => debounced.start())
+    assert.equal(await tenant.run('zeta', debounced), 'zeta')
+    for (const carried of [undefined, 'zeta']) {
+      const schedule = await tenant.run('acme', () => system.schedule('/s', '0 0 1 6 *', named.with({ carried })))
+      assert.equal(await (await schedule.runNow()).result(), carried ?? 'none')
+    }
+  }))
+
+it('tests and checks of journals use the middleware', async () => {
+  const run = tenant.run('acme', () => testRun(family.first))
+  assert.deepEqual(await run.result(), ofFamily)
+  await checkCrashes(family.first, [], { carried: 'acme' })
+  const file = `${temporaryFolder().path}/run.json`
+  await saveJournal(run, file)
+  assert.deepEqual(await checkJournals(file, family), { checked: 1, findings: [] })
+})
+
+it('a middleware or a value that is not valid is refused', () =>
+  simulated(async (system) => {
+    const invalid = { code: 'option-invalid' }
+    for (const middleware of [null, who, [ofTenant], { step: 1 }, { ...ofTenant, steps: who }])
+      assert.throws(() => defineWork('w', { who }, { middleware: middleware as never }), invalid)
+    await assert.rejects(system.serve(other, { around: who }), invalid)
+    for (const carry of [hang, () => 'x'.repeat(5_000), () => who, () => assert.fail()] as (() => unknown)[])
+      await assert.rejects(system.open(defineWork('w', { who }, { middleware: { carry } })).who.start())
+    assert.deepEqual(await Array.fromAsync(system.runs.list()), [])
+  }))
+
+const conducts = {
+  sound: (next) => next(),
+  twice: (next) => Promise.all([next(), next()]),
+  unawaited: (next) => void next(),
+  throws: () => assert.fail('no tenant'),
+  skips: () => undefined,
+  throwsAfter: (next) => next().then(() => assert.fail('no commit')),
+  hangs: hang,
+  hangsAfter: (next) => next().then(hang),
+} satisfies Record<string, (next: () => Promise<unknown>) => unknown>
+type Conduct = keyof typeof conducts
+const isFault = (conduct: Conduct): boolean => /throws|skips|hangs/.test(conduct)
+
+/** A saga whose middleware takes its conduct for each execution from the script. */
+function shopWith(script: Conduct[]) {
+  const seen: string[] = []
+  const conducted: Conduct[] = []
+  const note = (name: string) => (): void => void seen.push(`${name} ${who()}`)
+  const order = async (fails: boolean): Promise<void> => {
+    await step('charge', note('charge'), { undo: note('refund') })
+    await step.sleep('pack', 60_000)
+    await step('ship', fails ? () => assert.fail('no parcel') : note('ship'))
+  }
+  const execution: Middleware['execution'] = (_, next) => {
+    const conduct = script.shift() ?? 'sound'
+    conducted.push(conduct)
+    return conducts[conduct](() => tenant.run('acme', next))
+  }
+  const shop = defineWork('shop', { order }, { cleanups: 'declared', middleware: { execution } })
+  return { shop, seen, conducted, hooks: { onFailed: note('failed'), onUndoOwed: note('owed') } }
+}
+
+it('each fault of a middleware costs one attempt, and no step repeats or lacks the context', slow, async () => {
+  const scripts = fc.array(fc.constantFrom(...(Object.keys(conducts) as Conduct[])), { maxLength: 5 })
+  const property = fc.asyncProperty(
+    scripts,
+    fc.integer({ min: 1, max: 4 }),
+    fc.boolean(),
+    async (script, attempts, isTest) => {
+      const { shop, seen, conducted } = shopWith([...script])
+      const options = { attempts, attemptTimeoutMs: 5_000 }
+      const judge = async (result: Promise<void>): Promise<void> => {
+        const [{ status }] = await Promise.allSettled([result])
+        assert.equal(status === 'rejected', conducted.filter(isFault).length === attempts)
+        assert.deepEqual(seen, ['charge acme', 'ship acme'].slice(0, status === 'rejected' ? seen.length : 2))
+      }
+      // A test would wait for a hang in real time.
+      if (isTest && !script.join().includes('hangs')) return await judge(testRun(shop.order, [false], options).result())
+      await simulated(async (system) => {
+        await system.serve(shop)
+        await judge(system.open(shop).order.with(options)(false))
+      })
+    },
+  )
+  await fc.assert(property, { numRuns: 60 })
+})
+
+for (const [conduct, isCancelled] of [
+  ['throws', false],
+  ['throws', true],
+  ['hangs', true],
+] as const)
+  it(`a ${isCancelled ? 'cancelled' : 'failed'} run whose middleware ${conduct} owes its undo, and repeats it in the context`, () =>
+    simulated(async (system) => {
+      const { shop, seen } = shopWith(['sound', conduct, 'throws'])
+      await system.serve(shop)
+      const run = await system.open(shop).order.start(false)
+      await system.sleep(1_000)
+      if (isCancelled) await run.cancel()
+      for (const owed of [1, 1, undefined]) {
+        await assert.rejects(run.result(), { code: isCancelled ? 'cancelled' : 'handler-failed' })
+        assert.equal((await run.describe()).owedUndos?.length, owed)
+        await run.retryUndos()
+      }
+      assert.deepEqual(seen, ['charge acme', 'refund acme'])
+    }))
+
+it('a retry continues a run that its middleware has failed, and the hooks have the context', () =>
+  simulated(async (system) => {
+    const { shop, seen, hooks } = shopWith(['throwsAfter'])
+    await system.serve(shop, hooks)
+    const run = await system.open(shop).order.start(true)
+    await assert.rejects(run.result(), /no commit/)
+    await run.retry()
+    await assert.rejects(run.result(), /no parcel/)
+    await system.queue('/queues/q').pause()
+    await assert.rejects(system.open(shop).order.with({ queue: '/queues/q', deadlineMs: 500 })(true))
+    await system.sleep(1_000)
+    assert.deepEqual(
+      seen.sort(),
+      ['charge', 'failed', 'failed', 'failed', 'owed', 'refund'].map((name) => `${name} acme`),
+    )
+  }))
+
+it('around gives its context to undos and hooks, also if the deadline passes while it loads', () =>
+  simulated(async (system) => {
+    const seen: string[] = []
+    const note = (): number => seen.push(who())
+    const shop = defineWork('shop', {
+      async order() {
+        await step('charge', note, { undo: () => assert.fail(String(note())) })
+        await step.sleep('pack', 1_000)
+        await step.receive('delivered', z.boolean())
+      },
+    })
+    await system.serve(shop, {
+      around: (_, execute) => system.sleep(5_000).then(() => tenant.run('acme', execute)),
+      onFailed: note,
+      onUndoOwed: note,
+    })
+    await assert.rejects(system.open(shop).order.with({ deadlineMs: 8_000 })(), { code: 'timed-out' })
+    await system.sleep(1_000)
+    assert.deepEqual(seen, ['acme', 'acme', 'acme', 'acme'])
+  }))
+
+it('a cancelled run is undone even if around hangs', () =>
+  simulated(async (system) => {
+    let charges = 0
+    const shop = defineWork('shop', {
+      async order() {
+        await step('charge', () => ++charges, { undo: () => --charges })
+        await step.receive('delivered', z.boolean())
+      },
+    })
+    await system.serve(shop, { around: (_, execute) => (charges === 0 ? execute() : new Promise(() => undefined)) })
+    const run = await system.open(shop).order.start()
+    await system.sleep(1_000)
+    assert.equal(charges, 1)
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    assert.equal(charges, 0)
+  }))
+
+it('each attempt of a body or an undo is wrapped, and fails with its wrapper', async () => {
+  const seen: string[] = []
+  const note = (): number => seen.push(who())
+  const middleware: Middleware = {
+    step({ name, attempt }, next) {
+      if (name === 'a' && attempt < 3) return attempt === 1 ? assert.fail() : undefined
+      return tenant.run(`${name} ${attempt}`, next).catch(() => 'swallowed')
+    },
+  }
+  const order = async (): Promise<void> => {
+    await step('a', note, { attempts: 3, undo: note })
+    await step.map('b', [1], note)
+    await step('c', () => Promise.reject(new NonRetryableError('declined')))
+  }
+  const shop = defineWork('shop', { order }, { middleware })
+  await assert.rejects(testRun(shop.order).result(), /declined/)
+  assert.deepEqual(seen.splice(0), ['a 3', 'b.0 1', 'a.undo 1'])
+  await simulated(async (system) => {
+    await system.serve(shop)
+    await assert.rejects(system.open(shop).order(), /declined/)
+    assert.deepEqual(seen.splice(0), ['a 3', 'b.0 1', 'a.undo 1'])
+  })
+})
