@@ -98,7 +98,7 @@ export type Report =
   /** The thread gives up, because it cannot open the state, or can no longer reach it. */
   | { readonly kind: 'failed'; readonly failure: Failure }
 
-/** What a thread that listens to a server knows about its commits. */
+/** What a process has learnt about a server and its commits. */
 export interface News {
   readonly timeSample?: TimeSample
   /** The changed keys begin with these texts. */
@@ -107,12 +107,6 @@ export interface News {
   readonly marks?: string
   /** The revisions that this news covers. They contain no other changes. */
   readonly span?: Span | undefined
-  /** The news of several commits, in the order of arrival. */
-  readonly commits?: readonly News[]
-  /** A notification about runs (`postgres/runs/waits-sql.ts`). */
-  readonly runs?: string
-  /** Set when notifications start or stop arriving. */
-  readonly isListening?: boolean
   /** Why a renewal of the leases has failed; null for the first successful renewal after a failure. */
   readonly trouble?: Failure | null
 }

@@ -26,15 +26,20 @@ export class WaitingWrites<Write extends CheckedTransaction> {
     return this.#waiting
   }
 
-  /** Rejects at once if too much is waiting. */
-  add<Result>(write: Write, resultOf: (done: Done) => Result): Promise<Result> {
+  /**
+   * Rejects at once if too much is waiting.
+   * @param overtakesLast - puts it before the last transaction of `all`.
+   */
+  add<Result>(write: Write, resultOf: (done: Done) => Result, overtakesLast = false): Promise<Result> {
     const refusal = overloadOf(this.#waiting.length, this.#waitingBytes + write.sizeBytes)
     if (refusal !== undefined) return Promise.reject(refusal)
+    const overtaken = overtakesLast ? this.#waiting.pop() : undefined
     const result = new Promise<Result>((resolve, reject) => {
       this.#waiting.push({ write, onDone: (done) => resolve(resultOf(done)), reject })
     })
     this.#waitingBytes += write.sizeBytes
-    this.#last = result
+    if (overtaken === undefined) this.#last = result
+    else this.#waiting.push(overtaken)
     if (!this.#isRunning) void this.#run()
     return result
   }

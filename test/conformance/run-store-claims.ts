@@ -200,7 +200,7 @@ export function describeClaims(bed: RunBed): void {
       assert.deepEqual(await bed.claim(), ['a'])
     })
 
-    for (const [limit, group] of [['rate'], ['ratePerGroup', 'ann']] as const)
+    for (const [limit, group] of [['rate'], ['ratePerGroup', 'ann']] as const) {
       it(`a ${limit} counts the claims of its last period, and a claim says when it allows another`, async () => {
         const nowMs = bed.nowMs()
         const limits = { [limit]: { calls: 3, perMs: 4 * hourMs } }
@@ -213,5 +213,19 @@ export function describeClaims(bed: RunBed): void {
         await bed.limit(limits)
         assert.deepEqual(await bed.claim(), [], 'the same limits again have reset the rate')
       })
+
+      it(`a ${limit} with starts from before the clock was set back holds runs for one period`, async () => {
+        const starts = [24, 25].map((hours) => [bed.nowMs() + hours * hourMs, 1] as const)
+        await bed.limit({ [limit]: { calls: 2, perMs: hourMs } })
+        await bed.store.changeQueue(bed.queue, { kind: 'restore-starts', group, starts })
+        await bed.start({ a: ann })
+        assert.deepEqual(await bed.claim(), [])
+        const { retryInMs = 0 } = await bed.store.claim(bed.offer())
+        assert.equal(Math.round(retryInMs / hourMs), 1)
+        await bed.limit({ [limit]: { calls: 2, perMs: 1 } })
+        await bed.sleep(5)
+        assert.deepEqual(await bed.claim(), ['a'])
+      })
+    }
   })
 }

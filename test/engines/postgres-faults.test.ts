@@ -269,10 +269,10 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
         const watch = new WatchReader(engine.watch('k/', { from: revision(1) }))
         const keys = watch.takeKeys(1)
         await hold(engine, 'held', 10_000)
-        await until(() => (mode === 'session' ? count('unlisten') > 0 : count('.poll_') > 30))
+        await until(() => (mode === 'session' ? count('; listen ') > 0 : count('.poll_') > 30))
         await using other = await open(`${shared.url}?schema=${engine.database.address.schema}`)
         await other.put('k/1', bytes('x'))
-        assert.deepEqual([await keys, count('unlisten')], [['k/1'], mode === 'session' ? 1 : 0])
+        assert.deepEqual([await keys, count('; listen ')], [['k/1'], mode === 'session' ? 1 : 0])
       },
     )
 
@@ -283,7 +283,7 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
     proxy.fateOf = (request) => void requests.push(request.toString('latin1'))
     const count = (text: string): number => requests.filter((request) => request.includes(text)).length
     await engine.grantLease({ ttlMs: 60_000 })
-    await until(() => count('unlisten') > 0)
+    await until(() => count('; listen ') > 0)
     const from = revision((await other.put('start', bytes('x'))) + 1)
     const watches = [engine.watch('a/b/k', { from, isExact: true }), engine.watch('a/c/own/', { from })]
     const taken = Promise.all(watches.map((watch) => new WatchReader(watch).takeKeys(1)))

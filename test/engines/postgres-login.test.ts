@@ -1,10 +1,11 @@
 /** How connections to PostgreSQL are made: tokens, certificates, Prisma's URLs, and the choice among several hosts. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
+import tls from 'node:tls'
 import { inspect } from 'node:util'
 import type { CardumenError } from '../../src/base/cardumen-error.ts'
 import { down, join, type Password, up } from '../../src/cardumen.ts'
@@ -12,6 +13,8 @@ import { connect } from '../../src/client.ts'
 import { PostgresInspector } from '../../src/engines/postgres/inspector.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { createAuthority, issueLeaf } from '../../src/node/hosts/certificates.ts'
+import { parsePostgresAddress } from '../../src/engines/postgres/address.ts'
+import { Database } from '../../src/engines/postgres/database.ts'
 import { loginOfProgram } from '../../src/node/hosts/postgres-login.ts'
 import type { Lease } from '../../src/platform/engine.ts'
 import { bytes } from '../conformance/engine-assertions.ts'
@@ -187,6 +190,107 @@ describe("the certificates of libpq's and Prisma's URLs", needsPostgres, () => {
   const isEncrypted = async (url: string): Promise<void> => assert.equal((await sessionOf(url))?.['ssl'], true, url)
   const isRefused = (url: string, says = /cannot be used with sslmode/): Promise<void> =>
     refuses(open(url), 'engine-refused', says)
+
+  /** `tls` or `plain` for a session, `cert` or `login` for what was refused, and `url` if no connection was tried. */
+  async function outcomeOf(url: string): Promise<string> {
+    try {
+      await using engine = await open(url)
+      const { rows } = await engine.database.query('select from pg_stat_ssl where ssl and pid = pg_backend_pid()')
+      return rows.length === 1 ? 'tls' : 'plain'
+    } catch (error) {
+      const { code, message } = error as CardumenError
+      if (code === 'option-invalid') return 'url'
+      assert.equal(code, 'engine-refused', message)
+      return message.includes('refused the login') ? 'login' : 'cert'
+    }
+  }
+
+  /** Has pg_hba.conf reject the application's connections of one type. */
+  async function rejecting(type: 'host' | 'hostssl' | 'hostnossl'): Promise<AsyncDisposable> {
+    const path = String((await server.sql<{ hba_file: string }>('show hba_file'))[0]?.hba_file)
+    const rules = readFileSync(path, 'utf8')
+    const probe = `${byName}?sslmode=${type === 'hostssl' ? 'require' : 'disable'}`
+    const load = async (next: string): Promise<void> => {
+      writeFileSync(path, next)
+      await server.sql('select pg_reload_conf()')
+      await eventually(async () => assert.equal((await outcomeOf(probe)) === 'login', next !== rules))
+    }
+    await load(`${type} all app all reject\n${rules}`)
+    return { [Symbol.asyncDispose]: () => load(rules) }
+  }
+
+  it('no pair of sslmode and sslrootcert accepts a certificate that libpq refuses', async () => {
+    const roots = ['', right, file('stranger', stranger.certificate), 'system']
+    const outcomesOf = async (url: string, mode: string): Promise<string> => {
+      const query = (root: string): string =>
+        [mode && `sslmode=${mode}`, root && `sslrootcert=${root}`].filter(Boolean).join('&')
+      return (await Promise.all(roots.map((root) => outcomeOf(`${url}?${query(root)}`)))).join(' ')
+    }
+    for (const [url, mode, expected] of [
+      [byNumber, 'disable', 'plain plain plain url'],
+      [byNumber, 'allow', 'plain tls cert cert'],
+      [byNumber, '', 'tls tls cert cert'],
+      [byNumber, 'prefer', 'tls tls cert cert'],
+      [byNumber, 'require', 'tls tls cert cert'],
+      [byNumber, 'verify-ca', 'url tls cert url'],
+      [byNumber, 'verify-full', 'cert cert cert cert'],
+      [byName, 'verify-full', 'cert tls cert cert'],
+    ] as const)
+      assert.equal(await outcomesOf(url, mode), expected, mode)
+    for (const [type, mode, expected] of [
+      ['hostnossl', 'allow', 'tls tls cert cert'],
+      ['hostssl', 'prefer', 'plain login cert cert'],
+      ['host', 'prefer', 'login login cert cert'],
+    ] as const) {
+      await using _ = await rejecting(type)
+      assert.equal(await outcomesOf(byNumber, mode), expected, `${mode} without ${type}`)
+    }
+  })
+
+  it("sslrootcert=system admits a server that Node's authorities vouch for, under its own name", async (test) => {
+    const trusted = tls.getCACertificates()
+    test.after(() => tls.setDefaultCACertificates(trusted))
+    tls.setDefaultCACertificates([authority.certificate])
+    assert.equal(await outcomeOf(`${byName}?sslmode=require&sslrootcert=system`), 'tls')
+    process.env['NODE_TLS_REJECT_UNAUTHORIZED'] = '0'
+    test.after(() => delete process.env['NODE_TLS_REJECT_UNAUTHORIZED'])
+    assert.equal(await outcomeOf(`${byNumber}?sslmode=require&sslrootcert=system`), 'cert')
+  })
+
+  it('a server without TLS is refused if the URL names an authority, or PGSSLROOTCERT has verified it', async (test) => {
+    const address = parsePostgresAddress(`${byName}?sslmode=prefer`, { PGSSLROOTCERT: right })
+    const connect = async (): Promise<void> => {
+      await using database = new Database(address, { role: 'test', connectionsMax: 1 })
+      await database.query('select')
+    }
+    const setTls = async (value: string, outcome: string): Promise<void> => {
+      await server.sql(`alter system set ssl = ${value}`)
+      await server.sql('select pg_reload_conf()')
+      await eventually(async () => assert.equal(await outcomeOf(byName), outcome))
+    }
+    await connect()
+    test.after(() => setTls('on', 'tls'))
+    await setTls('off', 'plain')
+    await assert.rejects(connect(), { code: 'engine-refused' })
+    for (const mode of ['', '&sslmode=allow', '&sslmode=prefer'])
+      await refuses(open(`${byName}?sslrootcert=${right}${mode}`), 'engine-refused', /does not support SSL/)
+  })
+
+  it('authorities and passwords are read as Windows saves them, and within a bound', async () => {
+    const [root, passfile] = [file('saved-ca', ''), file('saved-pgpass', '')]
+    const url = `postgres://app@localhost:${server.port}/app?sslmode=verify-full&passfile=${passfile}&sslrootcert=`
+    for (const [head, encoding] of [
+      ['\uFEFF', 'utf8'],
+      ['\uFEFF', 'utf16le'],
+      ['# Producción\r\n', 'latin1'],
+    ] as const) {
+      writeFileSync(root, head + authority.certificate, encoding)
+      writeFileSync(passfile, `${head}*:*:*:*:${appPassword.replaceAll(':', '\\:')}\r\n`, encoding)
+      assert.equal(await outcomeOf(url + root), 'tls', encoding)
+    }
+    await refuses(open(url + file('large', 'x'.repeat(17_000_000))), 'option-invalid', /is larger than/)
+    await refuses(open(`${byName}?sslidentity=${folder.path}/large`), 'option-invalid', /is larger than/)
+  })
 
   it('sslaccept=strict checks the authority in sslcert, and the name', async () => {
     await isEncrypted(`${byName}?sslaccept=strict&sslcert=${right}`)

@@ -1,32 +1,23 @@
 /** What the PostgreSQL engine leaves out of its requests, its answers and its log. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { EventEmitter } from 'node:events'
 import { Socket } from 'node:net'
+import process from 'node:process'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { revision } from '../../src/base/identifiers.ts'
-import { topicOf } from '../../src/engines/key-hash.ts'
-import { markOf, packMarks, WatchedKeys } from '../../src/engines/postgres/key-marks.ts'
+import { Listener } from '../../src/engines/postgres/listener.ts'
+import { NamedClient } from '../../src/engines/postgres/named-client.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { StoredSystem } from '../../src/engines/postgres/stored-system.ts'
 import { Watches } from '../../src/engines/postgres/watches.ts'
 import { bytes, WatchReader } from '../conformance/engine-assertions.ts'
 import { done } from '../conformance/run-store-bed.ts'
+import { onlyIf, slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { until } from '../support/until.ts'
-
-it('a commit wakes the main thread only while a watch may have its key', () => {
-  const key = 'a/b/c/d'
-  const news = { topics: [topicOf(key)], marks: packMarks([{ transaction: { then: [{ kind: 'delete', key }] } }]) }
-  const watched = new WatchedKeys()
-  for (const prefix of ['', 'a', 'a/', 'a/b', 'a/b/', 'a/b/c', 'a/b/c/', key, 'x/', 'a/x/', 'a/b/x/']) {
-    const watch = { prefix, mark: markOf(prefix, prefix === key) }
-    watched.count(watch, 1)
-    assert.equal(watched.mayBeIn(news), key.startsWith(prefix), prefix)
-    watched.count(watch, -1)
-  }
-})
 
 describe('the traffic with PostgreSQL', needsPostgres, () => {
   let server: TestPostgres
@@ -50,10 +41,11 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     await using engine = await open()
     const large = new Uint8Array(randomBytes(300_000))
     await Promise.all([engine.put('k', large), engine.objectStore.put('o', large)])
-    const { mock } = t.mock.method(Socket.prototype, 'push')
+    const { mock } = t.mock.method(Socket.prototype, 'emit')
     assert.deepEqual((await engine.get('k'))?.value, large)
     assert.deepEqual(await engine.objectStore.read('o', 0, large.length), large)
-    const received = Buffer.concat(mock.calls.flatMap((call) => (call.arguments[0] as Buffer | null) ?? []))
+    const events = mock.calls.map((call): readonly unknown[] => call.arguments)
+    const received = Buffer.concat(events.flatMap(([name, chunk]) => (name === 'data' ? [chunk as Buffer] : [])))
     assert.equal(Math.round(received.length / large.length), 2)
   })
 
@@ -64,8 +56,10 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     const rowsOf = async (isBinary: boolean) =>
       (await engine.database.query(sql, [Buffer.of(0, 0xff)], { isBinary })).rows
     const expected = await rowsOf(false)
-    t.mock.method(Socket.prototype, 'push', function (this: Socket, chunk: Buffer | null) {
-      for (const byte of chunk ?? []) this.emit('data', Buffer.of(byte))
+    t.mock.method(Socket.prototype, 'emit', function (this: Socket, name: string, ...values: unknown[]) {
+      const emit = EventEmitter.prototype.emit.bind(this)
+      if (name !== 'data') return emit(name, ...values)
+      for (const byte of values[0] as Buffer) emit(name, Buffer.of(byte))
       return true
     })
     assert.deepEqual(await rowsOf(true), expected)
@@ -193,6 +187,53 @@ describe('the traffic with PostgreSQL', needsPostgres, () => {
     assert.equal((await nextOfIdle)?.value.revision, lost.span.upTo)
     assert.deepEqual(reads.calls[0]?.arguments.slice(1), ['@.look($1,$2,$3)', [0]])
   })
+
+  for (const fault of ['breakAll', 'silence'] as const)
+    it(
+      `an engine that does not write listens again after its connections are lost: ${fault}`,
+      fault === 'silence' ? slow : {},
+      async (t) => {
+        using proxy = await PostgresProxy.start(server.port)
+        await using engine = await openPostgresEngine({ address: `${server.newSystem(proxy.port)}&sslmode=disable` })
+        const { mock } = t.mock.method(Watches.prototype, 'setListening')
+        await engine.grantLease({ ttlMs: 1_000 })
+        await until(() => mock.callCount() === 1)
+        proxy[fault]()
+        await until(() => mock.callCount() === 3)
+        assert.deepEqual(
+          mock.calls.map((call) => call.arguments[0]),
+          [true, false, true],
+        )
+        const rings = t.mock.method(Watches.prototype, 'ring').mock
+        await server.sql(`notify ${engine.database.address.schema}, '7:622f::1:1:'`)
+        await until(() => rings.calls.some((call) => call.arguments[0]?.topics?.[0] === 'b/'))
+      },
+    )
+
+  it(
+    'the server drops a listener that does not read, which listens again when it does',
+    onlyIf(process.platform === 'linux', 'on Linux'),
+    async (t) => {
+      const connections = t.mock.method(Listener.prototype, 'onConnect').mock
+      const listening = t.mock.method(Watches.prototype, 'setListening').mock
+      await using engine = await open()
+      await engine.grantLease({ ttlMs: 1_000 })
+      await until(() => listening.callCount() === 1)
+      const client = connections.calls[0]?.arguments[0]
+      assert.ok(client instanceof NamedClient)
+      assert.deepEqual((await client.query('show tcp_user_timeout')).rows, [{ tcp_user_timeout: '30000' }])
+      await client.query('set tcp_user_timeout = 100')
+      client.connection.stream.pause()
+      const { schema } = engine.database.address
+      await server.sql(`select pg_notify('${schema}', n || repeat(' ', 7900)) from generate_series(1, 2000) n`)
+      await until(
+        async () => (await server.sql(`select from pg_stat_activity where pid = ${client.processID}`)).length === 0,
+      )
+      client.connection.stream.resume()
+      await engine.put('k', bytes(''))
+      await until(() => listening.calls[2]?.arguments[0] === true)
+    },
+  )
 
   it('the revisions of a notification count only if the system has sent it', async (t) => {
     const address = server.newSystem()

@@ -30,7 +30,7 @@ it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
   assert.deepEqual(
     [routinesVersion, digest.slice(0, 12)],
-    [5, '1d6b868cdcb9'],
+    [5, '20d0db076192'],
     'Raise routinesVersion, unless it is not released yet.',
   )
 })

@@ -118,7 +118,7 @@ describe('concurrent writers', needsPostgres, () => {
   })
 
   for (const [omitted, routine, text, claim] of [
-    ['the wait for lower revisions', 'take_place', /for n in .*/, 'listings'],
+    ['the wait for lower revisions', 'take_place', /for nth in .*?end loop;/s, 'listings'],
     ['the locks of keys', 'admit', /ignored := case lock .*/, 'linearizable'],
   ] as const)
     it(`break it without ${omitted}`, async () => {

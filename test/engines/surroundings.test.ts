@@ -76,7 +76,8 @@ describe('the next write is refused, and the earlier ones stay,', () => {
       await using engine = await openSqliteEngine({ folder: folder.path })
       await engine.put('key', bytes('before'))
       change(join(folder.path, 'state.db'))
-      await failsWith(engine.put('key', bytes('after')), 'state-damaged')
+      // If the regular check of the file comes first, the engine ends, and `executed` is unknown.
+      await assert.rejects(engine.put('key', bytes('after')), { code: 'state-damaged' })
       await engine.close()
       await using next = await openSqliteEngine({ folder: folder.path })
       assert.equal(await textOf(next, 'key'), 'before')

@@ -1,6 +1,6 @@
 /** The parts of the writer's thread by themselves, where the file or the disk does what a whole engine seldom meets. */
 import assert from 'node:assert/strict'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
@@ -143,6 +143,14 @@ describe('the writer', () => {
 })
 
 describe('the room on a disk', () => {
+  it('is reserved again if the ballast was left empty', () => {
+    using folder = temporaryFolder()
+    const ballast = join(folder.path, 'ballast')
+    writeFileSync(ballast, '')
+    assert.ok(new Room(folder.path, ballast).isEnough())
+    assert.ok(statSync(ballast).size > 0)
+  })
+
   it('that cannot be asked is taken for enough, and nothing is thrown', async () => {
     using folder = temporaryFolder()
     const room = new Room(join(folder.path, 'absent'), folder.path)

@@ -219,7 +219,7 @@ function metadataOf(token: string): Record<string, string> {
  * works while it still does not.
  */
 class Endpoints {
-  /** In the order in which they are dialled. */
+  /** The endpoints, in the order in which they are dialled. */
   #endpoints: readonly string[]
   readonly #tls: { readonly ca: string | undefined } | undefined
   readonly #candidates = new Set<GrpcConnection>()

@@ -117,7 +117,7 @@ export class TxnAnswer {
     this.succeeded = answer.boolean(2)
   }
 
-  /** Only the outermost transaction has one. */
+  /** Only the outermost transaction has a revision. */
   get revision(): number {
     return revisionOf(this.#answer)
   }

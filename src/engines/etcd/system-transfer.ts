@@ -31,7 +31,7 @@ const keysAtOnce = 4_096
 const valuesAtOnce = 64
 /** A new leader extends every lease by the timeout of an election, which must not look like a renewal. */
 const electionMsMax = 2_000
-/** For requests whose duration grows with the number of rows. */
+/** The timeouts of requests whose duration grows with the number of rows. */
 const longTimeout = { attemptTimeoutMs: 10_000, timeoutMs: 60_000 }
 
 export class EtcdTransfer implements Transfer {

@@ -4,17 +4,17 @@
  * Providers print their URLs for libpq, and `pg` interprets `sslmode` differently, so we parse the URL ourselves. No
  * message quotes a part of the URL that could belong to the password.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { homedir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createSecureContext, getCACertificates } from 'node:tls'
 import { warnOnce } from '../../base/options.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
+import { credentialBytesMax, readBytesSync, readCredentialFile } from '../../os/text-decoding.ts'
 import type { SharedPassword } from '../shared-password.ts'
 import { nameOf } from './server-name.ts'
-import { parametersOf, refuse } from './url-parameters.ts'
+import { choices, parametersOf, refuse, sslModes, switchedOff } from './url-parameters.ts'
 
-const sslModes = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca', 'verify-full'] as const
 type SslMode = (typeof sslModes)[number]
 
 export interface Server {
@@ -53,7 +53,15 @@ export interface PostgresAddress {
   readonly schema: string
   /** The URL without the password, for messages. */
   readonly label: string
+  /** Set if an engine's statements go through the pooler of its host (`pooler.ts`). */
+  readonly pooler?: PoolerLocation | undefined
 }
+
+export type PoolerLocation =
+  /** `entry` is the path of the module that starts a pooler. */
+  | { readonly kind: 'own'; readonly stateFolder: string; readonly entry: string }
+  /** The member that has started this process keeps the pooler running. */
+  | { readonly kind: 'inherited'; readonly socketFolder: string }
 
 /** Returns a parameter of the URL, or else the value of its environment variable. */
 type Parameters = (name: string) => string | undefined
@@ -76,10 +84,12 @@ export function parsePostgresAddress(
   environment: NodeJS.ProcessEnv = process.env,
   password?: string | SharedPassword,
 ): PostgresAddress {
-  const { given, warnings } = parametersOf(text)
+  const { given, warnings } = parametersOf(text, environment)
   const get: Parameters = (name) =>
     given.get(name) || environment[variables[name] ?? `PG${name.toUpperCase()}`] || undefined
-  const tls = tlsOf(get, isTlsSwitchedOn(given), environment)
+  // The values in the URL have been checked already.
+  const choiceOf: Parameters = (name) => given.get(name) || checkedChoice(name, get(name))
+  const tls = tlsOf(get, given, environment)
   const servers = serversOf(get, tls.sslMode)
   const user = get('user') ?? userInfo().username
   const timeoutMs = Math.min(Number(get('connect_timeout')) * 1_000, 2 ** 31 - 1)
@@ -91,8 +101,8 @@ export function parsePostgresAddress(
     passwordFile: get('passfile'),
     options: get('options'),
     serverTimeoutMs: timeoutMs > 0 ? timeoutMs : serverTimeoutMsDefault,
-    isTlsDirect: choiceOf(get, 'sslnegotiation', ['postgres', 'direct']) === 'direct',
-    enableChannelBinding: choiceOf(get, 'channel_binding', ['disable', 'prefer', 'require']) === 'require',
+    isTlsDirect: choiceOf('sslnegotiation') === 'direct',
+    enableChannelBinding: choiceOf('channel_binding') === 'require',
   }
   const schema = schemaOf(given.get('schema') ?? '')
   const query = schema === schemaDefault ? '' : `?schema=${schema}`
@@ -102,16 +112,16 @@ export function parsePostgresAddress(
   return { servers, found: new Int32Array(new SharedArrayBuffer(4)), config, schema, label }
 }
 
-function choiceOf(get: Parameters, name: string, choices: readonly string[]): string | undefined {
-  const value = get(name)
-  return value === undefined || choices.includes(value) ? value : refuse(`${name} must be one of ${choices.join(', ')}`)
+function checkedChoice(name: string, value: string | undefined): string | undefined {
+  const known = choices.get(name) ?? []
+  return value === undefined || known.includes(value) ? value : refuse(`${name} must be one of ${known.join(', ')}`)
 }
 
 /** Reads the parameter `ssl` of other drivers, which counts only without `sslmode`. */
 function isTlsSwitchedOn(given: ReadonlyMap<string, string>): boolean {
   const value = given.get('ssl')?.toLowerCase() || 'false'
   if (['true', '1', 'require', 'no-verify'].includes(value)) return true
-  if (given.get('sslmode') || ['false', '0', 'off', 'no', 'disable', 'allow', 'prefer'].includes(value)) return false
+  if (given.get('sslmode') || switchedOff.test(value) || ['allow', 'prefer'].includes(value)) return false
   return refuse('ssl must be true or false; write sslmode=verify-full to check the server')
 }
 
@@ -139,37 +149,40 @@ function serversOf(get: Parameters, sslMode: SslMode): Server[] {
  */
 function tlsOf(
   get: Parameters,
-  isSwitchedOn: boolean,
+  given: ReadonlyMap<string, string>,
   environment: NodeJS.ProcessEnv,
 ): Pick<PostgresAddress['config'], 'sslMode' | 'tls' | 'tlsFiles'> {
   const rootFile = get('sslrootcert')
   const key = get('sslkey')
   const accepted = get('sslaccept')
-  const usualMode = isSwitchedOn ? 'require' : 'prefer'
-  const mode = get('sslmode') ?? (rootFile === 'system' ? 'verify-full' : usualMode)
-  const asked = sslModes.find((each) => each === mode) ?? refuse(`sslmode must be one of ${sslModes.join(', ')}`)
+  const asked = sslModeOf(get, given)
   const acceptsAny = accepted === 'accept_invalid_certs'
   const isStrict = accepted !== undefined && !acceptsAny && asked !== 'disable'
   const sslMode = isStrict ? 'verify-full' : asked
   const mayVerify = sslMode.startsWith('verify') || (sslMode === 'require' && !acceptsAny)
   const prismaRoot = isStrict && key === undefined ? prismaFile(get('sslcert')) : undefined
   const root = rootFile ?? prismaRoot ?? (mayVerify ? defaultRootFile(environment) : undefined)
-  const ca = root === 'system' ? undefined : root
+  const isWaived = acceptsAny && (sslMode === 'allow' || sslMode === 'prefer')
+  const ca = root === 'system' || isWaived ? undefined : root
   if (sslMode === 'verify-ca' && ca === undefined)
     refuse('sslmode=verify-ca needs a file in sslrootcert or in ~/.postgresql/root.crt; without one, use verify-full')
   const tlsFiles =
     sslMode === 'disable'
       ? { ca: undefined, cert: undefined, key: undefined, pfx: undefined }
       : { ca, cert: key && get('sslcert'), key, pfx: prismaFile(get('sslidentity')) }
-  const authority = fileOf(rootFile === undefined && prismaRoot ? 'sslcert' : 'sslrootcert', tlsFiles.ca)?.toString()
+  const authority = fileOf(
+    rootFile === undefined && prismaRoot ? 'sslcert' : 'sslrootcert',
+    tlsFiles.ca,
+    readCredentialFile,
+  )
   // Only sslrootcert replaces the authorities that Node trusts. They vouch only for a host name, so they are added only
   // for verify-full, which checks that name.
   const others = authority && sslMode === 'verify-full' && rootFile === undefined ? getCACertificates() : []
   const tls = {
     ca: authority === undefined ? undefined : [authority, ...others],
-    cert: fileOf('sslcert', tlsFiles.cert)?.toString(),
-    key: fileOf('sslkey', tlsFiles.key)?.toString(),
-    pfx: fileOf('sslidentity', tlsFiles.pfx),
+    cert: fileOf('sslcert', tlsFiles.cert, readCredentialFile),
+    key: fileOf('sslkey', tlsFiles.key, readCredentialFile),
+    pfx: fileOf('sslidentity', tlsFiles.pfx, (path) => readBytesSync(path, credentialBytesMax)),
     passphrase: get('sslpassword'),
   }
   try {
@@ -178,6 +191,22 @@ function tlsOf(
     refuse(`the file of sslidentity cannot be opened with sslpassword (${messageOf(error)})`)
   }
   return { sslMode, tls, tlsFiles }
+}
+
+/**
+ * Anyone can get a certificate from a public authority, so libpq refuses `sslrootcert=system` without `verify-full`. Earlier
+ * releases accepted such URLs. Raising their mode keeps them working with a genuine server.
+ */
+function sslModeOf(get: Parameters, given: ReadonlyMap<string, string>): SslMode {
+  const usualMode = isTlsSwitchedOn(given) ? 'require' : 'prefer'
+  const text = get('sslmode') ?? usualMode
+  const mode = sslModes.find((each) => each === text) ?? refuse(`sslmode must be one of ${sslModes.join(', ')}`)
+  if (given.get('sslrootcert') === 'system' && (mode === 'disable' || mode === 'no-verify'))
+    refuse(`sslrootcert=system checks the server, but sslmode=${mode} does not; use verify-full, or remove sslrootcert`)
+  if (!['allow', 'prefer', 'require'].includes(mode)) return mode
+  if (get('sslrootcert') === 'system') return 'verify-full'
+  // An impostor would avoid the check by declining TLS. PGSSLROOTCERT does not count: it may be meant for other servers.
+  return given.get('sslrootcert') && get('sslaccept') !== 'accept_invalid_certs' ? 'require' : mode
 }
 
 /** libpq's root certificate, if there is one. */
@@ -207,9 +236,9 @@ function schemaOf(name: string): string {
 export const ownSchemaHint =
   'Cardumen needs a schema of its own, while Prisma\'s ?schema= names that of your tables. Give Cardumen the URL without that parameter, to use the schema "cardumen", or with ?schema=NAME for another.'
 
-function fileOf(name: string, path: string | undefined): Buffer | undefined {
+function fileOf<Content>(name: string, path: string | undefined, read: (path: string) => Content): Content | undefined {
   try {
-    return path === undefined ? undefined : readFileSync(path)
+    return path === undefined ? undefined : read(path)
   } catch (error) {
     return refuse(`the file of ${name} cannot be read (${messageOf(error)})`)
   }

@@ -2,7 +2,7 @@
  * Results in PostgreSQL's binary form, in which bytes take half the room of hexadecimal text.
  *
  * `pg` can ask for that form, but its parser decodes every field as UTF-8. So binary rows are taken out of a
- * connection's stream before that parser, which gets all other messages.
+ * connection's stream before that parser. So are notifications, since a worker gets one for each job.
  */
 import { EventEmitter } from 'node:events'
 import type pg from 'pg'
@@ -12,6 +12,7 @@ export const messageHeadBytes = 5
 export const messageKinds = {
   parseComplete: 0x31,
   bindComplete: 0x32,
+  notification: 0x41,
   commandComplete: 0x43,
   dataRow: 0x44,
   readyForQuery: 0x5a,
@@ -20,7 +21,7 @@ export const messageKinds = {
 /** Gets a message between these positions, and returns whether it has dealt with it. */
 type OnMessage = (bytes: Buffer, start: number, end: number) => boolean
 
-/** By type: bool, bytea, int8, int4, text, float8 and void. Each returns what the parser of its text returns. */
+/** The parsers by type: bool, bytea, int8, int4, text, float8 and void. Each returns what the parser of its text returns. */
 const parsers: Readonly<Record<number, (field: Buffer) => unknown>> = {
   16: (field) => field[0] === 1,
   17: (field) => field,
@@ -52,6 +53,10 @@ export function acceptBinaryRows(client: pg.Client, onMessage: OnMessage, onRead
     attach?.(others)
     splitMessages(stream, (bytes, start, end) => {
       if (onMessage(bytes, start, end)) return
+      if (bytes[start] === messageKinds.notification) {
+        client.emit('notification', notificationOf(bytes, start, end))
+        return
+      }
       const message = bytes.subarray(start, end)
       if (isBinary && message[0] === messageKinds.dataRow) connection.emit('dataRow', { fields: fieldsOf(message) })
       else others.emit('data', message)
@@ -83,6 +88,13 @@ function splitMessages(stream: EventEmitter, onMessage: (...message: Parameters<
 /** The end of the message at `start`, or of its head if that is incomplete. */
 function endOf(bytes: Buffer, start: number): number {
   return start + (start + messageHeadBytes > bytes.length ? messageHeadBytes : 1 + bytes.readUInt32BE(start + 1))
+}
+
+/** After the sender's process id, the channel and the payload each end with a zero. */
+function notificationOf(bytes: Buffer, start: number, end: number): Omit<pg.Notification, 'processId'> {
+  const text = bytes.toString('utf8', start + messageHeadBytes + 4, end - 1)
+  const channelEnd = text.indexOf('\0')
+  return { channel: text.slice(0, channelEnd), payload: text.slice(channelEnd + 1) }
 }
 
 /** After their number, each field has its length, or -1 for null. */

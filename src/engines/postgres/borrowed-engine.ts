@@ -1,4 +1,4 @@
-/** The engine of another thread of this process, behind a port (`engine-lender.ts`). It opens no connection and starts no thread. */
+/** The engine of another thread, behind a port (`engine-lender.ts`). It opens no connection and starts no thread. */
 import type { MessagePort } from 'node:worker_threads'
 import type pg from 'pg'
 import { assert } from '../../base/assert.ts'
@@ -25,7 +25,8 @@ import { HeldLease, ThreadedEngine } from '../threaded-engine.ts'
 import { parsePostgresAddress } from './address.ts'
 import { inheritedLeases } from './copy-facts.ts'
 import { Database, type QueryOptions, type Values } from './database.ts'
-import type { Loan, Question, Reply } from './engine-lender.ts'
+import type { Loan } from './engine-lender.ts'
+import type { Question, Reply } from './loan-port.ts'
 import { ObjectTable } from './object-table.ts'
 import { StagingTable } from './staging-table.ts'
 
@@ -49,6 +50,7 @@ class Lender {
   constructor(port: MessagePort) {
     this.#port = port
     port.on('message', (reply: Reply) => this.#waiting.get(reply.number)?.(reply))
+    port.once('close', () => this.close())
   }
 
   async ask<Method extends keyof Loan>(

@@ -46,10 +46,19 @@ const valueOf = (sequence: string): string => `coalesce(pg_sequence_last_value('
 /** Whether the latest commit, or a request that has failed after it, was asynchronous and is not marked as flushed. */
 export const isFlushOpenSql: string = `${valueOf('pending')} > greatest(head - 1, ${valueOf('flushed')})`
 
-export const headVariables = 'head bigint; done bigint; known text; found_id text; reason text; is_lost bool;'
+export const headVariables = `
+  head bigint;
+  done bigint;
+  known text;
+  found_id text;
+  reason text;
+  is_lost bool;`
 /** Sets `head`, `done` to the last revision that was trimmed, and `known` to the recorded incarnation. */
-export const findHead: string = `select id, closed, incarnation, compacted, (${latestSql}), exists (select from @.gaps where before > seen and after < seen)
-    into found_id, reason, known, done, head, is_lost from @.system;
+export const findHead: string = `
+  select id, closed, incarnation, compacted, (${latestSql}),
+    exists (select from @.gaps where before > seen and after < seen)
+  into found_id, reason, known, done, head, is_lost
+  from @.system;
   if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
     perform @.refuse(reason, found_id is distinct from system_id, seen);
   end if;`
@@ -60,14 +69,17 @@ create sequence if not exists @.pending minvalue 0;
 create sequence if not exists @.flushed minvalue 0;
 grant select on @.pending, @.flushed to public;
 
--- The latest revision up to "head" that is known to be durable, as "seen" is. It reads the sequences in the reverse order of their changes.
+-- The latest revision up to "head" that is known to be durable, as "seen" is. It reads the sequences in the reverse
+-- order of their changes.
 create function @.durable(head bigint, seen bigint) returns bigint language sql
   return case when head > ${valueOf('pending')} then head else least(head, greatest(seen, ${valueOf('flushed')})) end;
 
 -- Raises "flushed", and sets "pending", unless they are null.
 create function @.mark(flushed bigint, pending bigint) returns bigint ${asOwner} as $$
 begin
-  if not has_table_privilege(${callerSql}, '@.kv', 'update') then raise insufficient_privilege; end if;
+  if not has_table_privilege(${callerSql}, '@.kv', 'update') then
+    raise insufficient_privilege;
+  end if;
   if flushed > ${valueOf('flushed')} then
     perform pg_advisory_xact_lock(${flushedLock});
     flushed := setval('@.flushed', greatest(flushed, ${valueOf('flushed')}));
@@ -75,16 +87,27 @@ begin
   return setval('@.pending', pending);
 end $$;
 
--- Lets a request begin that has met another. It may use one revision for each round after "base". If that is null, it has the turn.
--- A request that may meet an earlier one of its writer needs the turn, and so does the first after a restart.
-create function @.admit(rounds int, needs_turn bool, read_keys bytea[], written_keys bytea[], out base bigint) language plpgsql as $$
-declare known text; head bigint; locks bigint[]; lock bigint; ignored text;
+-- Lets a request begin that has met another. It may use one revision for each round after "base". If that is null, it
+-- has the turn. A request that may meet an earlier one of its writer needs the turn, and so does the first after a
+-- restart.
+create function @.admit(rounds int, needs_turn bool, read_keys bytea[], written_keys bytea[], out base bigint)
+language plpgsql as $$
+declare
+  known text;
+  head bigint;
+  locks bigint[];
+  lock bigint;
+  ignored text;
 begin
   select incarnation into known from @.system;
   if known = @.incarnation() and not needs_turn and cardinality(written_keys) <= ${keyLocksMax} then
     -- The lowest bit tells a write. All requests lock in the same order.
-    locks := array(select ${keyLock('k')} + max(writes)
-      from (select unnest(read_keys), 0 union all select unnest(written_keys), 1) u(k, writes) group by k order by 1);
+    locks := array(
+      select ${keyLock('key')} + max(writes)
+      from (select unnest(read_keys), 0 union all select unnest(written_keys), 1) used(key, writes)
+      group by key
+      order by 1
+    );
   end if;
   if locks is null or cardinality(locks) > ${keyLocksMax} then
     ignored := pg_advisory_xact_lock(${turnLock});
@@ -97,26 +120,38 @@ begin
   ${latestSql} into base;
   loop
     begin
-      while not pg_try_advisory_xact_lock(${revisionLock('(base + 1)')}) loop base := base + 1; end loop;
-      for n in 2 .. rounds loop
-        if not pg_try_advisory_xact_lock(${revisionLock('(base + n)')}) then base := base + n; raise sqlstate 'CD004'; end if;
+      while not pg_try_advisory_xact_lock(${revisionLock('(base + 1)')}) loop
+        base := base + 1;
+      end loop;
+      for nth in 2 .. rounds loop
+        if not pg_try_advisory_xact_lock(${revisionLock('(base + nth)')}) then
+          base := base + nth;
+          raise sqlstate 'CD004';
+        end if;
       end loop;
       ${latestSql} into head;
-      if head <= base then return; end if;
-      base := head; raise sqlstate 'CD004';
-    -- This releases the locks of the attempt.
-    exception when sqlstate 'CD004' then null;
+      if head <= base then
+        return;
+      end if;
+      base := head;
+      raise sqlstate 'CD004';
+      -- This releases the locks of the attempt.
+    exception when sqlstate 'CD004' then
+      null;
     end;
   end loop;
 end $$;
 
--- Prepares the asynchronous commit of the revisions after "base" and up to "last". Returns the revision that they follow.
--- It keeps the locks that it has waited for, so nobody reserves a lower revision that was not used.
+-- Prepares the asynchronous commit of the revisions after "base" and up to "last". Returns the revision that they
+-- follow. It keeps the locks that it has waited for, so no request reserves a lower revision that was not used.
 create function @.take_place(head bigint, base bigint, last bigint) returns bigint language plpgsql as $$
-declare ignored text;
+declare
+  ignored text;
 begin
   if base > head then
-    for n in 0 .. base - head - 1 loop ignored := pg_advisory_xact_lock_shared(${revisionLock('(base - n)')}); end loop;
+    for nth in 0 .. base - head - 1 loop
+      ignored := pg_advisory_xact_lock_shared(${revisionLock('(base - nth)')});
+    end loop;
     ${latestSql} into head;
   end if;
   ignored := @.mark(case when head > ${valueOf('pending')} then head end, last);

@@ -6,11 +6,12 @@
  * member does not go on reading from a former primary while it renews its lease on the new one.
  */
 import type pg from 'pg'
+import { warnOnce } from '../../base/options.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { PostgresAddress, Server } from './address.ts'
 import { passwordInFile } from './password-file.ts'
-import { Obstacle, isPassing, isWithoutTls, isWrongLogin, sqlStateOf } from './postgres-failure.ts'
+import { Obstacle, isNotAdmitted, isPassing, isWithoutTls, isWrongLogin, sqlStateOf } from './postgres-failure.ts'
 import { nameOf } from './server-name.ts'
 import { askForToken, noAnswer } from '../shared-password.ts'
 
@@ -82,6 +83,7 @@ export class Connector {
     const { servers } = this.#address
     const endMs = monotonicMs() + limitMs
     const failures = new Map<Server, unknown>()
+    const inOtherMode = new Map<Server, unknown>()
     for (;;) {
       try {
         pool.options.connectionTimeoutMillis = limitMs
@@ -93,8 +95,14 @@ export class Connector {
         const failed = [error, (error as Error).cause].find((each) => each instanceof FailedLogin)
         if (failed === undefined) throw this.#tokenFailure ?? error
         if (failed.cause instanceof Obstacle) throw failed.cause
-        if (failed.login.server.sslMode !== failed.login.sslMode) continue
-        failures.set(failed.login.server, failed === error ? failed.cause : silence(limitMs))
+        const { server, sslMode } = failed.login
+        if (server.sslMode !== sslMode && !inOtherMode.has(server)) {
+          inOtherMode.set(server, failed.cause)
+          continue
+        }
+        const cause = isWithoutTls(failed.cause) ? (inOtherMode.get(server) ?? failed.cause) : failed.cause
+        failures.set(server, failed === error ? cause : silence(limitMs))
+        if (server.sslMode !== sslMode) this.#passOver(failed.login.index)
         if (failures.size === servers.length || monotonicMs() >= endMs) throw this.#summaryOf(failures)
       }
     }
@@ -157,6 +165,9 @@ export class Connector {
     try {
       await connected
       if (hasChoice) await checkAcceptsWrites(client)
+      warnIfUnchecked(login, config)
+      // An impostor must not get around the check of a server that has passed it, by declining TLS.
+      if (login.sslMode === 'prefer' && config.tls.ca !== undefined) login.server.sslMode = 'require'
       this.#logins.set(client, login)
       this.#tokenFailure = undefined
       Atomics.store(found, 0, login.index)
@@ -171,18 +182,22 @@ export class Connector {
   }
 
   /** Prepares the next login, and returns the cause of this one's failure. */
-  #onFailure({ index, server, sslMode, fallback, isWaitingForToken }: Login, error: unknown): unknown {
+  #onFailure(login: Login, error: unknown): unknown {
+    const { index, server, fallback, isWaitingForToken } = login
+    const otherMode = modeAfter(login, this.#address.config, error)
     let cause = error
     if (isWaitingForToken === true) cause = tokenFailure(noAnswer)
-    else if (sslMode === 'prefer' && isWithoutTls(error)) server.sslMode = 'disable'
-    else if (sslMode === 'allow' && sqlStateOf(error) === '28000') server.sslMode = 'no-verify'
+    else if (otherMode !== undefined) server.sslMode = otherMode
     else if (fallback !== undefined && isWrongLogin(error)) {
       this.#refusedToken = fallback.token
       cause = tokenFailure(`${fallback.failure}, and its last token is refused`)
-    } else if (!(error instanceof Obstacle) && index === this.#search.next)
-      this.#search.next = (index + 1) % this.#address.servers.length
+    } else if (!(error instanceof Obstacle)) this.#passOver(index)
     this.#tokenFailure = cause instanceof Obstacle ? cause : undefined
     return cause
+  }
+
+  #passOver(index: number): void {
+    if (index === this.#search.next) this.#search.next = (index + 1) % this.#address.servers.length
   }
 
   /**
@@ -222,9 +237,31 @@ function tokenFailure(failure: string): Obstacle {
   )
 }
 
+/** The mode in which `allow` or `prefer` tries the same server again. Unlike in libpq, a wrong certificate is final. */
+function modeAfter(
+  { server, sslMode }: Login,
+  config: PostgresAddress['config'],
+  error: unknown,
+): Server['sslMode'] | undefined {
+  if (sslMode === 'allow' && sqlStateOf(error) === '28000') return 'require'
+  if (config.sslMode !== 'prefer' || server.sslMode === 'require' || server.host.startsWith('/')) return undefined
+  if (sslMode === 'disable') return isNotAdmitted(error) ? 'prefer' : undefined
+  return isWithoutTls(error) || (isNotAdmitted(error) && config.tls.ca === undefined) ? 'disable' : undefined
+}
+
+function warnIfUnchecked({ server, sslMode }: Login, config: PostgresAddress['config']): void {
+  if (config.tls.ca === undefined || server.host.startsWith('/') || tlsOf(sslMode, config.tls) !== false) return
+  warnOnce(
+    'CARDUMEN_URL_PARAMETER',
+    `The connection to PostgreSQL at ${nameOf(server)} has no TLS, so sslrootcert checks nothing.`,
+    () => `sslmode=${config.sslMode} permits that. Write sslmode=verify-full to check the server.`,
+  )
+}
+
 function tlsOf(sslMode: Server['sslMode'], tls: PostgresAddress['config']['tls']): object | false {
   if (sslMode === 'disable' || sslMode === 'allow') return false
-  if (sslMode === 'verify-full') return { ...tls }
-  const isChainChecked = sslMode === 'verify-ca' || (sslMode === 'require' && tls.ca !== undefined)
+  // Node's default depends on NODE_TLS_REJECT_UNAUTHORIZED.
+  if (sslMode === 'verify-full') return { ...tls, rejectUnauthorized: true }
+  const isChainChecked = sslMode !== 'no-verify' && tls.ca !== undefined
   return { ...tls, rejectUnauthorized: isChainChecked, checkServerIdentity: () => undefined }
 }

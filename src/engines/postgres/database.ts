@@ -15,10 +15,12 @@ import { Abandoned } from './abandoned.ts'
 import type { PostgresAddress } from './address.ts'
 import { binaryParserOf } from './binary-rows.ts'
 import { Connector } from './connector.ts'
+import { directSocket } from './direct-socket.ts'
 import { NamedClient, type Statement } from './named-client.ts'
 import { isPassing, Obstacle, postgresFailure, stillWaiting } from './postgres-failure.ts'
 import type { Result } from './routine-call.ts'
 import { parseBytea } from './wire.ts'
+import { UntracedPool } from './untraced.ts'
 
 /** Raise it with any change of a function or procedure. `schema.ts` installs each version beside the earlier ones. */
 export const routinesVersion = 5
@@ -30,12 +32,30 @@ const cleanUpMsMax = 1_000
 /** A statement that only calls a routine with its parameters. One plan serves all their values. */
 const plainCall = /^((?:call|select) @\.\w+)\([$\d,]+(?:null)?\)(?: \w+)?$/
 
+/** What a listener needs of a connection. */
+export interface Session {
+  readonly processID: number
+  on(event: 'notification', listener: (notification: pg.Notification) => void): unknown
+  once(event: 'end', listener: () => void): unknown
+}
+
+/** One attempt at a statement. */
+export interface Sending {
+  readonly sql: string
+  readonly values: readonly unknown[]
+  readonly isBinary: boolean
+  /** The time for getting a connection, and then for the answer. */
+  readonly limitMs: number
+  /** Set once the server may have received it. */
+  isSent: boolean
+}
+
 export interface DatabaseOptions {
   /** Shown in `pg_stat_activity`, between "cardumen" and a random part. */
   readonly role: string
   readonly connectionsMax: number
   /** Called with each new connection, before its first statement. */
-  readonly onConnect?: (client: pg.ClientBase) => void
+  readonly onConnect?: (client: NamedClient) => void
   /** Called when a statement has succeeded, or has failed for good. */
   readonly onOutcome?: (isRead: boolean, error?: CardumenError) => void
 }
@@ -49,6 +69,8 @@ export interface QueryOptions {
   readonly isRead?: boolean
   /** Asks for the result in binary. Its columns must have the types of `binary-rows.ts`. */
   readonly isBinary?: boolean
+  /** No caller waits for it, so it counts neither for `onOutcome` nor for `lastError`. */
+  readonly isBackground?: boolean
   /** Ends the repetitions. */
   readonly signal?: Signal | undefined
 }
@@ -102,13 +124,13 @@ export class Database {
     this.#onOutcome = onOutcome
     this.address = address
     this.#connector = new Connector(address)
-    this.#pool = new pg.Pool({
+    this.#pool = new UntracedPool({
       Client: this.#connector.clientOf(NamedClient),
       application_name: `cardumen ${role}`,
       keepAlive: true,
       keepAliveInitialDelayMillis: 30_000,
       types,
-      stream: () => this.#newSocket(),
+      stream: (config?: pg.ClientConfig) => this.#newSocket(config?.ssl !== false),
       min: 1,
       max: connectionsMax,
       idleTimeoutMillis: idleMs,
@@ -122,7 +144,7 @@ export class Database {
         if (this.#kept === client) this.#returnKept(true)
       }
       client.on('error', onLost).on('end', onLost)
-      onConnect?.(client)
+      onConnect?.(client as PooledClient)
     })
   }
 
@@ -130,6 +152,11 @@ export class Database {
   get lastError(): CardumenError | undefined {
     if (this.#failed === undefined || monotonicMs() - this.#failed.atMs > requestTimeoutMs) return undefined
     return postgresFailure(this.#failed.error, this.address, 'unknown')
+  }
+
+  /** The time since the latest statement began on an idle connection; 0 if none is idle. */
+  get idleMs(): number {
+    return this.#kept?.unusedMsAt(monotonicMs()) ?? 0
   }
 
   /**
@@ -140,9 +167,15 @@ export class Database {
   async query<Row extends pg.QueryResultRow = Record<string, unknown>>(
     sql: string,
     values: Values = [],
-    { timeoutMs = requestTimeoutMs, isRepeatable = true, isRead = false, isBinary = false, signal }: QueryOptions = {},
+    {
+      timeoutMs = requestTimeoutMs,
+      isRepeatable = true,
+      isRead = false,
+      isBinary = false,
+      isBackground = false,
+      signal,
+    }: QueryOptions = {},
   ): Promise<Result<Row>> {
-    const statement = this.#calls.get(sql) ?? this.#newStatement(sql)
     let nowMs = monotonicMs()
     const endMs = nowMs + timeoutMs
     let mayHaveRun = false
@@ -153,41 +186,24 @@ export class Database {
       if (signal?.aborted === true)
         throw new CardumenError('cancelled', `A request to ${this.address.label} was cancelled.`, { executed })
       const limitMs = attempt === 0 && isRepeatable ? timeoutMs / 3 : Math.max(timeoutMs / 3, endMs - nowMs)
-      let client: PooledClient | undefined
-      let isSent = false
+      let sending: Sending | undefined
       try {
         const given = typeof values === 'function' ? values(mayHaveRun) : values
-        client = this.#takeKept(nowMs)
-        if (client === undefined) {
-          client = await this.#connect(limitMs)
-          nowMs = monotonicMs()
-        }
-        client.begin(nowMs, limitMs)
-        if (this.#abandoned.count > 0)
-          await this.#abandoned.check(client, client.processID, statement.text, this.#connectionsMax)
-        if (statement.name !== undefined && client.countCall()) await client.findWhetherDirect()
-        isSent = true
-        const result = await client.send<Row>(statement, given, isBinary)
-        if (client.isUnreplicated) throw stillWaiting('standby')
+        sending = { sql, values: given, isBinary, limitMs, isSent: false }
+        const result = await this.sendOnce<Row>(sending, nowMs)
+        if (isBackground) return result
         this.#failed = undefined
-        this.#release(client, false)
-        client = undefined
         this.#onOutcome?.(isRead)
         return result
       } catch (error) {
         const mayPass = isPassing(error)
-        if (client !== undefined) {
-          const isBroken = mayPass && !(error instanceof Obstacle)
-          if (isBroken) this.#abandoned.add(client.name, statement.text)
-          this.#release(client, isBroken)
-        }
-        this.#failed = mayPass ? { error, atMs: monotonicMs() } : undefined
-        mayHaveRun ||= isSent && mayPass
+        if (!isBackground) this.#failed = mayPass ? { error, atMs: monotonicMs() } : undefined
+        mayHaveRun ||= sending?.isSent === true && mayPass
         if (this.#endError !== undefined) continue
         // A process that was stopped gets a second attempt, however late.
         if (!mayPass || (mayHaveRun && !isRepeatable) || (attempt > 0 && monotonicMs() >= endMs)) {
           const failure = postgresFailure(error, this.address, mayHaveRun && !isRead ? 'unknown' : 'no')
-          this.#onOutcome?.(isRead, failure)
+          if (!isBackground) this.#onOutcome?.(isRead, failure)
           throw failure
         }
       }
@@ -196,18 +212,29 @@ export class Database {
     }
   }
 
-  /**
-   * Whether this pool's only connection has a server session to itself. A pooler in transaction mode hands out the
-   * session that was used last, or each in turn. Unlike a LISTEN, this test leaves no state in a session that other
-   * clients get.
-   */
-  async hasOwnSession(other: Database): Promise<boolean> {
-    const pidOf = async (database: Database): Promise<number | undefined> =>
-      (await database.query<{ pid: number }>('select pg_backend_pid() pid')).rows[0]?.pid
-    const own = await pidOf(this)
-    for (const database of [this, other, this, other, other, this])
-      if (((await pidOf(database)) === own) !== (database === this)) return false
-    return true
+  /** @throws the untranslated error of the connection or the server. */
+  async sendOnce<Row extends pg.QueryResultRow>(sending: Sending, nowMs: number): Promise<Result<Row>> {
+    const { sql, values, isBinary, limitMs } = sending
+    const statement = this.#calls.get(sql) ?? this.#newStatement(sql)
+    const kept = this.#takeKept(nowMs)
+    const client = kept ?? (await this.#connect(limitMs))
+    let isBroken = false
+    try {
+      client.begin(kept === undefined ? monotonicMs() : nowMs, limitMs)
+      if (this.#abandoned.count > 0)
+        await this.#abandoned.check(client, client.processID, statement.text, this.#connectionsMax)
+      if (statement.name !== undefined && client.countCall()) await client.findWhetherDirect()
+      sending.isSent = true
+      const result = await client.send<Row>(statement, values, isBinary)
+      if (client.isUnreplicated) throw stillWaiting('standby')
+      return result
+    } catch (error) {
+      isBroken = isPassing(error) && !(error instanceof Obstacle)
+      if (isBroken) this.#abandoned.add(client.name, statement.text)
+      throw error
+    } finally {
+      this.#release(client, isBroken)
+    }
   }
 
   /** Statements that are running fail with `reason`. */
@@ -285,8 +312,8 @@ export class Database {
     else client.release(isBroken)
   }
 
-  #newSocket(): Socket {
-    const socket = new Socket()
+  #newSocket(usesTls: boolean): Socket {
+    const socket = usesTls ? new Socket() : directSocket()
     this.#sockets.add(socket)
     return socket.once('close', () => this.#sockets.delete(socket))
   }

@@ -9,31 +9,21 @@ import { engineOutage } from '../../base/temporary-errors.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import type { CheckedTransaction } from '../../platform/checked-transaction.ts'
-import type { Entry, Lease, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
+import type { Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
 import type { RunStore, Subject } from '../../platform/run-store.ts'
-import { type Failure, failureOf } from '../engine-thread.ts'
+import { failureOf } from '../engine-thread.ts'
+import type { HeldLease } from '../threaded-engine.ts'
 import type { QueryOptions } from './database.ts'
+import type { Question, Reply } from './loan-port.ts'
 import type { PostgresEngine } from './postgres-engine.ts'
 
 const revokePauseMs = 1_000
-
-export interface Question {
-  readonly number: number
-  readonly method: keyof Loan
-  readonly args: readonly unknown[]
-}
-
-export interface Reply {
-  readonly number: number
-  readonly result?: unknown
-  readonly failure?: Failure
-}
 
 export function lendEngine(engine: PostgresEngine, port: MessagePort): void {
   const loan = new Loan(engine)
   const answer = async ({ number, method, args }: Question): Promise<void> => {
     try {
-      const result: unknown = await Reflect.apply(loan[method], loan, args)
+      const result: unknown = await Reflect.apply(loan[method as keyof Loan], loan, args)
       port.postMessage({ number, result } satisfies Reply)
     } catch (error) {
       const known = isCardumenError(error)
@@ -50,7 +40,7 @@ export function lendEngine(engine: PostgresEngine, port: MessagePort): void {
 /** What one borrower may ask. Arguments and results are cloned. */
 export class Loan {
   readonly #engine: PostgresEngine
-  readonly #leases = new Map<LeaseId, Lease>()
+  readonly #leases = new Map<LeaseId, HeldLease>()
   readonly #watches = new Map<number, AsyncIterator<WatchBatch>>()
   readonly #waits = new Map<number, AbortController>()
   #isEnded = false

@@ -1,7 +1,4 @@
 /** What `doctor` and `status` ask of a PostgreSQL server. Any role may ask all of it, also through a pooler. Only `measure` commits a write. */
-import { randomBytes } from 'node:crypto'
-import { setTimeout as delay } from 'node:timers/promises'
-import type pg from 'pg'
 import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { revision } from '../../base/identifiers.ts'
 import type { Listing } from '../../platform/engine.ts'
@@ -12,12 +9,13 @@ import { Database, type QueryOptions } from './database.ts'
 import { sqlStateOf } from './postgres-failure.ts'
 import { checkSchemaIsEmpty, openSchema } from './schema.ts'
 import { measureTime, newTime } from './server-clock.ts'
+import { probeSession, type SessionFacts } from './session-probe.ts'
 import type { ClockOffset } from '../../platform/system-time.ts'
 
 export interface ServerReport {
   /** Such as 17.2. */
   readonly version: string
-  /** Of the system's tables and indexes; 0 unless they are readable. */
+  /** The size of the system's tables and indexes; 0 unless they are readable. */
   readonly sizeBytes: number
   /** False while a lock keeps readers out of a table of the system. */
   readonly isReadable: boolean
@@ -81,25 +79,25 @@ select json_build_object(
   'isCommitStuck', exists (select from pg_stat_activity
     where wait_event = 'SyncRep' and application_name like 'cardumen %' and query_start < now() - ${stuckAfter}),
   'hasAutovacuum', current_setting('autovacuum')::bool and current_setting('track_counts')::bool,
-  'deadRows', (select to_json(t) from (select relname as table, n_dead_tup as dead, n_live_tup as live from pg_stat_user_tables
-    where schemaname = $1 order by dead desc limit 1) t),
-  'oldestSnapshot', (select to_json(s) from (
+  'deadRows', (select to_json(worst) from (select relname as table, n_dead_tup as dead, n_live_tup as live from pg_stat_user_tables
+    where schemaname = $1 order by dead desc limit 1) worst),
+  'oldestSnapshot', (select to_json(holder) from (
       select 'process' as kind, pid::text as name, greatest(age(backend_xmin), age(backend_xid)) as transactions,
         extract(epoch from clock_timestamp() - xact_start) * 1000 as "ageMs"
       from pg_stat_activity where pid <> pg_backend_pid() and usesysid is not null and coalesce(datname, current_database()) = current_database()
       union all select 'slot', slot_name, age(xmin), null from pg_replication_slots
       union all select 'prepared', gid, age(transaction), extract(epoch from clock_timestamp() - prepared) * 1000
       from pg_prepared_xacts where database = current_database()
-    ) s where transactions is not null order by transactions desc, "ageMs" desc nulls last limit 1),
-  'connections', (select to_json(c) from (
+    ) holder where transactions is not null order by transactions desc, "ageMs" desc nulls last limit 1),
+  'connections', (select to_json(quota) from (
       select 'server' as of, current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
           - coalesce(current_setting('reserved_connections', true)::int, 0) as most,
         (select count(*) from pg_stat_activity where datid is not null and usesysid is not null) as used
-      union all select 'database', datconnlimit, (select count(*) from pg_stat_activity where datid = d.oid and usesysid is not null)
-      from pg_database d where datname = current_database()
-      union all select 'role', rolconnlimit, (select count(*) from pg_stat_activity where datid is not null and usesysid = r.oid)
-      from pg_roles r where rolname = session_user
-    ) c where most >= 0 order by most - used limit 1),
+      union all select 'database', datconnlimit, (select count(*) from pg_stat_activity where datid = pg_database.oid and usesysid is not null)
+      from pg_database where datname = current_database()
+      union all select 'role', rolconnlimit, (select count(*) from pg_stat_activity where datid is not null and usesysid = pg_roles.oid)
+      from pg_roles where rolname = session_user
+    ) quota where most >= 0 order by most - used limit 1),
   'canCreateSchema', coalesce(has_schema_privilege(to_regnamespace('@')::oid, 'create'), has_database_privilege(current_database(), 'create'))
 )::text as report`
 
@@ -128,8 +126,6 @@ const trialWrite = `do $$ begin
   rollback;
 end $$`
 const timings = 11
-const notifications = 3
-const notificationWaitMs = 1_000
 
 export class PostgresInspector implements AsyncDisposable {
   readonly address: PostgresAddress
@@ -225,29 +221,8 @@ export class PostgresInspector implements AsyncDisposable {
     }
   }
 
-  /** A pooler gives its clients process ids of its own. In transaction mode it accepts LISTEN, and then drops the notifications. */
-  async probeSession(): Promise<{ readonly hasPooler: boolean; readonly canListen: boolean }> {
-    const channel = `cardumen_doctor_${randomBytes(4).toString('hex')}`
-    const heard = Promise.withResolvers<boolean>()
-    let count = 0
-    let ownPid = 0
-    const onConnect = (client: pg.ClientBase): void => {
-      ownPid = (client as { processID?: number }).processID ?? 0
-      client.on('notification', (news) => {
-        if (news.channel !== channel) return
-        count++
-        if (count === notifications) heard.resolve(true)
-      })
-    }
-    await using listening = new Database(this.address, { role: 'probe', connectionsMax: 1, onConnect })
-    const { rows } = await listening.query<{ pid: number }>('select pg_backend_pid() as pid', [], this.#options)
-    const hasPooler = rows[0]?.pid !== ownPid
-    if (hasPooler && !(await listening.hasOwnSession(this.#database))) return { hasPooler, canListen: false }
-    await listening.query(`listen ${channel}`, [], this.#options)
-    for (let sent = 0; sent < notifications; sent++) await this.#database.query(`notify ${channel}`, [], this.#options)
-    const canListen = await Promise.race([heard.promise, delay(notificationWaitMs, false)])
-    await listening.query(`unlisten ${channel}`, [], this.#options)
-    return { hasPooler, canListen }
+  probeSession(): Promise<SessionFacts> {
+    return probeSession(this.#database, this.#options)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

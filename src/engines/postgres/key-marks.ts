@@ -5,38 +5,12 @@
  * A *mark* is a hash of a whole key, or of its first three segments.
  */
 import type { Transaction } from '../../platform/engine.ts'
-import type { News } from '../engine-thread.ts'
-import { hashOf, segmentsLength, topicOf } from '../key-hash.ts'
+import { hashOf, segmentsLength } from '../key-hash.ts'
 import { topicBytesMax } from './engine-sql.ts'
 
-/** With more, a notification has none, since it holds only 8,000 characters. */
+/** A notification with more marks leaves all out, since it holds only 8,000 characters. */
 const marksMax = 2_048
 const markedSegments = 3
-const hashCount = 2 ** 16
-
-/** Counts the watches of an engine object in shared memory, so that its listener knows which commits may concern them. */
-export class WatchedKeys {
-  /** By mark, and after those by the hash of the topic, for the watches without a mark. */
-  readonly counts: Uint16Array
-
-  constructor(
-    counts: Uint16Array = new Uint16Array(new SharedArrayBuffer(2 * hashCount * Uint16Array.BYTES_PER_ELEMENT)),
-  ) {
-    this.counts = counts
-  }
-
-  count({ prefix, mark }: { readonly prefix: string; readonly mark: number | undefined }, change: 1 | -1): void {
-    Atomics.add(this.counts, mark ?? hashCount + hashOf(topicOf(prefix)), change)
-  }
-
-  mayBeIn({ topics = [''], marks = '' }: News): boolean {
-    const isCounted = (index: number): boolean => Atomics.load(this.counts, index) > 0
-    const isWatched = (topic: string): boolean =>
-      !isWholeTopic(topic) ||
-      [0, segmentsLength(topic, 1), topic.length].some((length) => isCounted(hashCount + hashOf(topic, length)))
-    return topics.some(isWatched) || (unpackMarks(marks)?.values().some(isCounted) ?? true)
-  }
-}
 
 /** Whether a topic has both of its segments, also in a notification. No other topic then begins with it. */
 export function isWholeTopic(topic: string): boolean {

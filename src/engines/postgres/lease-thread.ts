@@ -1,6 +1,6 @@
 /**
- * The thread of the PostgreSQL engine: it grants, renews and ends leases on a connection of its own, and listens for
- * notifications there. A busy loop in the program does not delay it.
+ * The thread of the PostgreSQL engine: it grants, renews and ends leases on a connection of its own.
+ * A busy loop in the program does not delay it.
  *
  * A lease is held for its time to live from the moment when a renewal was sent. Every renewal also returns the other
  * members' leases. A member ends a lease that it has seen unchanged for its time to live, by its own clock. That time
@@ -16,10 +16,9 @@ import { serveLeaseRequests } from '../lease-requests.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { StandingWrites } from '../standing-writes.ts'
 import type { PostgresAddress } from './address.ts'
-import { Database, type DatabaseOptions, requestTimeoutMs } from './database.ts'
-import { WatchedKeys } from './key-marks.ts'
-import { Listener } from './listener.ts'
+import { type Database, requestTimeoutMs } from './database.ts'
 import { ownPid } from './named-client.ts'
+import { engineDatabase } from './pooled-database.ts'
 import { StoredSystem } from './stored-system.ts'
 import { Answer as Packed, ints } from './wire.ts'
 import type { WriteQueue } from './write-queue.ts'
@@ -28,9 +27,6 @@ export interface LeaseThreadData {
   readonly address: PostgresAddress
   readonly systemId: string
   readonly seen: BigInt64Array
-  /** The notifications of this writer are not passed on. */
-  readonly writer: number
-  readonly watched: WatchedKeys['counts']
 }
 
 const renewalsPerTtl = 5
@@ -54,7 +50,6 @@ class LeaseThread {
   readonly #port: MessagePort
   readonly #database: Database
   readonly #system: StoredSystem
-  readonly #listener: Listener
   readonly #standing = new StandingWrites(
     (report) => {
       this.#report(report)
@@ -77,13 +72,9 @@ class LeaseThread {
   #isRenewing = false
   #isInTrouble = false
 
-  constructor(port: MessagePort, { address, systemId, seen, writer, watched }: LeaseThreadData) {
+  constructor(port: MessagePort, { address, systemId, seen }: LeaseThreadData) {
     this.#port = port
-    this.#listener = new Listener(address, systemId, writer, new WatchedKeys(watched), (news) =>
-      this.#report({ kind: 'news', ...news }),
-    )
-    const onConnect: DatabaseOptions['onConnect'] = (client) => this.#listener.onConnect(client, this.#database)
-    this.#database = new Database(address, { role: 'leases', connectionsMax: 1, onConnect })
+    this.#database = engineDatabase(address, { role: 'leases', connectionsMax: 1 })
     this.#system = new StoredSystem(systemId, (error) => this.#giveUp(error), seen)
     // A broken link or connection proves no death, so suspicions are ignored.
     serveLeaseRequests(port, {

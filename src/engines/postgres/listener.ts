@@ -1,117 +1,123 @@
 /**
- * Listens for the notifications of a system on the connection of the leases, whose renewals show that it is alive.
+ * Listens for the notifications of a system on the connection of the writes.
  *
- * A pooler in transaction mode accepts LISTEN, and then gives the session to other clients. So a connection through a
- * pooler must prove that it keeps its session, and then that a notification on a test channel arrives.
- *
- * A commit that concerns no watch does not wake the main thread at once. Watches only skip its revisions, so its
- * notification is held back and sent with later ones.
+ * Each NOTIFY wakes every server process of the database that listens, whatever its channel. So a member has only one, and it
+ * is the one that a woken worker needs next, for its claim. A notification that comes during a write arrives with its answer.
  */
 import { createHash } from 'node:crypto'
-import type pg from 'pg'
-import { engineOutage } from '../../base/temporary-errors.ts'
-import { type News, reportFromThread } from '../engine-thread.ts'
-import type { PostgresAddress } from './address.ts'
-import { Database } from './database.ts'
-import type { WatchedKeys } from './key-marks.ts'
+import type { News } from '../engine-thread.ts'
+import type { Database, QueryOptions, Session } from './database.ts'
 import { channelPrefix } from './runs/marks.ts'
+import { probeSession, serverPidOf } from './session-probe.ts'
 import { uncut } from './wire.ts'
 
-const probeChannel = 'cardumen_probe'
-const heldMax = 64
-/** Less than the time after which watches take a notification for lost. */
-const heldMsMax = 200
+/** A connection that was unused for this long must show that it works, since a dead one is only silent. */
+const quietMsMax = 5_000
+/** A write may wait behind a statement of the listener, whose first attempt gets a third of this time. */
+const timeoutMs = 6_000
+/**
+ * A process that is blocked or stopped reads nothing. Once its socket is full, its server process holds back the queue of
+ * notifications. The server closes such a connection after this time.
+ */
+const unreadMsMax = 30_000
+
+export interface ListenerParts {
+  readonly systemId: string
+  /** The commits of this writer are not passed on. */
+  readonly writer: number
+  /** This database has one connection, and passes each new one to `onConnect`. */
+  readonly writing: Database
+  readonly reading: Database
+  /** Notifications begin or cease to arrive. */
+  readonly onListening: (isListening: boolean) => void
+  readonly onCommit: (news: News) => void
+  /** Gets a notification of `runs/waits-sql.ts`. */
+  readonly onRuns: (payload: string) => void
+  readonly onError: (error: unknown) => void
+}
+
+interface Connection {
+  readonly loginPid: number
+  state: 'new' | 'listening' | 'pooled'
+}
 
 export class Listener {
-  readonly #address: PostgresAddress
-  readonly #systemId: string
-  readonly #writer: string
-  readonly #onNews: (news: News) => void
-  readonly #watched: WatchedKeys
-  readonly #held: News[] = []
-  #timer: NodeJS.Timeout | undefined
-  #connection: { readonly client: pg.ClientBase; state: 'new' | 'probed' | 'heard' | 'listening' } | undefined
+  readonly #parts: ListenerParts
+  readonly #closing = new AbortController()
+  readonly #options: QueryOptions = { timeoutMs, isBackground: true, signal: this.#closing.signal }
+  #connection: Connection | undefined
+  #isChecking = false
 
-  /** @param writer - its notifications are not passed on. */
-  constructor(
-    address: PostgresAddress,
-    systemId: string,
-    writer: number,
-    watched: WatchedKeys,
-    onNews: (news: News) => void,
-  ) {
-    this.#watched = watched
-    this.#address = address
-    this.#systemId = systemId
-    this.#writer = String(writer)
-    this.#onNews = onNews
+  constructor(parts: ListenerParts) {
+    this.#parts = parts
   }
 
-  /** Call this for each new connection of the database, which must have only one. */
-  onConnect(client: pg.ClientBase, database: Database): void {
-    const connection = { client, state: 'new' as const }
-    this.#connection = connection
+  onConnect(client: Session): void {
+    const { writer, onRuns } = this.#parts
+    const runsChannel = channelPrefix + writer
+    const connection: Connection = { loginPid: client.processID, state: 'new' }
+    this.#replace(connection)
     client.once('end', () => {
-      if (this.#connection === connection) this.#onNews({ isListening: false })
+      if (this.#connection === connection) this.#replace(undefined)
     })
     client.on('notification', ({ channel, payload = '' }) => {
-      if (channel === probeChannel) void this.#onProbe(payload, database)
-      else if (channel === channelPrefix + this.#writer) this.#onNews({ runs: payload })
+      if (channel === runsChannel) onRuns(payload)
       else this.#onCommit(payload)
     })
-    this.#onNews({ isListening: false })
-    // The statement for which the connection was made goes first.
-    setImmediate(() => {
-      this.#start(database).catch((error: unknown) => reportFromThread('listen for commits', error, engineOutage))
-    })
+  }
+
+  /** Begins to listen, also after a lost connection. Call this every few seconds. It never rejects. */
+  async check(): Promise<void> {
+    const { writing, onError } = this.#parts
+    if (this.#isChecking) return
+    this.#isChecking = true
+    try {
+      if (this.#connection?.state === 'listening' && writing.idleMs > quietMsMax)
+        await writing.query('', [], this.#options)
+      if (this.#connection === undefined || this.#connection.state === 'new') await this.#listen()
+    } catch (error) {
+      if (!this.#closing.signal.aborted) onError(error)
+    }
+    this.#isChecking = false
+  }
+
+  close(): void {
+    this.#closing.abort()
+  }
+
+  #replace(connection: Connection | undefined): void {
+    const wasListening = this.#connection?.state === 'listening'
+    this.#connection = connection
+    if (wasListening) this.#parts.onListening(false)
+  }
+
+  async #listen(): Promise<void> {
+    const { writer, writing, reading, onListening } = this.#parts
+    const serverPid = await serverPidOf(writing, this.#options)
+    const connection = this.#connection
+    if (connection === undefined) return
+    // A connection that is busy with writes can seem to keep its session, so the probe has one of its own.
+    if (serverPid !== connection.loginPid && !(await probeSession(reading, this.#options)).canListen) {
+      connection.state = 'pooled'
+      return
+    }
+    if (connection !== this.#connection) return
+    const sql = `set tcp_user_timeout = ${unreadMsMax}; listen ${channelPrefix}${writer}; listen @`
+    await writing.query(sql, [], this.#options)
+    if (connection !== this.#connection) return
+    connection.state = 'listening'
+    onListening(true)
   }
 
   #onCommit(payload: string): void {
-    const [writer, topics = '', marks = '', after, upTo, hash = ''] = payload.split(':')
-    if (writer === this.#writer) return
-    const signed = payload.slice(0, -hash.length) + this.#systemId
-    const isOurs = hash === createHash('sha256').update(signed).digest('base64')
-    const span = isOurs && after !== upTo ? { after: Number(after), upTo: Number(upTo) } : undefined
-    const news = { topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())), marks, span }
-    this.#held.push(news)
-    if (this.#held.length >= heldMax || this.#watched.mayBeIn(news)) this.#passOn()
-    else this.#timer ??= setTimeout(() => this.#passOn(), heldMsMax)
-  }
-
-  #passOn(): void {
-    clearTimeout(this.#timer)
-    this.#timer = undefined
-    this.#onNews({ commits: this.#held.splice(0) })
-  }
-
-  async #start(database: Database): Promise<void> {
-    const connection = this.#connection
-    const { rows } = await database.query<{ pid: number }>('select pg_backend_pid() pid')
-    if (connection === undefined || connection !== this.#connection) return
-    if (rows[0]?.pid === (connection.client as { processID?: number }).processID) return await this.#listen(database)
-    await using sender = new Database(this.#address, { role: 'probe', connectionsMax: 1 })
-    if (!(await database.hasOwnSession(sender))) return
-    await database.query(`listen ${probeChannel}`)
-    connection.state = 'probed'
-    // A pooler also passes on a notification that arrives during one of our statements. It would not do so for a series.
-    for (let count = 1; count <= 3; count++)
-      await sender.query('select pg_notify($1, $2)', [probeChannel, `${this.#writer} ${count}`])
-  }
-
-  async #onProbe(payload: string, database: Database): Promise<void> {
-    const connection = this.#connection
-    if (connection?.state === 'probed' && payload === `${this.#writer} 1`) connection.state = 'heard'
-    else if (connection?.state === 'heard' && payload === `${this.#writer} 3`)
-      await this.#listen(database).catch((error: unknown) =>
-        reportFromThread('listen for commits', error, engineOutage),
-      )
-  }
-
-  async #listen(database: Database): Promise<void> {
-    const connection = this.#connection
-    await database.query(`unlisten *; listen ${channelPrefix}${this.#writer}; listen @`)
-    if (connection === undefined || connection !== this.#connection) return
-    connection.state = 'listening'
-    this.#onNews({ isListening: true })
+    const [writer, topics = '', marks = '', after, upTo, signature = ''] = payload.split(':')
+    if (Number(writer) === this.#parts.writer) return
+    const signed = payload.slice(0, -signature.length) + this.#parts.systemId
+    const isOurs = signature === createHash('sha256').update(signed).digest('base64')
+    this.#parts.onCommit({
+      topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())),
+      marks,
+      span: isOurs && after !== upTo ? { after: Number(after), upTo: Number(upTo) } : undefined,
+    })
   }
 }

@@ -1,9 +1,10 @@
 /** One connection of a `Database`: it sends a statement at a time, and breaks if that is not answered in time. */
 import { randomBytes } from 'node:crypto'
-import pg from 'pg'
+import type pg from 'pg'
 import { monotonicMs } from '../monotonic.ts'
 import { acceptBinaryRows } from './binary-rows.ts'
 import { type CallValue, type Result, RoutineCall } from './routine-call.ts'
+import { UntracedClient } from './untraced.ts'
 
 /** A placeholder among a statement's values, for the process id that the connection received at its login. */
 export const ownPid: unique symbol = Symbol('own pid')
@@ -18,12 +19,12 @@ export interface Statement {
   readonly text: string
   /** Set if it is worth preparing. */
   readonly name?: string
-  /** Its only column, if it has any, is the `bytea` "answer". */
+  /** The statement's only column, if it has any, is the `bytea` "answer". */
   readonly hasOnlyAnswer?: boolean
 }
 
 /** A client with a unique `application_name`, which identifies its server process even behind a pooler. */
-export class NamedClient extends pg.Client {
+export class NamedClient extends UntracedClient {
   readonly name: string
   declare readonly processID: number
   declare readonly ref: () => void
@@ -67,8 +68,12 @@ export class NamedClient extends pg.Client {
   }
 
   /** The wall clock shows a suspension of the machine. */
+  unusedMsAt(nowMs: number): number {
+    return Math.max(nowMs - this.#usedMs, Date.now() - this.#usedWallMs)
+  }
+
   isStaleAt(nowMs: number): boolean {
-    return Math.max(nowMs - this.#usedMs, Date.now() - this.#usedWallMs) > staleMs
+    return this.unusedMsAt(nowMs) > staleMs
   }
 
   async answersSoon(): Promise<boolean> {

@@ -29,7 +29,7 @@ export class Packer {
     return packed
   }
 
-  /** For a `bytea`, and for a `text` in ASCII. */
+  /** Packs a `bytea`, or a `text` in ASCII. */
   bytes(value: Bytes | undefined): void {
     if (value === undefined || value === null) return this.null()
     const start = this.#begin(0)
@@ -165,7 +165,7 @@ export class Packer {
     this.#view.setInt32(start - 4, this.#at - start)
   }
 
-  /** It may replace the buffer. */
+  /** Reserves bytes, and returns their position. It may replace the buffer. */
   #skip(length: number): number {
     const start = this.#at
     this.#at += length
@@ -191,4 +191,15 @@ export function packBytes(packer: Packer, value: Bytes): void {
 
 export function packInt(packer: Packer, value: number): void {
   packer.int(value)
+}
+
+export function packBigint(packer: Packer, value: number): void {
+  packer.bigint(value)
+}
+
+const arrayPacker = new Packer()
+
+/** Packs an array as a parameter, which gets its length from the message that carries it. Calls must not nest. */
+export function packedArray<Item>(items: readonly Item[], write: Write<Item>, fieldCount?: number): Buffer {
+  return arrayPacker.packed((packer) => packer.array(items, write, fieldCount)).subarray(4)
 }

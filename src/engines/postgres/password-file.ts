@@ -1,7 +1,8 @@
 /** libpq's password file. `pg` reads it too, but prints a warning that it will cease to. */
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { readCredentialFile } from '../../os/text-decoding.ts'
 import type { PostgresAddress, Server } from './address.ts'
 
 type Login = Pick<Server, 'host' | 'port'> & Pick<PostgresAddress['config'], 'database' | 'user' | 'passwordFile'>
@@ -27,7 +28,7 @@ function textOf(given: string | undefined): string {
     const path =
       given ??
       (isWindows ? join(process.env['APPDATA'] ?? '', 'postgresql', 'pgpass.conf') : join(homedir(), '.pgpass'))
-    return isWindows || (statSync(path).mode & 0o077) === 0 ? readFileSync(path, 'utf8') : ''
+    return isWindows || (statSync(path).mode & 0o077) === 0 ? readCredentialFile(path) : ''
   } catch {
     return ''
   }

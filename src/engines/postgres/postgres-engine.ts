@@ -2,8 +2,8 @@
  * The engine on PostgreSQL 14 or later: one system in one schema. `docs/explanation/decisions/0026-postgres-engine.md` has the reasons.
  *
  * Writes (`write-queue.ts`) have a connection, and reads (`reads.ts`) and watches (`watches.ts`) share a small pool. The first
- * lease starts a thread (`lease-thread.ts`), which keeps the process alive. While the server is away, requests fail after
- * their timeout and watches wait; both recover by themselves.
+ * lease starts the notifications (`listener.ts`) and a thread (`lease-thread.ts`), which keeps the process alive. While the
+ * server is away, requests fail after their timeout and watches wait; both recover by themselves.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { reportAs } from '../../base/background-errors.ts'
@@ -14,16 +14,18 @@ import { siblingModule } from '../../os/sibling-module.ts'
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey, copied } from '../../platform/checked-transaction.ts'
 import type { Engine, Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOptions } from '../../platform/engine.ts'
-import type { SystemTime } from '../../platform/system-time.ts'
+import { type ClockStep, stepText, type SystemTime } from '../../platform/system-time.ts'
 import { EngineThread, type News } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
-import { parsePostgresAddress } from './address.ts'
+import { parsePostgresAddress, type PoolerLocation } from './address.ts'
 import { inheritedLeases } from './copy-facts.ts'
-import { Database } from './database.ts'
+import type { Database } from './database.ts'
 import { logKeptMs } from './engine-sql.ts'
 import { ObjectTable } from './object-table.ts'
 import { Outages } from './outages.ts'
 import type { LeaseThreadData } from './lease-thread.ts'
+import { Listener } from './listener.ts'
+import { engineDatabase } from './pooled-database.ts'
 import { Reads } from './reads.ts'
 import { PostgresRunStore } from './runs/postgres-run-store.ts'
 import { RunWaits } from './runs/run-waits.ts'
@@ -49,16 +51,17 @@ export interface PostgresOptions extends SchemaOptions {
   /** Gets a line when the database begins to keep the engine from working, and when that has passed. */
   readonly warn?: ((text: string) => void) | undefined
   readonly password?: Password | SharedPassword | undefined
+  readonly pooler?: PoolerLocation | undefined
   /** Lets a caller that stops waiting find out why the opening takes so long. */
   readonly onOpening?: (opening: Pick<Engine, 'lastError'>) => void
 }
 
 /** @throws CardumenError `option-invalid`, and those of `openSchema`. */
 export async function openPostgresEngine(options: PostgresOptions): Promise<PostgresEngine> {
-  const { signal } = options
-  const address = parsePostgresAddress(options.address, process.env, sharePassword(options.password))
+  const { signal, pooler } = options
+  const address = { ...parsePostgresAddress(options.address, process.env, sharePassword(options.password)), pooler }
   const outages = new Outages(address.label)
-  const database = new Database(address, {
+  const database = engineDatabase(address, {
     role: 'reads',
     connectionsMax: readConnectionsMax,
     onOutcome: outages.onStatement,
@@ -84,7 +87,7 @@ export async function openPostgresEngine(options: PostgresOptions): Promise<Post
 
 export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly isRemote = true
-  /** For reads, and for statements that need no revision. */
+  /** The connections for reads, and for statements that need no revision. */
   readonly database: Database
   readonly runs: PostgresRunStore
   readonly objectStore: ObjectTable
@@ -96,6 +99,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly #writes: WriteQueue
   readonly #watches: Watches
   readonly #waits: RunWaits
+  readonly #listener: Listener
   readonly #outages: Outages
   #confirmation: NodeJS.Timeout | undefined
   #measuring: Promise<void> | undefined
@@ -114,9 +118,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.time = timeOfSystem(systemId)
     this.objectStore = new ObjectTable(database)
     this.staging = new StagingTable(this, systemId, database)
-    this.#writing = new Database(database.address, {
+    this.#writing = engineDatabase(database.address, {
       role: 'writes',
       connectionsMax: 1,
+      onConnect: (client) => this.#listener.onConnect(client),
       onOutcome: outages.onStatement,
     })
     this.#system = new StoredSystem(systemId, (error) => this.fail(error))
@@ -141,11 +146,26 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
       this.#writes.writer,
       reportAs(this, 'wait for runs', engineOutage),
     )
+    this.#listener = new Listener({
+      systemId,
+      writer: this.#writes.writer,
+      writing: this.#writing,
+      reading: database,
+      onListening: (isListening) => {
+        this.#watches.setListening(isListening)
+        this.#waits.setListening(isListening)
+      },
+      onCommit: (news) => this.#watches.ring(news),
+      onRuns: (payload) => this.#waits.onNotified(payload),
+      onError: reportAs(this, 'listen for commits', engineOutage),
+    })
     this.runs = new PostgresRunStore({
       system: this.#system,
       database,
       writes: this.#writes,
       waits: this.#waits,
+      time: this.time,
+      onTime: (sample) => this.#onStep(this.time.add(sample)),
       checkOpen: () => this.checkOpen(),
     })
   }
@@ -174,10 +194,19 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   measureTime(): Promise<void> {
-    this.#measuring ??= measureTime(this.database, this.time).finally(() => {
-      this.#measuring = undefined
-    })
+    this.#measuring ??= measureTime(this.database, this.time)
+      .then((step) => this.#onStep(step))
+      .finally(() => {
+        this.#measuring = undefined
+      })
     return this.#measuring
+  }
+
+  #onStep(step: ClockStep | undefined): void {
+    if (step === undefined) return
+    this.background.warn(stepText(step))
+    // The workers' claims move the rates to the new time.
+    this.#waits.wakeWorkers()
   }
 
   inheritedLeases(): Promise<ReadonlySet<LeaseId>> {
@@ -194,7 +223,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   protected commit<Result>(checked: CheckedTransaction, resultOf: (done: Done) => Result): Promise<Result> {
-    return this.#writes.add(copied(checked), resultOf)
+    return this.#writes.add(
+      copied(checked, (bytes) => Buffer.from(bytes)),
+      resultOf,
+    )
   }
 
   protected drawLeaseId(): LeaseId {
@@ -208,22 +240,21 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   protected override onCommitted(news: News = {}): void {
-    const { topics, commits = [], isListening, trouble, timeSample, runs } = news
-    if (timeSample !== undefined) this.time.add(timeSample)
-    if (trouble !== undefined) this.#outages.onOutcome('renewals', trouble ?? undefined)
-    if (isListening !== undefined) {
-      this.#watches.setListening(isListening)
-      this.#waits.setListening(isListening)
+    const { topics, trouble, timeSample } = news
+    if (timeSample !== undefined) {
+      this.#onStep(this.time.add(timeSample))
+      // A renewal was answered, so the server is there.
+      void this.#listener.check()
     }
-    if (runs !== undefined) this.#waits.onNotified(runs)
+    if (trouble !== undefined) this.#outages.onOutcome('renewals', trouble ?? undefined)
     if (topics !== undefined) this.#watches.ring(news)
-    for (const commit of commits) this.#watches.ring(commit)
   }
 
   protected async finish(): Promise<void> {
     this.#outages.warn = undefined
     clearInterval(this.#logExpiry)
     clearTimeout(this.#confirmation)
+    this.#listener.close()
     this.#waits.close()
     this.#watches.close()
     const settled = this.#writes.settled().then(() => true)
@@ -242,6 +273,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.#outages.warn = undefined
     clearInterval(this.#logExpiry)
     clearTimeout(this.#confirmation)
+    this.#listener.close()
     this.#waits.close()
     this.#watches.close(error)
     void Promise.all([this.database.close(error), this.#writing.close(error), this.startedThread?.close()])
@@ -267,16 +299,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   #startThread(): EngineThread {
     this.#logExpiry = setInterval(() => void this.#expireLog(), logExpiryMs).unref()
     const { id: systemId, seen } = this.#system
-    const data: LeaseThreadData = {
-      address: this.database.address,
-      systemId,
-      seen,
-      writer: this.#writes.writer,
-      watched: this.#watches.keys.counts,
-    }
+    const data: LeaseThreadData = { address: this.database.address, systemId, seen }
     const thread = new EngineThread(siblingModule(import.meta.url, 'lease-thread'), data)
     // A failure to open also rejects the `grantLease` that has started the thread.
     thread.opened.catch(() => undefined)
+    void this.#listener.check()
     return thread
   }
 

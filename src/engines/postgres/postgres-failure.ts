@@ -28,7 +28,7 @@ const waits = {
   server: ['is still working on an earlier statement', 'Check its disk and its load. Cardumen continues by itself.'],
 } as const
 
-/** For a server that answers, but cannot complete a statement yet. */
+/** Describes a server that answers, but cannot complete a statement yet. */
 export function stillWaiting(cause: keyof typeof waits): Obstacle {
   const [message, hint] = waits[cause]
   return new Obstacle(message, hint)
@@ -53,6 +53,11 @@ export function sqlStateOf(error: unknown): string | undefined {
   if (error instanceof CardumenError) return sqlStateOf(error.cause)
   const { severity, code } = Object(error) as { severity?: string; code?: string }
   return severity === undefined ? undefined : code
+}
+
+/** Whether pg_hba.conf does not admit the connection. Its rules may differ with and without TLS. */
+export function isNotAdmitted(error: unknown): boolean {
+  return sqlStateOf(error) === '28000' && messageOf(error).includes('pg_hba.conf')
 }
 
 export function isWithoutTls(error: unknown): boolean {
@@ -97,7 +102,7 @@ export function postgresFailure(cause: unknown, { label, config }: PostgresAddre
       'engine-refused',
       `cannot be used with sslmode=${config.sslMode} (${said})`,
       isWithoutTls(cause)
-        ? 'Turn on TLS in the server, or use sslmode=prefer on a network that you trust.'
+        ? 'Turn on TLS in the server, or use sslmode=prefer without sslrootcert on a network that you trust.'
         : `Name your provider's authority with sslrootcert=FILE${config.tlsFiles.ca === undefined ? '' : ` (the file in use is ${config.tlsFiles.ca})`}, and use the host name that its certificate has.`,
     )
   if (noPassword.test(said))

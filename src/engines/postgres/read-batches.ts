@@ -2,7 +2,7 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { isPassing } from './postgres-failure.ts'
 
-/** These bound the size of an answer. */
+/** These limits bound the size of an answer. */
 const keysMax = 1_024
 const rangesMax = 32
 

@@ -11,7 +11,10 @@ import { earlierFormat, notConverted } from '../earlier-format.ts'
 import { ownSchemaHint } from './address.ts'
 import { type Database, expanded, type QueryOptions, routinesVersion } from './database.ts'
 import { beginRaisingSql, endRaisingSql, refuseBesideMembersSql } from './earlier-schema-sql.ts'
-import { engineRoutines, engineTables, lastingRoutines } from './engine-sql.ts'
+import { engineTables, lastingRoutines, sharedRoutines } from './engine-sql.ts'
+import { keyReadRoutines } from './key-read-sql.ts'
+import { keyWriteRoutines } from './key-write-sql.ts'
+import { leaseRoutines } from './lease-sql.ts'
 import { objectTable } from './object-table.ts'
 import { sqlStateOf } from './postgres-failure.ts'
 import { runTableNames, runTables } from './runs/tables-sql.ts'
@@ -41,11 +44,19 @@ create trigger close_if_mixed after insert on @.system execute function @."close
 `
 /** A restore adds the primary key of a table after its rows. A parallel one may fill `system` long before the others. */
 const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.gaps', '@.log', '@.leases', '@.content_parts', '@.staged']
-  || case when format > ${earlierFormat} then array['${runTableNames.join("', '")}'] end) t
-  where not exists (select from pg_index where indrelid = to_regclass(t) and indisprimary))`
+  || case when format > ${earlierFormat} then array['${runTableNames.join("', '")}'] end) table_name
+  where not exists (select from pg_index where indrelid = to_regclass(table_name) and indisprimary))`
 
 const tablesSql = engineTables + runTables + objectTable + stagingTable + dumpGuardSql
-export const routinesSql: string = engineRoutines + runRoutines + transferRoutines + stagingRoutines
+export const routinesSql: string = [
+  sharedRoutines,
+  keyWriteRoutines,
+  keyReadRoutines,
+  leaseRoutines,
+  runRoutines,
+  transferRoutines,
+  stagingRoutines,
+].join('')
 const isCurrentSql = `to_regproc('@.turn_${routinesVersion}') is not null`
 /**
  * The routines belong to the role that owns the tables, whichever role installs them. A second run changes nothing, so

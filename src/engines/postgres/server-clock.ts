@@ -1,5 +1,5 @@
 /** Reads the server's clock, which is the system's. The renewals of leases read it too. */
-import { SystemTime, systemTimeFields } from '../../platform/system-time.ts'
+import { type ClockStep, SystemTime, systemTimeFields } from '../../platform/system-time.ts'
 import { machineClocks, monotonicMs } from '../monotonic.ts'
 import type { Database, QueryOptions } from './database.ts'
 
@@ -20,7 +20,11 @@ export function newTime(): SystemTime {
   return new SystemTime(machineClocks, new Float64Array(memory))
 }
 
-export async function measureTime(database: Database, time: SystemTime, options: QueryOptions = {}): Promise<void> {
+export async function measureTime(
+  database: Database,
+  time: SystemTime,
+  options: QueryOptions = {},
+): Promise<ClockStep | undefined> {
   let sentMs = 0
   const onAttempt = (): [] => {
     sentMs = monotonicMs()
@@ -28,5 +32,5 @@ export async function measureTime(database: Database, time: SystemTime, options:
   }
   const sql = 'select (extract(epoch from clock_timestamp()) * 1000)::float8 ms'
   const { rows } = await database.query<{ ms: number }>(sql, onAttempt, { ...options, isRead: true })
-  time.add({ sentMs, engineMs: Number(rows[0]?.ms), receivedMs: monotonicMs() })
+  return time.add({ sentMs, engineMs: Number(rows[0]?.ms), receivedMs: monotonicMs() })
 }

@@ -16,8 +16,8 @@ const skippedPerSecond = 20_000
 const skippedMax = 2 ** 28
 
 /**
- * How many revisions or versions are skipped after a start of the server or a restore. They are more than a lost primary
- * can have given out since the last commit.
+ * How many revisions or versions are skipped after a start of the server or a restore. They are more than a lost
+ * primary can have given out since the last commit.
  */
 export function skippedSql(committedAt: string): string {
   const idleSeconds = `greatest(0, extract(epoch from clock_timestamp() - ${committedAt}))`

@@ -20,19 +20,33 @@ const reading = { isRead: true, timeoutMs: 180_000 }
 /** The settings end with the transaction, so they do not reach other clients of a pooler. */
 const begin = `begin isolation level repeatable read read only; set local jit = off;
   set local idle_in_transaction_session_timeout = 0; set local statement_timeout = 0`
-const head = `select id, format, transfer, now()::text as began, current_setting('transaction_isolation') = 'repeatable read' as "isHeld",
-  (select max(revision) from @.commits) as revision, (select count(*) from @.kv) as count from @.system`
+const head = `
+  select id, format, transfer, now()::text as began,
+    current_setting('transaction_isolation') = 'repeatable read' as "isHeld",
+    (select max(revision) from @.commits) as revision, (select count(*) from @.kv) as count
+  from @.system`
 /** The quotes select the first version of the functions, so that a backup needs no upgrade and no right to write. */
-const page = `select now()::text as began, @."sized"(coalesce(string_agg(@."entry"(e), '' order by k), '')) as answer from (
-    select e, k, sum(length(value)) over (order by k) - length(value) as before
-    from (select e, k, value from @.kv e where k >= $1 and k < $2 and lease is null order by k limit $3) p
-  ) q where before < ${pageBytesMax}`
-const stagedPage = `select now()::text as began, @."sized"(coalesce(string_agg(@."entry"(e), '' order by position), '')) as answer from (
+const page = `
+  select now()::text as began, @."sized"(coalesce(string_agg(@."entry"(stored), '' order by k), '')) as answer
+  from (
+    select stored, k, sum(length(value)) over (order by k) - length(value) as before
+    from (
+      select stored, k, value from @.kv stored where k >= $1 and k < $2 and lease is null order by k limit $3
+    ) listed
+  ) measured
+  where before < ${pageBytesMax}`
+const stagedPage = `
+  select now()::text as began, @."sized"(coalesce(string_agg(@."entry"(stored), '' order by position), '')) as answer
+  from (
     select position, sum(length(value)) over (order by position) - length(value) as before,
-      row($2::bigint, $2::bigint, null, convert_to('${carriedPrefix}' || lpad(position::text, ${positionDigits}, '0') || '/' || id, 'UTF8'), null,
-        convert_to(lane, 'UTF8') || decode('00', 'hex') || value)::@.kv as e
-    from (select * from @.staged where position > $1 order by position limit ${stagedRowsMax}) p
-  ) q where before < ${pageBytesMax}`
+      row(
+        $2::bigint, $2::bigint, null,
+        convert_to('${carriedPrefix}' || lpad(position::text, ${positionDigits}, '0') || '/' || id, 'UTF8'), null,
+        convert_to(lane, 'UTF8') || decode('00', 'hex') || value
+      )::@.kv as stored
+    from (select * from @.staged where position > $1 order by position limit ${stagedRowsMax}) listed
+  ) measured
+  where before < ${pageBytesMax}`
 
 type Head = {
   id: string

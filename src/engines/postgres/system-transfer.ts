@@ -75,7 +75,7 @@ export class PostgresTransfer implements Transfer {
     return rows.map((row) => ({ ...row, idleMs: Number(row.idleMs) }))
   }
 
-  /** It can be read until the next step. */
+  /** The snapshot can be read until the next step. */
   async snapshot(isLeftOut: (key: string) => boolean): Promise<Snapshot> {
     if (this.record === undefined)
       throw new CardumenError('system-absent', `There is no system at ${this.label}.`, { hint: 'Check the address.' })

@@ -68,6 +68,27 @@ describe('the parameters of a URL of PostgreSQL', () => {
       assert.throws(() => parametersOf(`${base}?${query}`), /"schema=?"/, query)
   })
 
+  it('get only a warning for a slip that can neither weaken TLS nor change the system', () => {
+    const pairs = [
+      ['pgbouncer=true?connection_limit=1', 'sslmode=require?connection_limit=1'],
+      ['pgbouncer=true?schema=public', 'pgbouncer=true?shema=staging'],
+      ['a=1&amp;schema=public', 'schema=staging&amp;schema=public'],
+      ['sslMode=disable', 'sslMode=require'],
+      ['sslmode=verify-full&ssl_mode=require', 'sslmode=require&ssl_mode=verify-full'],
+      ['sslmode=require&tls=true', 'tls=true'],
+      ['sslmode=require&ssl', 'ssl'],
+      ['Port=5432', 'Port=6432'],
+      ['channel_binding=off', 'channel_binding=required'],
+      ['sslmode=require&sslnegotiation=drect', 'sslnegotiation=drect'],
+      ['option=-c%20lock_timeout%3D5s', 'option=endpoint%3Dep-1'],
+    ]
+    for (const [harmless, harmful] of pairs) {
+      assert.match(parametersOf(`${base}?${harmless}`).warnings.join(), /mistake, which is ignored/, harmless)
+      assert.throws(() => parametersOf(`${base}?${harmful}`), { code: 'option-invalid' }, harmful)
+    }
+    assert.throws(() => parametersOf(`${base}?sslMode=prefer`, { PGSSLMODE: 'disable' }), /write "sslmode"/)
+  })
+
   it('get a warning if they may be meant as they are', () => {
     const ofSchema = ['schema=', 'schema=a&schema=b', 'currentSchema=a', 'options=-c%20search_path%3Da']
     for (const query of [

@@ -21,7 +21,7 @@ import type { News } from '../engine-thread.ts'
 import { segmentsLength, topicOf } from '../key-hash.ts'
 import type { Database } from './database.ts'
 import { logKeptMs, logRowsPerRead, revisionsKeptMin } from './engine-sql.ts'
-import { isWholeTopic, markOf, unpackMarks, WatchedKeys } from './key-marks.ts'
+import { isWholeTopic, markOf, unpackMarks } from './key-marks.ts'
 import { nextPollMs, pollMsMin, quietPollMs } from './poll-pauses.ts'
 import type { StagingTable } from './staging-table.ts'
 import type { StoredSystem } from './stored-system.ts'
@@ -61,7 +61,6 @@ interface Logged {
 }
 
 export class Watches {
-  readonly keys = new WatchedKeys()
   readonly #system: StoredSystem
   readonly #engine: BackgroundOwner
   readonly #database: Database
@@ -113,7 +112,6 @@ export class Watches {
     this.#watches.add(watch)
     this.#groups.set(group, (this.#groups.get(group) ?? new Set()).add(watch))
     this.#makeDue(watch)
-    this.keys.count(watch, 1)
     this.#pollMs = Math.min(this.#pollMs, quietPollMs)
     signal?.addEventListener('abort', stop)
     if (signal?.aborted === true) stop()
@@ -240,7 +238,7 @@ export class Watches {
   #end(watch: Watch, error?: unknown): void {
     const group = groupOf(watch.prefix)
     watch.end ??= { error }
-    if (this.#watches.delete(watch)) this.keys.count(watch, -1)
+    this.#watches.delete(watch)
     this.#due.delete(watch)
     this.#groups.get(group)?.delete(watch)
     if (this.#groups.get(group)?.size === 0) this.#groups.delete(group)

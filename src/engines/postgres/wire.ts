@@ -8,11 +8,10 @@ import { createHash } from 'node:crypto'
 import { revision } from '../../base/identifiers.ts'
 import type { Entry, LeaseId } from '../../platform/engine.ts'
 import { indexedBytesMax, topicBytesMax } from './engine-sql.ts'
-import type { Bytes } from './packer.ts'
+import { type Bytes, packBigint, packBytes, packedArray, packInt } from './packer.ts'
 
 const arrayHeadBytes = 20
 const noInts: ReadonlySet<number> = new Set()
-const typeIds = { bytea: 17, int8: 20, int4: 23 }
 
 /** The form in which a key is indexed. */
 export function indexed(key: string): string | Buffer {
@@ -41,28 +40,11 @@ export function uncut(topic: string): string {
 }
 
 export function ints(values: readonly number[], type: 'int4' | 'int8' = 'int4'): Buffer {
-  const width = type === 'int4' ? 4 : 8
-  const array = arrayOf(typeIds[type], values.length, values.length * (4 + width))
-  let at = arrayHeadBytes
-  for (const value of values) {
-    at = array.writeInt32BE(width, at)
-    if (width === 8) at = array.writeInt32BE(Math.floor(value / 2 ** 32), at)
-    at = array.writeInt32BE(value | 0, at)
-  }
-  return array
+  return packedArray(values, type === 'int4' ? packInt : packBigint)
 }
 
 export function byteas(values: readonly Bytes[]): Buffer {
-  let bytesMax = 0
-  for (const value of values) bytesMax += 4 + (typeof value === 'string' ? 3 * value.length : (value?.length ?? 0))
-  const array = arrayOf(typeIds.bytea, values.length, bytesMax)
-  let at = arrayHeadBytes
-  for (const value of values) {
-    if (value instanceof Uint8Array) array.set(value, at + 4)
-    const length = typeof value === 'string' ? array.write(value, at + 4) : (value?.length ?? -1)
-    at = array.writeInt32BE(length, at) + Math.max(0, length)
-  }
-  return array.subarray(0, at)
+  return packedArray(values, packBytes)
 }
 
 /** The server need not unpack an array without values. */
@@ -72,13 +54,6 @@ export function byteasOrNull(values: readonly Bytes[]): Buffer | null {
 
 export function intsOrNull(values: readonly number[], type?: 'int8'): Buffer | null {
   return values.length > 0 ? ints(values, type) : null
-}
-
-/** The head has the number of dimensions, whether there may be nulls, the type, the length and the first index. */
-function arrayOf(typeId: number, count: number, sizeBytes: number): Buffer {
-  const array = Buffer.allocUnsafe(arrayHeadBytes + sizeBytes)
-  for (const [index, word] of [1, 1, typeId, count, 1].entries()) array.writeInt32BE(word, 4 * index)
-  return array
 }
 
 /** Reads both forms of `bytea_output`. In the older one, a backslash precedes another or three octal digits. */

@@ -17,6 +17,7 @@ import { type Waiting, WaitingWrites } from '../waiting-writes.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
+import { mayOvertakeClaim } from './runs/merged-claims.ts'
 import { Fields } from './runs/records.ts'
 import { type ClaimedRun, claimedRunOf } from './runs/rows.ts'
 import {
@@ -38,11 +39,13 @@ export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,nu
 const noRevision = revision(1)
 const refused: Answered = { kind: 'done', succeeded: false, wrote: false, revision: noRevision }
 
-/** These bound how long a request keeps its locks. */
+/** These limits bound how long a request keeps its locks. */
 const roundsMax = 64
 const itemsMax = 4_096
 const itemsPerRun = 7
 const requestBytesMax = 4 * 1_048_576
+/** At most this many writes overtake a waiting claim, so that a flood of them cannot starve it. */
+const writesBeforeClaimMax = 32
 
 interface Write extends CheckedTransaction {
   readonly transaction: Commanding
@@ -97,13 +100,26 @@ export class WriteQueue {
     borrower?: object,
   ): Promise<Result> {
     const { transaction, sizeBytes } = checked
-    return this.#waiting.add({ transaction, sizeBytes, endsRound, borrower }, resultOf)
+    return this.#waiting.add(
+      { transaction, sizeBytes, endsRound, borrower },
+      resultOf,
+      !endsRound && this.#overtakesClaim(transaction),
+    )
   }
 
-  /** Removes an unsent transaction if all later ones may overtake it. See `WaitingWrites.withdraw`. */
-  withdraw(transaction: Commanding, mayOvertake: (later: Commanding) => boolean): boolean {
+  /** A claim ends its round, so the steps and ends behind it would need statements of their own. */
+  #overtakesClaim(transaction: Commanding): boolean {
     const { all } = this.#waiting
-    const index = all.findLastIndex(({ write }) => write.transaction === transaction || !mayOvertake(write.transaction))
+    if (all.at(-1)?.write.transaction.claim === undefined) return false
+    return all.length <= writesBeforeClaimMax && mayOvertakeClaim(transaction)
+  }
+
+  /** Removes an unsent claim if all later transactions may overtake it. See `WaitingWrites.withdraw`. */
+  withdrawClaim(transaction: Commanding): boolean {
+    const { all } = this.#waiting
+    const index = all.findLastIndex(
+      ({ write }) => write.transaction === transaction || !mayOvertakeClaim(write.transaction),
+    )
     if (all[index]?.write.transaction !== transaction) return false
     this.#waiting.withdraw(index)
     return true
@@ -185,7 +201,7 @@ export class WriteQueue {
     const sentWallMs = Date.now()
     const sentMs = monotonicMs()
     return this.#system.call(this.#database, sql, (isRepeat) => {
-      // See "attempt" in `engine-sql.ts`.
+      // See "attempt" in `key-write-sql.ts`.
       let attempt = this.#isEarlierOpen ? 1 : 0
       if (isRepeat) attempt = Math.max(monotonicMs() - sentMs, Date.now() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
       const own: unknown[] = [this.writer, number, attempt, seenVersion, this.#wakeTurn]

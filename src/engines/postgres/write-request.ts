@@ -32,7 +32,7 @@ export interface RoundResult {
   readonly topics: ReadonlySet<string>
 }
 
-/** The arrays are the columns of three tables. `engine-sql.ts` describes them; its indexes begin at 1. */
+/** The arrays are the columns of three tables. `key-write-sql.ts` describes them; its indexes begin at 1. */
 export class WriteRequest {
   readonly #rounds: { transactions: readonly Transaction[]; writesFrom: number; writesTo: number }[] = []
   readonly #ends = [0, 0, 0]

@@ -20,7 +20,7 @@ import { openWaitMsDefault } from './bounds.ts'
 import { type Connection, openState } from './connection.ts'
 import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
 import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
-import { OuterLocks } from './outer-locks.ts'
+import { openMarks, OuterLocks } from './outer-locks.ts'
 import { formatOfCopy, hasRunTables, hasTable, isRecognised, markMoved, movedOf, openDurably } from './schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-folder.ts'
@@ -313,11 +313,13 @@ export function openBackup(file: string): DatabaseSync {
  * @throws CardumenError `state-in-use`
  */
 export async function lockExisting(files: StateFiles, waitMs: number = lockWaitMs): Promise<DatabaseSync | undefined> {
+  using marks = openMarks(files.folder)
+  await marks?.refuseOtherKernels()
   const deadline = performance.now() + waitMs
   for (;;) {
     let database: DatabaseSync | undefined
     try {
-      using locks = new OuterLocks(identityOf(files.database))
+      using locks = new OuterLocks(files.folder, identityOf(files.database))
       if (!locks.leave()) throw stateInUse(files)
       database = openDurably(files.database)
       // Without a log, the existing state is one file, and closing it later does not touch files of the new one. This ends with

@@ -10,7 +10,7 @@ import { errorOf, type Failure } from '../engine-thread.ts'
 import { openingTurnMsMax } from './bounds.ts'
 import { closeWithoutCopying, isFailedSyncMarked, recoverFromFailedSync } from './failed-sync.ts'
 import { currentPath, generationOf, removeSuperseded, vetoCopiesBefore } from './generations.ts'
-import { OuterLocks, removeAbandonedLocks } from './outer-locks.ts'
+import { openMarks, OuterLocks, removeAbandonedLocks } from './outer-locks.ts'
 import { checkLogBelongsTo, isOverwritten } from './overwriting.ts'
 import { isRecognised, lastRevisionOf, openForReading, openForWriting, readSystemId } from './schema.ts'
 import { isBusy } from './sqlite-failure.ts'
@@ -216,7 +216,7 @@ function openCurrent(files: StateFiles, access: Access): OpenFile {
     const identity = identityOf(path)
     const isInPlace = (): boolean => identityOf(path) === identity && (currentPath(files) ?? files.database) === path
     // A process reads only while it also has a connection for writing.
-    const locks = new OuterLocks(access === 'write' ? identity : undefined)
+    const locks = new OuterLocks(files.folder, access === 'write' ? identity : undefined)
     let database: DatabaseSync | undefined
     let file: OpenFile | undefined
     try {
@@ -280,10 +280,12 @@ export interface OpenState {
 
 /**
  * Opens the state file, even while other processes open, close, repair or replace it.
- * @throws SQLite's errors (busy only after `waitMs`); CardumenError `state-newer`, `state-damaged`, `state-unwritable`.
+ * @throws SQLite's errors (busy only after `waitMs`); CardumenError `state-in-use`, `state-newer`, `state-damaged`, `state-unwritable`.
  */
 export async function openState(files: StateFiles, waitMs: number): Promise<OpenState> {
   removeAbandonedLocks()
+  using marks = openMarks(files.folder)
+  await marks?.refuseOtherKernels()
   const deadline = performance.now() + waitMs
   for (;;) {
     let connection: Connection | undefined
@@ -302,7 +304,7 @@ export async function openState(files: StateFiles, waitMs: number): Promise<Open
 
 /** If the other users have lost their locks, SQLite rebuilds the index of the log. None of them may be writing then. */
 async function connectBetweenCommits(files: StateFiles): Promise<Connection> {
-  using locks = new OuterLocks(identityOf(files.database))
+  using locks = new OuterLocks(files.folder, identityOf(files.database))
   const deadline = performance.now() + openingTurnMsMax
   for (const name of ['checkpoint', 'write'] as const)
     while (!locks.tryTake(name) && performance.now() < deadline) await new Promise((resolve) => setTimeout(resolve, 1))

@@ -30,6 +30,8 @@ export class LeaseWatch {
   #summary: LeaseSummary | undefined
   /** Each row as it was first read. A lease never changes its holder. */
   #holders = new Map<LeaseId, WatchedHolder>()
+  /** The holders in other PID namespaces, whose deaths only their marks show. */
+  #outOfSight: readonly WatchedHolder[] = []
   #hasOtherBoot = false
   #expectedMs = monotonicMs()
   readonly #timers = new Set<NodeJS.Timeout>()
@@ -56,7 +58,7 @@ export class LeaseWatch {
     const nowMs = monotonicMs()
     if (nowMs - this.#expectedMs > stalledMs) this.#leases.onStalled(nowMs)
     const expired = this.#expired(nowMs)
-    const dead = this.#deaths.findDead()
+    const dead = [...this.#deaths.findDead(), ...(this.#connection.locks.marks?.deadAmong(this.#outOfSight) ?? [])]
     return [
       ...dead.map((holder): Task => ({ kind: 'end-holder', holder })),
       ...expired.map((row): Task => ({ kind: 'expire-lease', id: row.id })),
@@ -66,7 +68,8 @@ export class LeaseWatch {
   /** Milliseconds until the next tick. */
   nextTickMs(): number {
     const nowMs = monotonicMs()
-    const idleMs = this.#isFileLocked ? tickMsMin : this.#deaths.needsPolling ? pollingTickMs : tickMs
+    const needsPolling = this.#deaths.needsPolling || this.#outOfSight.length > 0
+    const idleMs = this.#isFileLocked ? tickMsMin : needsPolling ? pollingTickMs : tickMs
     const dueMs = Math.min(this.#leases.nextRenewalMs(), this.#nextExpiryMs()) - nowMs
     // Never immediately, even if something is overdue: it must have just failed.
     const delayMs = Math.max(tickMsMin, Math.min(idleMs, dueMs))
@@ -99,7 +102,9 @@ export class LeaseWatch {
   }
 
   #suspectAgain(probe: ProcessProbe, attempt: number, onDead: (task: Task) => void): void {
-    const isDead = probe.look() === 'dead'
+    const hidden = probe.isWithinSight ? [] : [probe.identity]
+    const { marks } = this.#connection.locks
+    const isDead = probe.look() === 'dead' || marks?.deadAmong(hidden, { isSuspected: true }).length === 1
     const delayMs = suspicionDelaysMs[attempt + 1]
     if (isDead) onDead({ kind: 'end-holder', holder: probe.identity })
     if (isDead || delayMs === undefined) return probe.close()
@@ -149,6 +154,8 @@ export class LeaseWatch {
 
   #onHolders(holders: Map<LeaseId, WatchedHolder>): void {
     this.#holders = holders
+    const namespaces = ['', this.#leases.own.pidNamespace]
+    this.#outOfSight = [...holders.values()].filter(({ pidNamespace }) => !namespaces.includes(pidNamespace))
     this.#hasOtherBoot = holders.values().some((holder) => isOfAnotherBoot(holder, this.#leases.own))
     this.#deaths.setHolders(holders.values())
   }

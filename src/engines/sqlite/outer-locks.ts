@@ -5,6 +5,8 @@
  * data folder does just that. Another process would then write at the same time, or take itself for the last user and
  * remove the log. These locks are out of such a program's way. They are SQLite databases, since Node has no other file locks.
  *
+ * Other containers have their own such files, and learn of these locks from `container-marks.ts`.
+ *
  * These locks only supplement SQLite's own. So they are skipped where they cannot be created.
  */
 import {
@@ -21,8 +23,9 @@ import { dirname, join } from 'node:path'
 import type { StatementSync } from 'node:sqlite'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
+import { ContainerMarks, type MarkName } from './container-marks.ts'
 import { type DatabaseSync, openDatabase } from './node-sqlite.ts'
-import { isBusy, unlessBusy } from './sqlite-failure.ts'
+import { busyError, isBusy, unlessBusy } from './sqlite-failure.ts'
 import { identityOf } from './state-folder.ts'
 
 /** Every writing connection shares `presence`. It is removed last, so that its holders all have the same other files. */
@@ -37,17 +40,34 @@ export class OuterLocks implements Disposable {
   readonly #locks = new Map<LockName, DatabaseSync>()
   /** By the lock's name and the text. Parsing would cost more than locking. */
   readonly #statements = new Map<string, StatementSync>()
+  readonly #inode: number
+  readonly #marked = new Set<MarkName>()
+  #marks: ContainerMarks | undefined
   #stem = ''
   #identity: string | undefined
 
-  /** @throws SQLite's busy error while the last user closes the state file. */
-  constructor(stateIdentity: string | undefined) {
+  /**
+   * @param stateFolder - undefined if the state file is gone.
+   * @throws SQLite's busy error while the last user closes the state file.
+   */
+  constructor(stateFolder: string | undefined, stateIdentity: string | undefined) {
+    this.#inode = Number(stateIdentity?.split(':')[1])
     this.#stateIdentity = stateIdentity
     this.#open()
+    if (stateFolder !== undefined && stateIdentity !== undefined) this.#marks = openMarks(stateFolder)
   }
 
-  /** @throws CardumenError `state-in-use` if the file is in use by a hard link in another folder, which has its own log. */
+  get marks(): ContainerMarks | undefined {
+    return this.#marks
+  }
+
+  /**
+   * @throws CardumenError `state-in-use` if the file is in use by a hard link in another folder, which has its own log.
+   * SQLite's busy error while the last user closes the state file in another container.
+   */
   claimPath(path: string): void {
+    this.#marks?.setPresent(this, true)
+    if (this.#marks?.isSetElsewhere('closing', this.#inode) === true) throw busyError()
     if (this.#identity === undefined) return
     const link = this.#stem + pathLink
     if (isStale(link, this.#stateIdentity)) attempt(() => unlinkSync(link))
@@ -62,10 +82,15 @@ export class OuterLocks implements Disposable {
   }
 
   tryTake(name: ExclusiveLock): boolean {
-    return this.#tryBegin(name, 'BEGIN IMMEDIATE')
+    if (!this.#tryBegin(name, 'BEGIN IMMEDIATE')) return false
+    this.#mark(name)
+    if (this.#marks?.isSetElsewhere(name, this.#inode) !== true) return true
+    this.release(name)
+    return false
   }
 
   release(name: LockName): void {
+    if (name !== 'presence') this.#unmark(name)
     if (this.#locks.get(name)?.isTransaction === true) this.#run(name, 'ROLLBACK')
   }
 
@@ -79,29 +104,54 @@ export class OuterLocks implements Disposable {
   }
 
   /**
-   * Stops counting as a user of the state file. True if no other user is left; none can then open it until these locks
-   * are closed.
+   * Stops counting as a user of the state file. True if no other user is left; none can then open it
+   * until these locks are closed.
    */
   leave(): boolean {
-    this.release('presence')
-    return this.#tryBegin('presence', 'BEGIN EXCLUSIVE')
+    if (!this.#leaveContainer()) return false
+    this.#mark('closing')
+    if (this.#marks?.isPresentElsewhere() !== true) return true
+    this.#unmark('closing')
+    return false
   }
 
   /** Creates the files again if a cleaner of temporary folders has removed them. */
   refresh(): void {
+    this.#marks?.maintain()
     if (this.#isInPlace()) return
     this.#closeFiles()
     unlessBusy(() => this.#open())
   }
 
   close(): void {
-    if (this.leave() && this.#isInPlace())
+    this.release('write')
+    this.release('checkpoint')
+    this.#unmark('closing')
+    if (this.#leaveContainer() && this.#isInPlace())
       for (const name of [pathLink, ...lockNames]) attempt(() => unlinkSync(this.#stem + name))
     this.#closeFiles()
+    this.#marks?.[Symbol.dispose]()
+    this.#marks = undefined
   }
 
   [Symbol.dispose](): void {
     this.close()
+  }
+
+  /** True if this was the last user in its container. */
+  #leaveContainer(): boolean {
+    this.release('presence')
+    this.#marks?.setPresent(this, false)
+    return this.#tryBegin('presence', 'BEGIN EXCLUSIVE')
+  }
+
+  #mark(name: MarkName): void {
+    this.#marked.add(name)
+    this.#marks?.set(name, this.#inode)
+  }
+
+  #unmark(name: MarkName): void {
+    if (this.#marked.delete(name)) this.#marks?.clear(name)
   }
 
   #open(): void {
@@ -159,13 +209,22 @@ export class OuterLocks implements Disposable {
   }
 }
 
+/** Undefined for a process that cannot have outer locks. Windows needs its marks only to be seen by other kernels. */
+export function openMarks(stateFolder: string): ContainerMarks | undefined {
+  if (process.platform === 'win32') return ContainerMarks.open(stateFolder, 'host')
+  const folder = lockFolder()
+  const found = folder === undefined ? undefined : attempt(() => lstatSync(folder))
+  return found && ContainerMarks.open(stateFolder, `${found.dev}-${found.uid}`)
+}
+
 /** Removes what killed processes have left for state files that are gone. The next user of a file takes over its locks. */
 export function removeAbandonedLocks(): void {
   const folder = lockFolder()
   if (folder === undefined) return
   for (const name of attempt(() => readdirSync(folder)) ?? []) {
     const [identity, ending] = name.split('.')
-    if (ending === pathLink && isStale(join(folder, name), identity)) attempt(() => new OuterLocks(identity).close())
+    if (ending === pathLink && isStale(join(folder, name), identity))
+      attempt(() => new OuterLocks(undefined, identity).close())
   }
 }
 

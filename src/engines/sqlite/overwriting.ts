@@ -4,6 +4,7 @@
  * A backup ends with a seal, so its size gives it away. A plain copy of a state file looks like the result of a checkpoint.
  */
 import { closeSync, openSync, readSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isSealedSize } from './backup-seal.ts'
 import { OuterLocks } from './outer-locks.ts'
@@ -21,7 +22,7 @@ export function isOverwritten(openedBytes: number, sizeBytes: number): boolean {
 /** @throws CardumenError `state-damaged` if the file is an unused backup, but has a log. SQLite's busy error: try again. */
 export function checkLogBelongsTo(path: string): void {
   if (!isSealedSize(sizeOf(path)) || sizeOf(`${path}-wal`) === 0) return
-  using locks = new OuterLocks(identityOf(path))
+  using locks = new OuterLocks(dirname(path), identityOf(path))
   // Reading the file would drop the locks of this process's other connections.
   if (!locks.leave() || writeVersionOf(path) !== versionWithoutLog) return
   throw new CardumenError('state-damaged', `A backup was copied over ${path}, beside the log of the previous state.`, {

@@ -8,6 +8,7 @@
 import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { ballastBytes, freeBytesReserved, freeShareReserved } from './bounds.ts'
+import { sizeOf, syncFolder } from './state-folder.ts'
 
 /** Size of the test file; larger than the rest of a quota in which SQLite could not write a page. */
 const probeBytes = 65_536
@@ -89,9 +90,12 @@ export class Room {
   #takeBallast(sizeBytes: number): void {
     this.#hasBallast = true
     try {
-      writeFileSync(this.#ballast, new Uint8Array(sizeBytes), { flag: 'wx', mode: 0o600 })
+      // A process that died while it wrote the file has left it short.
+      if (sizeOf(this.#ballast) >= Math.floor(sizeBytes)) return
+      writeFileSync(this.#ballast, new Uint8Array(sizeBytes), { mode: 0o600, flush: true })
+      syncFolder(this.#folder)
     } catch {
-      // Another process has created it, or there was less space than reported.
+      // There was less space than reported.
     }
   }
 

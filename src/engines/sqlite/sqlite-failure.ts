@@ -34,6 +34,11 @@ export function isBusy(error: unknown): boolean {
   return busyCodes.has(sqliteCode(error))
 }
 
+/** An error for which `isBusy` is true. */
+export function busyError(): Error {
+  return Object.assign(new Error('database is locked'), { code: 'ERR_SQLITE_ERROR', errcode: 5 })
+}
+
 /** Undefined while another process has locked the file. */
 export function unlessBusy<Result>(use: () => Result): Result | undefined {
   try {

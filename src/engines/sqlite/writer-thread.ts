@@ -141,7 +141,9 @@ class WriterThread {
 
   #scheduleTick(): void {
     clearTimeout(this.#ticker)
-    this.#ticker = setTimeout(() => this.#tick(), this.#leaseWatch.nextTickMs())
+    const delayMs = this.#leaseWatch.nextTickMs()
+    this.#connection.locks.marks?.beat(delayMs)
+    this.#ticker = setTimeout(() => this.#tick(), delayMs)
   }
 
   #addOwn(tasks: readonly Task[]): void {

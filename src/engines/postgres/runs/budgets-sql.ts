@@ -1,9 +1,9 @@
 /**
  * The limits of queues and groups.
  *
- * A *tally* counts the runs of a group that take a place, and has its recent starts. That of the empty group
- * counts the whole queue, and has the turns of the runs without a group. Runs are counted only while their queue has a limit.
- * A *budget* is a tally with its limits, as a routine holds it while it works.
+ * A *tally* counts the runs of a group that take a place, and has its recent starts. That of the empty group counts the
+ * whole queue, and has the turns of the runs without a group. Runs are counted only while their queue has a limit. A
+ * *budget* is a tally with its limits, as a routine holds it while it works.
  */
 
 /** A rate merges the starts within this fraction of its period. */
@@ -33,12 +33,20 @@ export function isSpentSql(budget: string): string {
 }
 
 export const budgetRoutines: string = `
-create function @.budget_of(settings @.queues, of_group bytea, clock_ms float8) returns @.budget language plpgsql as $$
-declare budget @.budget; own @.group_limits; expired int;
+create function @.budget_of(settings @.queues, of_group bytea, clock_ms float8)
+returns @.budget language plpgsql as $$
+declare
+  budget @.budget;
+  own @.group_limits;
+  expired int;
 begin
-  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns,
-      null::float8, null::float8, null::float8, 0, 0, false
-    into budget from @.tallies where queue = settings.id and group_id = of_group order by version desc limit 1;
+  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns, null::float8,
+    null::float8, null::float8, 0, 0, false
+  into budget
+  from @.tallies
+  where queue = settings.id and group_id = of_group
+  order by version desc
+  limit 1;
   if not found then
     budget := row(null, null, 0, 0, 0, of_group, null, null, null, null, null, null, 0, 0, false)::@.budget;
   end if;
@@ -66,25 +74,39 @@ end $$;
 create function @.save_tally(of_queue bytea, budget @.budget, new_version bigint) returns void language plpgsql as $$
 begin
   if budget.version is null then
-    insert into @.tallies values (new_version, budget.forget_ms, budget.running, budget.interrupted, budget.kept, of_queue,
-      budget.group_id, budget.starts_ms, budget.start_counts, budget.turns);
+    insert into @.tallies
+    values (
+      new_version, budget.forget_ms, budget.running, budget.interrupted, budget.kept, of_queue, budget.group_id,
+      budget.starts_ms, budget.start_counts, budget.turns
+    );
   else
-    update @.tallies set version = new_version, forget_ms = budget.forget_ms, running = budget.running,
-        interrupted = budget.interrupted, kept = budget.kept, starts_ms = budget.starts_ms, start_counts = budget.start_counts,
-        turns = budget.turns
-      where queue = of_queue and group_id = budget.group_id and version = budget.version;
+    update @.tallies
+    set version = new_version,
+      forget_ms = budget.forget_ms,
+      running = budget.running,
+      interrupted = budget.interrupted,
+      kept = budget.kept,
+      starts_ms = budget.starts_ms,
+      start_counts = budget.start_counts,
+      turns = budget.turns
+    where queue = of_queue and group_id = budget.group_id and version = budget.version;
   end if;
 end $$;
 
 -- Counts one claim, which also changes the interrupted and the kept runs by these numbers.
-create function @.with_claim(budget @.budget, interrupted int, kept int, clock_ms float8) returns @.budget language plpgsql as $$
-declare last int; slice_ms float8;
+create function @.with_claim(budget @.budget, interrupted int, kept int, clock_ms float8)
+returns @.budget language plpgsql as $$
+declare
+  last int;
+  slice_ms float8;
 begin
   budget.running := budget.running + 1;
   budget.interrupted := budget.interrupted + interrupted;
   budget.kept := budget.kept + kept;
   budget.is_changed := true;
-  if budget.rate_ms is null then return budget; end if;
+  if budget.rate_ms is null then
+    return budget;
+  end if;
   budget.started := budget.started + 1;
   last := cardinality(budget.starts_ms);
   slice_ms := budget.rate_ms / ${slicesPerPeriod};
@@ -103,7 +125,9 @@ create function @.rate_end(budget @.budget) returns float8 language plpgsql as $
 begin
   for nth in 1 .. coalesce(cardinality(budget.starts_ms), 0) loop
     budget.started := budget.started - budget.start_counts[nth];
-    if not ${isSpentSql('budget')} then return budget.starts_ms[nth] + budget.rate_ms; end if;
+    if not ${isSpentSql('budget')} then
+      return budget.starts_ms[nth] + budget.rate_ms;
+    end if;
   end loop;
   return 'Infinity';
 end $$;

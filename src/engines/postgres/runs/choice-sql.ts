@@ -1,9 +1,9 @@
 /**
  * The choice of one queue's runs for a claim, by the rules at `Offer`.
  *
- * It merges the queue's lanes in a sorted *pool* of candidates. A head that leaves the pool is replaced by the next head of
- * its lane, and a run that is chosen by the next of its line. So the choice reads little more than it takes. A lane is *own*
- * if it is in the offer's scope. The lanes of other workers matter only in a queue with limits.
+ * It merges the queue's lanes in a sorted *pool* of candidates. A head that leaves the pool is replaced by the next
+ * head of its lane, and a run that is chosen by the next of its line. So the choice reads little more than it takes. A
+ * lane is *own* if it is in the offer's scope. The lanes of other workers matter only in a queue with limits.
  */
 import { isFullSql, isSpentSql } from './budgets-sql.ts'
 import {
@@ -25,184 +25,256 @@ const clockSkewMsMax = 1_000
 
 const firstKeySql = `substring(first.age, ${ageHeadBytes + 1})`
 const dueMsSql = 'case when first.due_ms is not null then due_ms end'
-const addBehindToPool = `spot := width_bucket(behind, pool);
-          pool := pool[: spot] || behind || pool[spot + 1 :];`
+const addBehindToPool = `
+  spot := width_bucket(behind, pool);
+  pool := pool[: spot] || behind || pool[spot + 1 :];`
 
 /** The first candidate of each lane. */
 const firstsSql = `array(
-    select (l.rank, place, age, group_id, l.id, case when l.is_waiting then due_ms end, ${isInScopeSql('scope', 'l')}, l.is_grouped, true)::@.candidate
-      from @.lanes l, lateral (
-        (select place, age, group_id, due_ms from @.heads h
-          where l.is_grouped and lane = l.id and h.wake_ms is null and place >= l.floor order by place limit 1)
-        union all
-        (select age, age, line, due_ms from @.live_runs
-          where not l.is_grouped and lane = l.id and line = '' and age >= l.floor order by age limit 1)) firsts
-      where l.queue = of_queue order by l.rank, place)`
+  select (
+    lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
+    ${isInScopeSql('scope', 'lane')}, lane.is_grouped, true
+  )::@.candidate
+  from @.lanes lane,
+    lateral (
+      (
+        select place, age, group_id, due_ms
+        from @.heads head
+        where lane.is_grouped and lane = lane.id and head.wake_ms is null and place >= lane.floor
+        order by place
+        limit 1
+      )
+      union all
+      (
+        select age, age, line, due_ms
+        from @.live_runs
+        where not lane.is_grouped and lane = lane.id and line = '' and age >= lane.floor
+        order by age
+        limit 1
+      )
+    ) firsts
+  where lane.queue = of_queue
+  order by lane.rank, place
+)`
 
 /** Frees the heads whose rates admit a run again. */
 const freeHeads = `
-      foreach this in array array(select l from @.lanes l where queue = of_queue and is_grouped) loop
-        perform @.free_heads(this, '-Infinity', clock_ms);
-        continue when not ${isInScopeSql('scope', 'this')};
-        retry_ms := least(retry_ms, (select wake_ms from @.heads where lane = this.id and wake_ms > clock_ms
-          and wake_ms < ${behindOthersMs} order by wake_ms limit 1));
-      end loop;`
+  foreach each_lane in array array(select lane from @.lanes lane where queue = of_queue and is_grouped) loop
+    perform @.free_heads(each_lane, '-Infinity', clock_ms);
+    continue when not ${isInScopeSql('scope', 'each_lane')};
+    retry_ms := least(
+      retry_ms,
+      (
+        select wake_ms
+        from @.heads
+        where lane = each_lane.id and wake_ms > clock_ms and wake_ms < ${behindOthersMs}
+        order by wake_ms
+        limit 1
+      )
+    );
+  end loop;`
 
 /** `rest` has the queue's lanes that are not own, and `served` those of them that other workers take. */
 const prepareLimits = `
-    perform from @.lanes l where queue = of_queue and (blockers is not null or not ${isInScopeSql('scope', 'l')}) limit 1;
-    if found then
-      rest := (select array_agg(l) from @.lanes l where queue = of_queue and not ${isInScopeSql('scope', 'l')});
-      served := @.served_lanes(offer, of_queue, rest);
-    end if;
-    if settings.has_group_limits or settings.group_rate_ms is not null then ${freeHeads}
-    end if;
-    whole := @.budget_of(settings, '', clock_ms);
-    ignored_count := case when whole.interrupted > 0 then @.stranded_of(rest, served) else 0 end;
-    behind_count := 0;`
+  perform from @.lanes lane
+  where queue = of_queue and (blockers is not null or not ${isInScopeSql('scope', 'lane')})
+  limit 1;
+  if found then
+    rest := (
+      select array_agg(lane) from @.lanes lane where queue = of_queue and not ${isInScopeSql('scope', 'lane')}
+    );
+    served := @.served_lanes(offer, of_queue, rest);
+  end if;
+  if settings.has_group_limits or settings.group_rate_ms is not null then
+    ${freeHeads}
+  end if;
+  whole := @.budget_of(settings, '', clock_ms);
+  ignored_count := case when whole.interrupted > 0 then @.stranded_of(rest, served) else 0 end;
+  behind_count := 0;`
 
 /** Passes over the lane unless one of the other workers has a place for its run. */
 const findTaker = `
-      is_left := true;
-      continue when served is null;
-      exit when not exists (select from unnest(pool || taken) where is_own);
-      if others is null then
-        others := @.others_of(offer);
-        places := @.places_of(others, served);
-      end if;
-      taker := (select min(ordinality) from unnest(served) l, unnest(others) with ordinality other
-        where l.id = first.lane and places[ordinality] >= 1 and ${isInScopeSql('other', 'l')});
-      continue when taker is null;`
+  is_left := true;
+  continue when served is null;
+  exit when not exists (select from unnest(pool || taken) where is_own);
+  if others is null then
+    others := @.others_of(offer);
+    places := @.places_of(others, served);
+  end if;
+  taker := (
+    select min(ordinality)
+    from unnest(served) lane, unnest(others) with ordinality other
+    where lane.id = first.lane and places[ordinality] >= 1 and ${isInScopeSql('other', 'lane')}
+  );
+  continue when taker is null;`
 
 const addNextHead = `
-        select first.rank, place, age, group_id, lane, ${dueMsSql}, first.is_own, true, true into behind from @.heads
-          where lane = first.lane and wake_ms is null and place > first.place order by place limit 1;
-        if found then
-          ${addBehindToPool}
-        end if;`
+  select first.rank, place, age, group_id, lane, ${dueMsSql}, first.is_own, true, true
+  into behind
+  from @.heads
+  where lane = first.lane and wake_ms is null and place > first.place
+  order by place
+  limit 1;
+  if found then
+    ${addBehindToPool}
+  end if;`
 
 /** Sets `budget` and `nth_group`. The runs without a group have no limits, and their turns are in the queue's budget. */
 const findBudget = `
-      nth_group := array_position(groups, first.line);
-      if first.line = '' then
-        budget := null;
-      elsif nth_group is not null then
-        budget := budgets[nth_group];
-      else
-        is_cut_short := cardinality(groups) - behind_count - whole.reserved >= ${groupsMax};
-        exit when is_cut_short;
-        budget := @.budget_of(settings, first.line, clock_ms);
-        groups := groups || first.line;
-        budgets := budgets || budget;
-        nth_group := cardinality(groups);
-      end if;`
+  nth_group := array_position(groups, first.line);
+  if first.line = '' then
+    budget := null;
+  elsif nth_group is not null then
+    budget := budgets[nth_group];
+  else
+    is_cut_short := cardinality(groups) - behind_count - whole.reserved >= ${groupsMax};
+    exit when is_cut_short;
+    budget := @.budget_of(settings, first.line, clock_ms);
+    groups := groups || first.line;
+    budgets := budgets || budget;
+    nth_group := cardinality(groups);
+  end if;`
 
 /** A candidate that has come up before its group's turn goes back into the pool. */
 const awaitTurn = `
-      its_turn := ${newTurnSql('first.rank', 'first.line')};
-      if its_turn is null and first.line = '' then
-        if whole.group_id is null then whole := @.budget_of(settings, '', clock_ms); end if;
-        its_turn := whole.turns[first.rank];
-      end if;
-      if its_turn || first.age > first.place then
-          behind := (first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true)::@.candidate;
-          ${addBehindToPool}
-          continue;
-      end if;`
+  its_turn := ${newTurnSql('first.rank', 'first.line')};
+  if its_turn is null and first.line = '' then
+    if whole.group_id is null then
+      whole := @.budget_of(settings, '', clock_ms);
+    end if;
+    its_turn := whole.turns[first.rank];
+  end if;
+  if its_turn || first.age > first.place then
+    behind := (
+      first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true
+    )::@.candidate;
+    ${addBehindToPool}
+    continue;
+  end if;`
 
 /** Passes over the line unless its group admits a run. The first run of other workers takes a place in its group. */
 const checkGroup = `
-        if first.is_own and served is not null then
-          if budget.reserved = 0 and @.is_behind(first, served, offer.now_ms) then
-            budget.reserved := 1;
-            budgets[nth_group] := budget;
-          end if;
-        end if;
-        if ${isFullSql('budget', 'has_slot')} then
-          if first.is_own and budget.reserved > 0 then overtakers := overtakers || first; end if;
-          continue;
-        elsif ${isSpentSql('budget')} then
-          if first.is_own then retry_ms := least(retry_ms, @.rate_end(budget)); end if;
-          -- This head cannot be parked, so a claim that is cut short would meet it again.
-          behind_count := behind_count + budget.reserved;
-          continue;
-        elsif not first.is_own then
-          budgets[nth_group].reserved := 1;
-        end if;`
+  if first.is_own and served is not null then
+    if budget.reserved = 0 and @.is_behind(first, served, offer.now_ms) then
+      budget.reserved := 1;
+      budgets[nth_group] := budget;
+    end if;
+  end if;
+  if ${isFullSql('budget', 'has_slot')} then
+    if first.is_own and budget.reserved > 0 then
+      overtakers := overtakers || first;
+    end if;
+    continue;
+  elsif ${isSpentSql('budget')} then
+    if first.is_own then
+      retry_ms := least(retry_ms, @.rate_end(budget));
+    end if;
+    -- This head cannot be parked, so a claim that is cut short would meet it again.
+    behind_count := behind_count + budget.reserved;
+    continue;
+  elsif not first.is_own then
+    budgets[nth_group].reserved := 1;
+  end if;`
 
 /** Counts an own run. If it gives a slot to descendants, they change their lanes, and the choice must begin again. */
 const countRun = `
-        interrupted := 0;
-        kept := 0;
-        if has_slot or settings.keep_slot then
-          select * into run from @.live_runs where key = ${firstKeySql};
-          interrupted := -(run.is_interrupted is true)::int;
-          if settings.keep_slot then
-            if not @.inherits_slot(run) then keepers := keepers || run.key; end if;
-            kept := (run.key = any(keepers) is true)::int - (run.keeps_slot is true)::int;
-            if kept <> 0 and exists (select from ${descendantsSql('run')} where below.queue = run.queue) then ancestor := run; end if;
-          end if;
-        end if;
-        whole := @.with_claim(whole, interrupted, kept, clock_ms);
-        if first.line <> '' then
-          budget := @.with_claim(budget, interrupted, kept, clock_ms);
-          budgets[nth_group] := budget;
-        end if;`
+  interrupted := 0;
+  kept := 0;
+  if has_slot or settings.keep_slot then
+    select * into run from @.live_runs where key = ${firstKeySql};
+    interrupted := -(run.is_interrupted is true)::int;
+    if settings.keep_slot then
+      if not @.inherits_slot(run) then
+        keepers := keepers || run.key;
+      end if;
+      kept := (run.key = any(keepers) is true)::int - (run.keeps_slot is true)::int;
+      if kept <> 0 and exists (select from ${descendantsSql('run')} where below.queue = run.queue) then
+        ancestor := run;
+      end if;
+    end if;
+  end if;
+  whole := @.with_claim(whole, interrupted, kept, clock_ms);
+  if first.line <> '' then
+    budget := @.with_claim(budget, interrupted, kept, clock_ms);
+    budgets[nth_group] := budget;
+  end if;`
 
 /** Leaves the loop, or passes over the line, unless the limits admit the candidate. */
 const checkLimits = `
-      has_slot := first.rank < ${slotRanks};
-      exit when ${isFullSql('whole', 'has_slot', 'ignored_count')};
-      if ${isSpentSql('whole')} then
-        retry_ms := least(retry_ms, @.rate_end(whole));
-        exit;
-      end if;
-      ${findBudget}
-      if budget.concurrency is not null or budget.rate_ms is not null then ${checkGroup}
-      end if;
-      if first.is_own then ${countRun}
-      else
-        places[taker] := places[taker] - 1;
-        whole.reserved := whole.reserved + 1;
-        -- An interrupted run must not count twice.
-        if has_slot then ignored_count := ignored_count + 1; end if;
-      end if;
-      -- Only the turn of an own run is stored.
-      if not has_slot then own_turn_names := case when first.is_own then ${turnNameSql('first.rank', 'first.line')} end || own_turn_names; end if;`
+  has_slot := first.rank < ${slotRanks};
+  exit when ${isFullSql('whole', 'has_slot', 'ignored_count')};
+  if ${isSpentSql('whole')} then
+    retry_ms := least(retry_ms, @.rate_end(whole));
+    exit;
+  end if;
+  ${findBudget}
+  if budget.concurrency is not null or budget.rate_ms is not null then
+    ${checkGroup}
+  end if;
+  if first.is_own then
+    ${countRun}
+  else
+    places[taker] := places[taker] - 1;
+    whole.reserved := whole.reserved + 1;
+    -- An interrupted run must not count twice.
+    if has_slot then
+      ignored_count := ignored_count + 1;
+    end if;
+  end if;
+  -- Only the turn of an own run is stored.
+  if not has_slot then
+    own_turn_names := case when first.is_own then ${turnNameSql('first.rank', 'first.line')} end || own_turn_names;
+  end if;`
 
 /**
- * The next run gets the turn that its group has just taken, which saves it one pass through the pool. Where no other group
- * competes, all that may be needed of the line is read at once.
+ * The next run gets the turn that its group has just taken, which saves it one pass through the pool. Where no other
+ * group competes, all that may be needed of the line is read at once.
  */
 const addNextOfLine = `
-      if is_contested or not first.is_own then
-        select age, due_ms into next_age, next_due_ms from @.live_runs
-          where lane = first.lane and line = first.line and age > first.age order by age limit 1;
-        if found then
-          behind := (first.rank, ${placeSql(`case when is_contested then ${newTurnSql('first.rank', 'first.line')} end`, 'next_age')}, next_age,
-            first.line, first.lane, case when first.due_ms is not null then next_due_ms end, first.is_own, false, true)::@.candidate;
-          ${addBehindToPool}
-        end if;
-      else
-        page := array(select (first.rank, age, age, line, lane, ${dueMsSql}, true, false, false)::@.candidate from @.live_runs
-          where lane = first.lane and line = first.line and age > first.age order by age limit wanted - cardinality(keys));
-        if pool[1] < page[cardinality(page)] then
-          pool := array(select unnest(pool || page) order by 1);
-        else
-          pool := page || pool;
-        end if;
-      end if;`
+  if is_contested or not first.is_own then
+    select age, due_ms
+    into next_age, next_due_ms
+    from @.live_runs
+    where lane = first.lane and line = first.line and age > first.age
+    order by age
+    limit 1;
+    if found then
+      behind := (
+        first.rank,
+        ${placeSql(`case when is_contested then ${newTurnSql('first.rank', 'first.line')} end`, 'next_age')},
+        next_age, first.line, first.lane, case when first.due_ms is not null then next_due_ms end, first.is_own,
+        false, true
+      )::@.candidate;
+      ${addBehindToPool}
+    end if;
+  else
+    page := array(
+      select (first.rank, age, age, line, lane, ${dueMsSql}, true, false, false)::@.candidate
+      from @.live_runs
+      where lane = first.lane and line = first.line and age > first.age
+      order by age
+      limit wanted - cardinality(keys)
+    );
+    if pool[1] < page[cardinality(page)] then
+      pool := array(select unnest(pool || page) order by 1);
+    else
+      pool := page || pool;
+    end if;
+  end if;`
 
 /** The turns of the runs without a group are in the queue's tally. They matter only beside groups. */
 const keepTurnsOfUngrouped = `
-    foreach level in array ranks loop
-      its_turn := ${newTurnSql('level', "''::bytea")};
-      continue when its_turn is null;
-      continue when settings.is_limited is not true and not exists (select from unnest(floors) where rank = level and is_head);
-      if whole.group_id is null then whole := @.budget_of(settings, '', clock_ms); end if;
-      whole.turns[level] := its_turn;
-      whole.is_changed := true;
-    end loop;`
+  foreach level in array ranks loop
+    its_turn := ${newTurnSql('level', "''::bytea")};
+    continue when its_turn is null;
+    continue when settings.is_limited is not true
+      and not exists (select from unnest(floors) where rank = level and is_head);
+    if whole.group_id is null then
+      whole := @.budget_of(settings, '', clock_ms);
+    end if;
+    whole.turns[level] := its_turn;
+    whole.is_changed := true;
+  end loop;`
 
 /**
  * What `chooseRuns` finds:
@@ -213,69 +285,121 @@ const keepTurnsOfUngrouped = `
  * - `overtakers`, the candidates that only an earlier run of other workers blocks;
  * - `retry_ms`, when time alone may allow another run.
  */
-export const choiceVariables = `keys bytea[]; keepers bytea[]; ancestor @.live_runs; whole @.budget; budgets @.budget[];
-  groups bytea[]; ranks int[]; turn_head bytea := offer.now || int8send(new_version); turn_names bytea[];
-  floors @.candidate[]; overtakers @.candidate[]; retry_ms float8; is_cut_short bool; rest @.lanes[]; served @.lanes[];`
+export const choiceVariables = `
+  keys bytea[];
+  keepers bytea[];
+  ancestor @.live_runs;
+  whole @.budget;
+  budgets @.budget[];
+  groups bytea[];
+  ranks int[];
+  turn_head bytea := offer.now || int8send(new_version);
+  turn_names bytea[];
+  floors @.candidate[];
+  overtakers @.candidate[];
+  retry_ms float8;
+  is_cut_short bool;
+  rest @.lanes[];
+  served @.lanes[];`
 
 /** A block that chooses up to `wanted` runs of `of_queue`. A rank is *contested* if a named group has a candidate in it. */
 export const chooseRuns: string = `
-declare
-  pool @.candidate[]; taken @.candidate[]; page @.candidate[]; behind @.candidate; spot int; next_age bytea; next_due_ms float8;
-  level int; is_contested bool; its_turn bytea; own_turn_names bytea[]; is_left bool;
-  this @.lanes; has_slot bool; run @.live_runs; interrupted int; kept int;
-  nth_group int; budget @.budget; behind_count int; ignored_count int; others @.scope[]; places float8[]; taker int;
-begin
-  if settings.is_limited then ${prepareLimits}
-  end if;
-  floors := ${firstsSql};
-  pool := floors;
-  loop
-    -- The next runs of the groups that have had their turn are needed only when no other group is left.
-    if taken is not null and (is_contested and ranks[1] >= ${slotRanks} and pool[1].rank = ranks[1] and pool[1].place < turn_head) is not true then
-      foreach first in array taken loop ${addNextOfLine}
-      end loop;
-      taken := null;
+  declare
+    pool @.candidate[];
+    taken @.candidate[];
+    page @.candidate[];
+    behind @.candidate;
+    spot int;
+    next_age bytea;
+    next_due_ms float8;
+    level int;
+    is_contested bool;
+    its_turn bytea;
+    own_turn_names bytea[];
+    is_left bool;
+    each_lane @.lanes;
+    has_slot bool;
+    run @.live_runs;
+    interrupted int;
+    kept int;
+    nth_group int;
+    budget @.budget;
+    behind_count int;
+    ignored_count int;
+    others @.scope[];
+    places float8[];
+    taker int;
+  begin
+    if settings.is_limited then
+      ${prepareLimits}
     end if;
-    exit when cardinality(pool) = 0;
-    first := pool[1];
-    pool := pool[2 :];
-    if not first.is_own then ${findTaker}
-    end if;
-    if first.is_head then
-      if (first.due_ms > greatest(offer.now_ms, clock_ms) + ${clockSkewMsMax}) is not true then ${addNextHead}
+    floors := ${firstsSql};
+    pool := floors;
+    loop
+      -- The next runs of the groups that have had their turn are needed only when no other group is left.
+      if taken is not null
+        and (
+          is_contested and ranks[1] >= ${slotRanks} and pool[1].rank = ranks[1] and pool[1].place < turn_head
+        ) is not true
+      then
+        foreach first in array taken loop
+          ${addNextOfLine}
+        end loop;
+        taken := null;
       end if;
-    end if;
-    if first.due_ms > offer.now_ms then
-      if first.is_own then retry_ms := least(retry_ms, first.due_ms); end if;
-      is_left := is_left or first.line = '';
-      continue;
-    end if;
-    if first.rank is distinct from ranks[1] then
-      ranks := first.rank || ranks;
-      is_contested := first.is_head;
-      if not is_contested and pool[1].rank = first.rank then
-        is_contested := exists (select from unnest(pool) where rank = first.rank and is_head);
+      exit when cardinality(pool) = 0;
+      first := pool[1];
+      pool := pool[2 :];
+      if not first.is_own then
+        ${findTaker}
       end if;
-    end if;
+      if first.is_head then
+        if (first.due_ms > greatest(offer.now_ms, clock_ms) + ${clockSkewMsMax}) is not true then
+          ${addNextHead}
+        end if;
+      end if;
+      if first.due_ms > offer.now_ms then
+        if first.is_own then
+          retry_ms := least(retry_ms, first.due_ms);
+        end if;
+        is_left := is_left or first.line = '';
+        continue;
+      end if;
+      if first.rank is distinct from ranks[1] then
+        ranks := first.rank || ranks;
+        is_contested := first.is_head;
+        if not is_contested and pool[1].rank = first.rank then
+          is_contested := exists (select from unnest(pool) where rank = first.rank and is_head);
+        end if;
+      end if;
 
-    if is_contested and (taken is not null or pool[1].rank = first.rank) then ${awaitTurn}
+      if is_contested and (taken is not null or pool[1].rank = first.rank) then
+        ${awaitTurn}
+      end if;
+      if settings.is_limited then
+        ${checkLimits}
+      elsif first.is_head and first.line = any(groups) is not true then
+        groups := groups || first.line;
+      end if;
+      if first.is_own then
+        keys := keys || ${firstKeySql};
+      end if;
+      if first.rank >= ${slotRanks} then
+        turn_names := ${turnNameSql('first.rank', 'first.line')} || turn_names;
+      end if;
+      exit when cardinality(keys) = wanted or ancestor.id is not null;
+      if first.is_last then
+        taken := taken || first;
+      end if;
+    end loop;
+    -- These turns are stored only if a run may be left to wait for them.
+    if keys is not null and (is_left or settings.is_limited or cardinality(keys) = wanted) then
+      turn_names := coalesce(own_turn_names, turn_names);
+      ${keepTurnsOfUngrouped}
+    elsif own_turn_names is not null then
+      turn_names := null;
     end if;
-    if settings.is_limited then ${checkLimits}
-    elsif first.is_head and first.line = any(groups) is not true then
-      groups := groups || first.line;
-    end if;
-    if first.is_own then keys := keys || ${firstKeySql}; end if;
-    if first.rank >= ${slotRanks} then turn_names := ${turnNameSql('first.rank', 'first.line')} || turn_names; end if;
-    exit when cardinality(keys) = wanted or ancestor.id is not null;
-    if first.is_last then taken := taken || first; end if;
-  end loop;
-  -- These turns are stored only if a run may be left to wait for them.
-  if keys is not null and (is_left or settings.is_limited or cardinality(keys) = wanted) then
-    turn_names := coalesce(own_turn_names, turn_names); ${keepTurnsOfUngrouped}
-  elsif own_turn_names is not null then
-    turn_names := null;
-  end if;
-end;`
+  end;`
 
 export const choiceRoutines: string = `
 create function @.others_of(offer @.offer) returns @.scope[] language sql immutable
@@ -283,13 +407,24 @@ create function @.others_of(offer @.offer) returns @.scope[] language sql immuta
 
 -- How many places under a queue's limits each scope may take.
 create function @.places_of(scopes @.scope[], lanes @.lanes[]) returns float8[] language plpgsql as $$
-declare other @.scope; places float8[];
+declare
+  other @.scope;
+  places float8[];
 begin
   foreach other in array scopes loop
-    places := places || (select greatest(other.slots - count(*), case when other.has_only_routes or bool_or(run.queue = lanes[1].queue) then 0 else 1 end)
-      from (select module, route, owner, case when is_exempt then '' else queue end as queue from @.live_runs where state = 'running') run
-      where exists (select from unnest(lanes) l where ${isInScopeSql('other', 'l')})
-        and (${isInScopeSql('other', 'run')} or run.module = other.module and run.owner = any(other.workers)));
+    places := places || (
+      select greatest(
+        other.slots - count(*),
+        case when other.has_only_routes or bool_or(run.queue = lanes[1].queue) then 0 else 1 end
+      )
+      from (
+        select module, route, owner, case when is_exempt then '' else queue end as queue
+        from @.live_runs
+        where state = 'running'
+      ) run
+      where exists (select from unnest(lanes) lane where ${isInScopeSql('other', 'lane')})
+        and (${isInScopeSql('other', 'run')} or run.module = other.module and run.owner = any(other.workers))
+    );
   end loop;
   return places;
 end $$;
@@ -297,19 +432,31 @@ end $$;
 -- Whether one of these lanes has a due run of the candidate's group that goes before it.
 create function @.is_behind(first @.candidate, lanes @.lanes[], now_ms float8) returns bool language plpgsql as $$
 begin
-  return exists (select from unnest(lanes) l,
-    lateral (${headSql('l', 'first.line')}) head
-    where head.age is not null and (not l.is_waiting or head.due_ms <= now_ms) and (l.rank, head.age) < (first.rank, first.age));
+  return exists (
+    select from unnest(lanes) lane, lateral (${headSql('lane', 'first.line')}) head
+    where head.age is not null
+      and (not lane.is_waiting or head.due_ms <= now_ms)
+      and (lane.rank, head.age) < (first.rank, first.age)
+  );
 end $$;
 
--- Those of a queue's other lanes that some worker takes. It frees the own heads that are parked behind any further lane.
+-- Those of a queue's other lanes that some worker takes. It frees the own heads that are parked behind any further
+-- lane.
 create function @.served_lanes(offer @.offer, of_queue bytea, rest @.lanes[]) returns @.lanes[] language plpgsql as $$
-declare served @.lanes[]; ids bytea[]; freed @.lanes;
+declare
+  served @.lanes[];
+  ids bytea[];
+  freed @.lanes;
 begin
-  select array_agg(l), coalesce(array_agg(id), '{}') into served, ids from unnest(rest) l
-    where exists (select from unnest(@.others_of(offer)) other where ${isInScopeSql('other', 'l')});
+  select array_agg(lane), coalesce(array_agg(id), '{}')
+  into served, ids
+  from unnest(rest) lane
+  where exists (select from unnest(@.others_of(offer)) other where ${isInScopeSql('other', 'lane')});
   for freed in
-    update @.lanes l set blockers = null where queue = of_queue and not blockers <@ ids and ${isInScopeSql('(offer.scope)', 'l')} returning *
+    update @.lanes lane
+    set blockers = null
+    where queue = of_queue and not blockers <@ ids and ${isInScopeSql('(offer.scope)', 'lane')}
+    returning *
   loop
     perform @.free_heads(freed, ${behindOthersMs}, ${behindOthersMs});
   end loop;
@@ -319,7 +466,10 @@ end $$;
 -- Counts the interrupted runs in those of the lanes that no live worker takes.
 create function @.stranded_of(rest @.lanes[], served @.lanes[]) returns int language plpgsql as $$
 begin
-  return (select count(*) from unnest(rest) l, lateral (select from @.live_runs where lane = l.id and is_interrupted offset 0) runs
-    where l.rank < ${slotRanks} and l.id <> all(array(select id from unnest(served))));
+  return (
+    select count(*)
+    from unnest(rest) lane, lateral (select from @.live_runs where lane = lane.id and is_interrupted offset 0) runs
+    where lane.rank < ${slotRanks} and lane.id <> all(array(select id from unnest(served)))
+  );
 end $$;
 `

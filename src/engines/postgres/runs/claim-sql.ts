@@ -1,13 +1,15 @@
 /** A claim: it goes round the queues, writes what `choice-sql.ts` chooses in each, and tends their lanes. */
 import { claimedPartBytesMax, claimedPartsMax } from '../../../platform/run-store.ts'
+import { stepMsMin } from '../../../platform/system-time.ts'
 import { clockMsSql } from '../settings-sql.ts'
 import { choiceVariables, chooseRuns } from './choice-sql.ts'
 import { behindOthersMs, findSettings, floorSql, isInScopeSql } from './lanes-sql.ts'
 import { packedPartSql, packedRunSql } from './rows.ts'
+import { latestStartSql } from './tables-sql.ts'
 
 /**
- * A lane's floor is raised after about this many of its runs. An old snapshot keeps each earlier row of the lane, so that
- * must be rare. It is a prime, since a job takes several versions.
+ * A lane's floor is raised after about this many of its runs. An old snapshot keeps each earlier row of the lane, so
+ * that must be rare. It is a prime, since a job takes several versions.
  */
 const runsPerFloor = 61
 /** A queue that gives no run is parked if none of its floors was raised for this many versions. */
@@ -19,141 +21,298 @@ const idleQueuesMax = 2
 /** A claim is cut short when it has parked this many queues. */
 const parkedQueuesMax = 256
 
-const isOwn = isInScopeSql('scope', 'l')
-const awakeQueuesSql = (range: string): string => `array(select distinct queue from @.lanes l
-      where work_mark = offer.work_mark and l.wake_ms is null and ${range} and ${isOwn} order by queue limit page_size)`
+const isOwn = isInScopeSql('scope', 'lane')
+const awakeQueuesSql = (range: string): string => `array(
+  select distinct queue
+  from @.lanes lane
+  where work_mark = offer.work_mark and lane.wake_ms is null and ${range} and ${isOwn}
+  order by queue
+  limit page_size
+)`
 
 /** All parts of `run`, or null if they exceed the limits. Most runs have none, and do not pay for the aggregates. */
-const claimedPartsSql = `case when exists (select from @.run_parts p where p.run = run.id offset 0) then @.claimed_parts(run.id) else '' end`
+const claimedPartsSql = `case
+  when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
+  else ''
+end`
 
-const ownLanesSql = `select l from @.lanes l where queue = of_queue and ${isOwn}`
+const ownLanesSql = `select lane from @.lanes lane where queue = of_queue and ${isOwn}`
 
+/** Gives the chosen runs to the worker, and adds them to the answer. */
 const takeRuns = `
-    for nth, taken_mark, taken_run in
-      update @.live_runs run set state = 'running', owner = offer.worker, lane = null, line = null, age = null,
-          is_interrupted = null, deadline_ms = null, version = new_version,
-          keeps_slot = case when is_exempt then keeps_slot when key = any(keepers) then true end,
-          claim_label = offer.label, is_marked = function_name = any(offer.marked)
-        where key = any(keys)
-        returning array_position(keys, key), mark, ${packedRunSql('run.state', claimedPartsSql)}
-    loop
-      marks[nth] := taken_mark;
-      claimed[nth] := taken_run;
-    end loop;
-    effects := (new_version, effects.failed, effects.marks || marks, effects.woken,
-      effects.answer || float8send(new_version) || int4send(cardinality(marks)) || @.sized(array_send(marks)),
-      effects.claimed || claimed)::@.run_effects;`
+  for nth, taken_mark, taken_run in
+    update @.live_runs run
+    set state = 'running',
+      owner = offer.worker,
+      lane = null,
+      line = null,
+      age = null,
+      is_interrupted = null,
+      deadline_ms = null,
+      version = new_version,
+      keeps_slot = case when is_exempt then keeps_slot when key = any(keepers) then true end,
+      claim_label = offer.label,
+      is_marked = function_name = any(offer.marked)
+    where key = any(keys)
+    returning array_position(keys, key), mark, ${packedRunSql('run.state', claimedPartsSql)}
+  loop
+    marks[nth] := taken_mark;
+    claimed[nth] := taken_run;
+  end loop;
+  effects := (
+    new_version, effects.failed, effects.marks || marks, effects.woken,
+    effects.answer || float8send(new_version) || int4send(cardinality(marks)) || @.sized(array_send(marks)),
+    effects.claimed || claimed
+  )::@.run_effects;`
 
 /** Raises the floors of the own lanes, and deletes those that are unused. */
 const tendLanes = `
-      foreach first in array floors loop
-        update @.lanes set floor = ${floorSql('first.place')}, version = new_version where queue = of_queue and id = first.lane
-          and first.is_own and (floor <> ${floorSql('first.place')} or version <= new_version - ${idleVersions});
-      end loop;
-      perform @.rest_lanes(array(${ownLanesSql} and version < new_version - ${unusedVersions}), null, new_version);`
+  foreach first in array floors loop
+    update @.lanes
+    set floor = ${floorSql('first.place')}, version = new_version
+    where queue = of_queue
+      and id = first.lane
+      and first.is_own
+      and (floor <> ${floorSql('first.place')} or version <= new_version - ${idleVersions});
+  end loop;
+  perform @.rest_lanes(array(${ownLanesSql} and version < new_version - ${unusedVersions}), null, new_version);`
 
+/** Saves what the choice has counted, and parks the heads that it has found blocked. */
 const settleLimits = `
-    if budgets is not null then
-      ignored := @.settle_groups(settings, budgets, null, case when served is null and settings.keep_slot is not true then ranks end,
-        turn_head, turn_names, effects.version, clock_ms);
-    end if;
-    if overtakers is not null then ignored := @.park_overtakers(of_queue, overtakers, served); end if;
-    if ancestor.id is not null then
-      effects := @.waking(effects, @.apply_moves(@.review_descendants(array[ancestor], new_version), new_version, clock_ms));
-    end if;
-    -- Other workers may have left their places to these runs.
-    if keys is not null and rest is not null then effects := @.waking(effects, rest); end if;
-    if is_cut_short then retry_ms := '-Infinity'; end if;`
+  if budgets is not null then
+    ignored := @.settle_groups(
+      settings, budgets, null, case when served is null and settings.keep_slot is not true then ranks end, turn_head,
+      turn_names, effects.version, clock_ms
+    );
+  end if;
+  if overtakers is not null then
+    ignored := @.park_overtakers(of_queue, overtakers, served);
+  end if;
+  if ancestor.id is not null then
+    effects := @.waking(
+      effects, @.apply_moves(@.review_descendants(array[ancestor], new_version), new_version, clock_ms)
+    );
+  end if;
+  -- Other workers may have left their places to these runs.
+  if keys is not null and rest is not null then
+    effects := @.waking(effects, rest);
+  end if;
+  if is_cut_short then
+    retry_ms := '-Infinity';
+  end if;`
 
-/** The reason must hold for every worker, whichever others it knows. */
+/** Parks a queue that has given no run. The reason must hold for every worker, whichever others it knows. */
 const parkQueue = `
-      own := array(${ownLanesSql});
-      is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
-        and not exists (select from unnest(own) l, @.heads h where h.lane = l.id and h.wake_ms = ${behindOthersMs})
-        and not exists (select from unnest(budgets || whole) where reserved > 0 or interrupted > 0 and floors <> '{}');
-      if is_parked then ignored := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version); end if;`
+  own := array(${ownLanesSql});
+  is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
+    and not exists (
+      select from unnest(own) lane, @.heads head where head.lane = lane.id and head.wake_ms = ${behindOthersMs}
+    )
+    and not exists (select from unnest(budgets || whole) where reserved > 0 or interrupted > 0 and floors <> '{}');
+  if is_parked then
+    ignored := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version);
+  end if;`
+
+/** Sets `pending` to the next page of the offer's queues that are not parked, from `after_queue` on and around. */
+const listQueues = `
+  select ${awakeQueuesSql('true')},
+    (
+      select wake_ms
+      from @.lanes lane
+      where work_mark = offer.work_mark and wake_ms < 'Infinity' and ${isOwn}
+      order by wake_ms
+      limit 1
+    ),
+    (select is_idle from @.idle_offers where work_mark = offer.work_mark and id = offer.id)
+  into pending, parked_until_ms, was_idle;
+  if parked_until_ms <= greatest(offer.now_ms, clock_ms) then
+    update @.lanes
+    set wake_ms = null
+    where work_mark = offer.work_mark and wake_ms <= greatest(offer.now_ms, clock_ms);
+    continue;
+  end if;
+  is_listed := cardinality(pending) < page_size;
+  if cardinality(pending) > 1 or visited is not null then
+    spot := width_bucket(offer.after_queue, pending);
+    if is_listed then
+      pending := pending[spot + 1 :] || pending[: spot];
+    else
+      pending := (${awakeQueuesSql('queue > offer.after_queue')} || pending[: spot])[: page_size];
+    end if;
+    if visited is not null then
+      pending := array(select id from unnest(pending) id where id not in (select unnest(visited)));
+    end if;
+    if not is_listed then
+      visited := visited || pending;
+      page_size := page_size * 4;
+    end if;
+  end if;`
 
 export const claimRoutines: string = `
 create function @.claimed_parts(run_id bigint) returns bytea language plpgsql stable as $$
 begin
-  return (select case when count(*) <= ${claimedPartsMax} and sum(length(value)) <= ${claimedPartBytesMax}
-      then string_agg(${packedPartSql}, '') filter (where length(value) <= ${claimedPartBytesMax}) end
-    from (select * from @.run_parts where run = run_id limit ${claimedPartsMax + 1}) part);
+  return (
+    select case
+      when count(*) <= ${claimedPartsMax} and sum(length(value)) <= ${claimedPartBytesMax}
+        then string_agg(${packedPartSql}, '') filter (where length(value) <= ${claimedPartBytesMax})
+    end
+    from (select * from @.run_parts where run = run_id limit ${claimedPartsMax + 1}) part
+  );
 end $$;
 
 -- Deletes those of the lanes that are empty, and parks the others if "until_ms" is set.
-create function @.rest_lanes(resting @.lanes[], until_ms float8, new_version bigint) returns void language plpgsql as $$
-declare this @.lanes;
+create function @.rest_lanes(resting @.lanes[], until_ms float8, new_version bigint)
+returns void language plpgsql as $$
+declare
+  each_lane @.lanes;
 begin
-  foreach this in array resting loop
-    perform from @.live_runs where lane = this.id order by line desc, age desc limit 1;
+  foreach each_lane in array resting loop
+    perform from @.live_runs where lane = each_lane.id order by line desc, age desc limit 1;
     if found then
-      update @.lanes set wake_ms = until_ms, version = new_version where queue = this.queue and id = this.id;
+      update @.lanes
+      set wake_ms = until_ms, version = new_version
+      where queue = each_lane.queue and id = each_lane.id;
     else
-      delete from @.lanes where queue = this.queue and id = this.id;
+      delete from @.lanes where queue = each_lane.queue and id = each_lane.id;
     end if;
   end loop;
 end $$;
 
 -- Parks the heads that wait behind runs of other workers. The "blockers" of their lanes are the lanes of those workers.
-create function @.park_overtakers(of_queue bytea, overtakers @.candidate[], served @.lanes[]) returns void language plpgsql as $$
-declare first @.candidate; others bytea[] := array(select id from unnest(served));
+create function @.park_overtakers(of_queue bytea, overtakers @.candidate[], served @.lanes[])
+returns void language plpgsql as $$
+declare
+  first @.candidate;
+  others bytea[] := array(select id from unnest(served));
 begin
   foreach first in array overtakers loop
-    update @.heads set wake_ms = ${behindOthersMs}
-      where ctid = (select ctid from @.heads where group_id = first.line and lane = first.lane order by version desc limit 1);
-    update @.lanes set blockers = others where queue = of_queue and id = first.lane and blockers is distinct from others;
+    update @.heads
+    set wake_ms = ${behindOthersMs}
+    where ctid = (
+      select ctid from @.heads where group_id = first.line and lane = first.lane order by version desc limit 1
+    );
+    update @.lanes
+    set blockers = others
+    where queue = of_queue and id = first.lane and blockers is distinct from others;
   end loop;
 end $$;
 
--- Claims up to "wanted" runs of one queue. It appends their version, number and marks to the answer, which is
--- stored, and so must not have a key that may be erased.
-create function @.claim_from(effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool,
-  clock_ms float8) returns @.visit language plpgsql as $$
+-- Starts lie in the future after the clock was set back. This moves them to the present, and frees the lanes and heads
+-- of their queues, so that a rate holds runs for one period at most. Returns whether there were any.
+create function @.rewind_rates(clock_ms float8) returns bool language plpgsql as $$
+declare
+  rewound_queues bytea[];
+begin
+  perform from @.tallies
+  where starts_ms is not null and ${latestStartSql} > clock_ms
+  order by ${latestStartSql}
+  limit 1;
+  if not found then
+    return false;
+  end if;
+  with rewound as (
+    update @.tallies
+    set starts_ms = array(select least(start_ms, clock_ms) from unnest(starts_ms) start_ms)
+    where starts_ms is not null and ${latestStartSql} > clock_ms
+    returning queue
+  )
+  select array_agg(distinct queue)
+  into rewound_queues
+  from rewound;
+  perform @.free_heads(lane, '-Infinity', 'Infinity')
+  from @.lanes lane
+  where queue = any(rewound_queues) and is_grouped;
+  update @.lanes set wake_ms = null where queue = any(rewound_queues);
+  return true;
+end $$;
+
+-- Claims up to "wanted" runs of one queue. It appends their version, number and marks to the answer, which is stored,
+-- and so must not have a key that may be erased.
+create function @.claim_from(
+  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool, clock_ms float8
+) returns @.visit language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
   ${choiceVariables}
-  settings @.queues; first @.candidate; own @.lanes[]; is_parked bool; ignored text;
-  nth int; taken_mark int; taken_run bytea; marks int[]; claimed bytea[];
+  settings @.queues;
+  first @.candidate;
+  own @.lanes[];
+  is_parked bool;
+  ignored text;
+  nth int;
+  taken_mark int;
+  taken_run bytea;
+  marks int[];
+  claimed bytea[];
 begin
   ${findSettings('of_queue')}
   if greatest(settings.paused_until_ms, settings.held_until_ms) > offer.now_ms then
-    perform from @.lanes l, lateral (select from @.live_runs where lane = l.id order by line desc, age desc limit 1) run
-      where queue = of_queue and ${isOwn} limit 1;
-    if found then retry_ms := greatest(settings.paused_until_ms, settings.held_until_ms); end if;
-  else ${chooseRuns}
+    perform from @.lanes lane,
+      lateral (select from @.live_runs where lane = lane.id order by line desc, age desc limit 1) run
+    where queue = of_queue and ${isOwn}
+    limit 1;
+    if found then
+      retry_ms := greatest(settings.paused_until_ms, settings.held_until_ms);
+    end if;
+  else
+    ${chooseRuns}
   end if;
 
-  if keys is not null then ${takeRuns}
-    if new_version % ${runsPerFloor} < cardinality(keys) then ${tendLanes}
+  if keys is not null then
+    ${takeRuns}
+    if new_version % ${runsPerFloor} < cardinality(keys) then
+      ${tendLanes}
     end if;
   end if;
-  if whole.is_changed then ignored := @.save_tally(of_queue, whole, effects.version); end if;
-  if settings.is_limited then ${settleLimits}
+  if whole.is_changed then
+    ignored := @.save_tally(of_queue, whole, effects.version);
+  end if;
+  if settings.is_limited then
+    ${settleLimits}
   elsif groups is not null then
     ignored := @.settle_heads(of_queue, groups, ranks, turn_head, turn_names, null, null, new_version, clock_ms);
   end if;
   if keys is null then
-    if may_park or not exists (${ownLanesSql} and version > new_version - ${idleVersions}) then ${parkQueue}
+    if may_park or not exists (${ownLanesSql} and version > new_version - ${idleVersions}) then
+      ${parkQueue}
     end if;
   end if;
-  return (effects, coalesce(cardinality(keys), 0), cardinality(keys) = wanted or ancestor.id is not null, retry_ms, is_parked,
-    settings.is_limited)::@.visit;
+  return (
+    effects, coalesce(cardinality(keys), 0), cardinality(keys) = wanted or ancestor.id is not null, retry_ms,
+    is_parked, settings.is_limited
+  )::@.visit;
 end $$;
 
--- Answers with the version, the time at which to retry, whether a queue has limits, and what each visit of one has taken.
+-- Answers with the version, the time at which to retry, whether a queue has limits, and what each visit of one has
+-- taken. A worker that has not noticed that the clock was set back gets no run early, and the answer tells it the time.
 create function @.claim(effects @.run_effects, offer @.offer) returns @.run_effects language plpgsql as $$
 declare
   scope @.scope := offer.scope;
   clock_ms float8 := ${clockMsSql};
+  is_ahead bool := offer.sent_ms > clock_ms + ${stepMsMin};
   missing int := offer.runs_max;
   page_size int := offer.runs_max + ${idleQueuesMax} + 1;
   -- The queues of this round, those that get another, and how many runs each may give in this one.
-  pending bytea[]; again bytea[]; share int;
-  visited bytea[]; of_queue bytea; is_listed bool; spot int;
-  visit @.visit; idle_count int; parked_count int; retry_ms float8; parked_until_ms float8; was_idle bool; has_limits bool;
+  pending bytea[];
+  again bytea[];
+  share int;
+  visited bytea[];
+  of_queue bytea;
+  is_listed bool;
+  spot int;
+  visit @.visit;
+  idle_count int;
+  parked_count int;
+  retry_ms float8;
+  parked_until_ms float8;
+  was_idle bool;
+  has_limits bool;
 begin
   effects.answer := '';
+  if is_ahead then
+    offer.now_ms := clock_ms;
+    effects.answer := float8send(clock_ms);
+  end if;
   <<rounds>>
   loop
     if is_listed then
@@ -161,32 +320,12 @@ begin
       pending := again;
       again := null;
     else
-      select ${awakeQueuesSql('true')},
-          (select wake_ms from @.lanes l where work_mark = offer.work_mark and wake_ms < 'Infinity' and ${isOwn} order by wake_ms limit 1),
-          (select is_idle from @.idle_offers where work_mark = offer.work_mark and id = offer.id)
-        into pending, parked_until_ms, was_idle;
-      if parked_until_ms <= greatest(offer.now_ms, clock_ms) then
-        update @.lanes set wake_ms = null where work_mark = offer.work_mark and wake_ms <= greatest(offer.now_ms, clock_ms);
-        continue;
-      end if;
-      is_listed := cardinality(pending) < page_size;
-      if cardinality(pending) > 1 or visited is not null then
-        spot := width_bucket(offer.after_queue, pending);
-        if is_listed then
-          pending := pending[spot + 1 :] || pending[: spot];
-        else
-          pending := (${awakeQueuesSql('queue > offer.after_queue')} || pending[: spot])[: page_size];
-        end if;
-        if visited is not null then
-          pending := array(select id from unnest(pending) id where id not in (select unnest(visited)));
-        end if;
-        if not is_listed then
-          visited := visited || pending;
-          page_size := page_size * 4;
-        end if;
-      end if;
+      ${listQueues}
     end if;
-    share := case when is_listed and again is null then greatest(1, missing / nullif(cardinality(pending), 0)) else 1 end;
+    share := case
+      when is_listed and again is null then greatest(1, missing / nullif(cardinality(pending), 0))
+      else 1
+    end;
     foreach of_queue in array pending loop
       visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= ${idleQueuesMax}, clock_ms);
       effects := visit.effects;
@@ -198,7 +337,9 @@ begin
       elsif visit.taken = 0 then
         if visit.is_parked then
           parked_count := coalesce(parked_count, 0) + 1;
-          if parked_count = ${parkedQueuesMax} then retry_ms := '-Infinity'; end if;
+          if parked_count = ${parkedQueuesMax} then
+            retry_ms := '-Infinity';
+          end if;
         else
           idle_count := coalesce(idle_count, 0) + 1;
         end if;
@@ -207,24 +348,20 @@ begin
     end loop;
   end loop;
 
+  if has_limits and retry_ms is not null or parked_until_ms is not null then
+    if @.rewind_rates(clock_ms) then
+      retry_ms := '-Infinity';
+    end if;
+  end if;
   if (was_idle is true) <> (missing > 0 and offer.listener is not null) then
     effects := @.note_offer(effects, offer, was_idle is not true, of_queue);
   end if;
   if missing > 0 and effects.woken is not null then
     -- No other worker would get a run of these lanes either.
-    effects.woken := (select array_agg(l) from unnest(effects.woken) l where not ${isOwn});
+    effects.woken := (select array_agg(lane) from unnest(effects.woken) lane where not ${isOwn});
   end if;
   effects.answer := float8send(effects.version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
-    || int4send((has_limits is true)::int) || effects.answer;
+    || int4send((has_limits is true)::int + 2 * is_ahead::int) || effects.answer;
   return effects;
-end $$;
-
--- Executes a command other than a claim.
-create function @.run_command(effects @.run_effects, command jsonb) returns @.run_effects language plpgsql as $$
-begin
-  case command ->> 'kind'
-    when 'remove-expired' then return @.remove_expired(effects, (command ->> 'until_ms')::float8, (command ->> 'runs_max')::bigint);
-    else return @.change_queue(effects, command);
-  end case;
 end $$;
 `

@@ -13,18 +13,20 @@ export interface Command {
 
 export interface Claim {
   readonly offer: Offer
-  /** The same for all offers of one worker and scope. */
+  /** All offers of one worker and scope have the same id. */
   readonly id: number
   /** Unset if the worker gets no notifications. */
   readonly listener: number | undefined
+  /** The system's time as this process knows it. The server compares it with its clock. */
+  readonly sentAtMs: number
 }
 
-export const offerFieldCount = 13
+export const offerFieldCount = 14
 const scopeFieldCount = 7
 const packedOthers = new WeakMap<Offer['others'], Buffer>()
 
 /** Packs the fields of the type `offer`. */
-export function packOffer(packer: Packer, { offer, id, listener }: Claim): void {
+export function packOffer(packer: Packer, { offer, id, listener, sentAtMs }: Claim): void {
   packer.bigint(listener)
   packer.float(offer.nowMs)
   packer.composed(offer.nowMs, packTurnTime)
@@ -38,6 +40,7 @@ export function packOffer(packer: Packer, { offer, id, listener }: Claim): void 
   packer.int(workMarkOf(offer.module))
   packer.bytes(offer.worker)
   packer.bytes(indexed(offer.whilePresent))
+  packer.float(sentAtMs)
 }
 
 function packTurnTime(packer: Packer, nowMs: number): void {

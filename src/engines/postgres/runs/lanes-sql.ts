@@ -1,17 +1,17 @@
 /**
  * Where runs wait for a claim, and how writes keep that up to date.
  *
- * A *lane* has the runs of a queue that differ in nothing but their group and age: they have one module, route and *rank*
- * (whether they have a slot, and their priority), and are all ready or all waiting. A lane's row is rarely written. No
- * run or head is before its floor.
+ * A *lane* has the runs of a queue that differ in nothing but their group and age: they have one module, route and
+ * *rank* (whether they have a slot, and their priority), and are all ready or all waiting. A lane's row is rarely
+ * written. No run or head is before its floor.
  *
- * A lane without groups is read straight from the index of the runs. In a grouped lane, each group has a *line* of runs and
- * a *head*, which names the first of them and the group's place. The head of an empty line has no age. Each head with
- * an age has the latest turn of its group at its rank.
+ * A lane without groups is read straight from the index of the runs. In a grouped lane, each group has a *line* of runs
+ * and a *head*, which names the first of them and the group's place. The head of an empty line has no age. Each head
+ * with an age has the latest turn of its group at its rank.
  *
- * Ages, turns and places are bytes that compare in the order of a claim. An *age* is a run's due time, the byte 00, its order
- * and its key. A *turn* is a claim's time, the byte ff, its version and a counter. A *place* is the age, preceded by the turn
- * if that is later.
+ * Ages, turns and places are bytes that compare in the order of a claim. An *age* is a run's due time, the byte 00, its
+ * order and its key. A *turn* is a claim's time, the byte ff, its version and a counter. A *place* is the age, preceded
+ * by the turn if that is later.
  *
  * A lane or a head with `wake_ms` is *parked*: no claim looks at it until that time, or until a write frees it.
  */
@@ -22,7 +22,10 @@ import { nameBytesMax } from './tables-sql.ts'
 export const laneBytes = { lacksSlot: 0, priority: 1, isWaiting: 2, isGrouped: 3 } as const
 /** The rank of a run without a slot is this number plus its priority. */
 export const slotRanks = 256
-/** A head is parked until this time if an earlier run of other workers fills its group. See "blockers" in `claim-sql.ts`. */
+/**
+ * A head is parked until this time if an earlier run of other workers fills its group. See "blockers" in
+ * `claim-sql.ts`.
+ */
 export const behindOthersMs = '1e300::float8'
 
 /** Whether the scope has the run or the lane. */
@@ -33,16 +36,23 @@ export function isInScopeSql(scope: string, row: string): string {
 
 /** Reads the settings of a queue into `settings`. A queue without a row has only its id. */
 export function findSettings(queue: string): string {
-  return `select * into settings from @.queues where id = ${queue};
-  settings.id := ${queue};`
+  return `
+    select * into settings from @.queues where id = ${queue};
+    settings.id := ${queue};`
 }
 
 /** The live runs `below` whose key continues that of `run` after a "/". */
 export function descendantsSql(run: string): string {
   const prefix = `(coalesce(${run}.long_key, ${run}.key) || '/'::bytea)`
   const start = `substring(${prefix}, 1, ${nameBytesMax})`
-  return `(select * from @.live_runs where key >= ${start} and key <= ${start} || decode(repeat('ff', 33), 'hex')
-    and position(${prefix} in coalesce(long_key, key)) = 1 order by key offset 0) below`
+  return `(
+    select *
+    from @.live_runs
+    where key >= ${start}
+      and key <= ${start} || decode(repeat('ff', 33), 'hex')
+      and position(${prefix} in coalesce(long_key, key)) = 1
+    order by key offset 0
+  ) below`
 }
 
 export function laneHashSql(id: string): string {
@@ -51,8 +61,12 @@ export function laneHashSql(id: string): string {
 
 /** The current row of a head, with its `ctid`. */
 export function headSql(lane: string, group: string): string {
-  return `select ctid, lane, group_id, age, turn, due_ms from @.heads
-    where group_id = ${group} and lane = ${lane}.id order by version desc limit 1`
+  return `
+    select ctid, lane, group_id, age, turn, due_ms
+    from @.heads
+    where group_id = ${group} and lane = ${lane}.id
+    order by version desc
+    limit 1`
 }
 
 /** The bytes of an age before its key. A floor has only these, so that it keeps no key of a run that was erased. */
@@ -72,7 +86,10 @@ export function turnNameSql(rank: string, group: string): string {
   return `(int4send(${rank}) || ${group})`
 }
 
-/** The turn that a claim has given a group, if any. `turn_names` has its turns, the latest first, which begin with `turn_head`. */
+/**
+ * The turn that a claim has given a group, if any. `turn_names` has its turns, the latest first, which begin with
+ * `turn_head`.
+ */
 export function newTurnSql(rank: string, group: string): string {
   return `(turn_head || int4send(cardinality(turn_names) - array_position(turn_names, ${turnNameSql(rank, group)})))`
 }
@@ -84,20 +101,29 @@ const parkedUntilSql = (hasSlot: string): string =>
 export const laneRoutines: string = `
 -- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_line".
 create function @.enter_lane(run @.live_runs, new_version bigint) returns @.lanes language plpgsql as $$
-declare entered @.lanes;
+declare
+  entered @.lanes;
 begin
-  select * into entered from @.lanes where queue = case when run.is_exempt then '' else run.queue end and id = run.lane;
+  select *
+  into entered
+  from @.lanes
+  where queue = case when run.is_exempt then '' else run.queue end and id = run.lane;
   if not found then
-    insert into @.lanes values (new_version, null, run.work_mark,
-        get_byte(run.lane, ${laneBytes.lacksSlot}) * ${slotRanks} + get_byte(run.lane, ${laneBytes.priority}),
-        run.line <> '', run.state = 'waiting', case when run.is_exempt then '' else run.queue end, run.lane, run.module, run.route,
-        ${floorSql('run.age')})
-      returning * into entered;
+    insert into @.lanes
+    values (
+      new_version, null, run.work_mark,
+      get_byte(run.lane, ${laneBytes.lacksSlot}) * ${slotRanks} + get_byte(run.lane, ${laneBytes.priority}),
+      run.line <> '', run.state = 'waiting', case when run.is_exempt then '' else run.queue end, run.lane, run.module,
+      run.route, ${floorSql('run.age')}
+    )
+    returning *
+    into entered;
   elsif not entered.is_grouped and run.age < entered.floor
     or entered.wake_ms is not null and (not entered.is_waiting or run.due_ms < entered.wake_ms)
   then
-    update @.lanes set floor = case when is_grouped then floor else least(floor, ${floorSql('run.age')}) end, wake_ms = null
-      where queue = entered.queue and id = run.lane;
+    update @.lanes
+    set floor = case when is_grouped then floor else least(floor, ${floorSql('run.age')}) end, wake_ms = null
+    where queue = entered.queue and id = run.lane;
   end if;
   return entered;
 end $$;
@@ -109,65 +135,109 @@ end $$;
 
 -- Makes a run the head of its line unless an older one is, and returns whether it did. The head is not parked then.
 create function @.enter_line(run @.live_runs, entered @.lanes, new_version bigint) returns bool language plpgsql as $$
-declare head record; row_id tid; latest_turn bytea; new_place bytea;
+declare
+  head record;
+  row_id tid;
+  latest_turn bytea;
+  new_place bytea;
 begin
   for head in
-    select h.ctid, h.lane, h.age, h.turn from @.lanes l, lateral (${headSql('l', 'run.line')}) h
-      where l.queue = entered.queue and l.rank = entered.rank and l.is_grouped
+    select latest.ctid, latest.lane, latest.age, latest.turn
+    from @.lanes lane, lateral (${headSql('lane', 'run.line')}) latest
+    where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
   loop
     if head.lane = entered.id then
-      if head.age < run.age then return false; end if;
+      if head.age < run.age then
+        return false;
+      end if;
       row_id := head.ctid;
     end if;
-    if latest_turn is null or substring(head.turn, ${turnTimeBytes + 1}) > substring(latest_turn, ${turnTimeBytes + 1}) then
+    if latest_turn is null
+      or substring(head.turn, ${turnTimeBytes + 1}) > substring(latest_turn, ${turnTimeBytes + 1})
+    then
       latest_turn := head.turn;
     end if;
   end loop;
   new_place := ${placeSql('latest_turn', 'run.age')};
-  update @.heads set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
-    where ctid = row_id;
+  update @.heads
+  set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
+  where ctid = row_id;
   if not found then
     insert into @.heads values (new_version, run.due_ms, null, run.line, entered.id, run.age, latest_turn, new_place);
   end if;
-  if new_place < entered.floor then perform @.lower_floor(entered.queue, entered.id, new_place); end if;
+  if new_place < entered.floor then
+    perform @.lower_floor(entered.queue, entered.id, new_place);
+  end if;
   return true;
 end $$;
 
--- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is null.
--- The arrays of times park the heads of each group: those of runs with a slot, and the others.
-create function @.settle_heads(of_queue bytea, groups bytea[], ranks int[], turn_head bytea, turn_names bytea[],
-  slot_wakes_ms float8[], wakes_ms float8[], new_version bigint, clock_ms float8) returns void language plpgsql as $$
-declare lowered_lane bytea; lowered_place bytea;
+-- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is
+-- null. The arrays of times park the heads of each group: those of runs with a slot, and the others.
+create function @.settle_heads(
+  of_queue bytea, groups bytea[], ranks int[], turn_head bytea, turn_names bytea[], slot_wakes_ms float8[],
+  wakes_ms float8[], new_version bigint, clock_ms float8
+) returns void language plpgsql as $$
+declare
+  lowered_lane bytea;
+  lowered_place bytea;
 begin
   for lowered_lane, lowered_place in
-    update @.heads h set version = new_version, age = first.age, due_ms = coalesce(first.due_ms, clock_ms), turn = due.turn,
-        place = ${placeSql('due.turn', 'first.age')}, wake_ms = case when first.age is not null then due.wake_ms end
+    update @.heads head
+    set version = new_version,
+      age = first.age,
+      due_ms = coalesce(first.due_ms, clock_ms),
+      turn = due.turn,
+      place = ${placeSql('due.turn', 'first.age')},
+      wake_ms = case when first.age is not null then due.wake_ms end
+    from (
+      select lane.floor, old.ctid as row_id, old.lane, old.group_id, old.age,
+        coalesce(${newTurnSql('lane.rank', 'old.group_id')}, old.turn) as turn,
+        case when lane.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
       from (
-        select l.floor, old.ctid as row_id, old.lane, old.group_id, old.age,
-            coalesce(${newTurnSql('l.rank', 'old.group_id')}, old.turn) as turn,
-            case when l.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
-          from (select floor, queue, id, rank, generate_subscripts(groups, 1) as nth from @.lanes
-              where queue = of_queue and is_grouped and (rank = any(ranks)) is not false) l,
-            lateral (${headSql('l', 'groups[nth]')}) old
-          where old.age is not null offset 0) due
-        left join lateral (select age, due_ms from @.live_runs
-          where lane = due.lane and line = due.group_id and age >= due.age order by age limit 1) first on true
-      where h.ctid = due.row_id and (h.age, h.turn, h.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
-      returning h.lane, case when h.wake_ms is null and h.place < due.floor then h.place end
+        select floor, queue, id, rank, generate_subscripts(groups, 1) as nth
+        from @.lanes
+        where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
+      ) lane,
+        lateral (${headSql('lane', 'groups[nth]')}) old
+      where old.age is not null
+      offset 0
+    ) due
+    left join lateral (
+      select age, due_ms
+      from @.live_runs
+      where lane = due.lane and line = due.group_id and age >= due.age
+      order by age
+      limit 1
+    ) first on true
+    where head.ctid = due.row_id
+      and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+    returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
   loop
-    if lowered_place is not null then perform @.lower_floor(of_queue, lowered_lane, lowered_place); end if;
+    if lowered_place is not null then
+      perform @.lower_floor(of_queue, lowered_lane, lowered_place);
+    end if;
   end loop;
 end $$;
 
--- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run.
--- The heads of "unaffected" groups stay as they are. If "ranks" is given, so do those of other ranks, unless one must be parked.
-create function @.settle_groups(settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turn_head bytea,
-  turn_names bytea[], new_version bigint, clock_ms float8) returns void language plpgsql as $$
-declare budget @.budget; groups bytea[]; slot_wakes_ms float8[]; wakes_ms float8[]; forget_ms float8; ignored text;
+-- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run. The heads of
+-- "unaffected" groups stay as they are. If "ranks" is given, so do those of other ranks, unless one must be parked.
+create function @.settle_groups(
+  settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turn_head bytea, turn_names bytea[],
+  new_version bigint, clock_ms float8
+) returns void language plpgsql as $$
+declare
+  budget @.budget;
+  groups bytea[];
+  slot_wakes_ms float8[];
+  wakes_ms float8[];
+  forget_ms float8;
+  ignored text;
 begin
   foreach budget in array budgets loop
-    forget_ms := case when budget.running + budget.interrupted + budget.kept = 0
-      then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms) end;
+    forget_ms := case
+      when budget.running + budget.interrupted + budget.kept = 0
+        then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms)
+    end;
     if budget.is_changed or budget.version is not null and forget_ms > coalesce(budget.forget_ms, 0) then
       budget.forget_ms := forget_ms;
       ignored := @.save_tally(settings.id, budget, new_version);
@@ -177,32 +247,58 @@ begin
     groups := groups || budget.group_id;
     slot_wakes_ms := slot_wakes_ms || ${parkedUntilSql('true')};
     wakes_ms := wakes_ms || ${parkedUntilSql('false')};
-    if wakes_ms[cardinality(wakes_ms)] is not null then ranks := null; end if;
+    if wakes_ms[cardinality(wakes_ms)] is not null then
+      ranks := null;
+    end if;
   end loop;
-  if groups is null then return; end if;
-  ignored := @.settle_heads(settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms);
+  if groups is null then
+    return;
+  end if;
+  ignored := @.settle_heads(
+    settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms
+  );
 end $$;
 
 -- Frees the heads of a lane that are parked until a time in this range.
 create function @.free_heads(of_lane @.lanes, from_ms float8, until_ms float8) returns void language plpgsql as $$
-declare first bytea;
+declare
+  first bytea;
 begin
-  with freed as (update @.heads set wake_ms = null where lane = of_lane.id and wake_ms between from_ms and until_ms returning place)
-  select place into first from freed order by place limit 1;
-  if first < of_lane.floor then perform @.lower_floor(of_lane.queue, of_lane.id, first); end if;
+  with freed as (
+    update @.heads set wake_ms = null where lane = of_lane.id and wake_ms between from_ms and until_ms returning place
+  )
+  select place
+  into first
+  from freed
+  order by place
+  limit 1;
+  if first < of_lane.floor then
+    perform @.lower_floor(of_lane.queue, of_lane.id, first);
+  end if;
 end $$;
 
 -- Applies the moves of runs to their tallies and heads. Returns the lanes in which a place may have become free.
-create function @.apply_moves(moves @.move[], new_version bigint, clock_ms float8) returns @.lanes[] language plpgsql as $$
+create function @.apply_moves(moves @.move[], new_version bigint, clock_ms float8)
+returns @.lanes[] language plpgsql as $$
 declare
-  total record; settings @.queues; budget @.budget; ignored text;
-  budgets @.budget[]; unaffected bytea[]; this @.lanes; hashes bytea[]; woken @.lanes[]; has_blockers bool;
+  total record;
+  settings @.queues;
+  budget @.budget;
+  ignored text;
+  budgets @.budget[];
+  unaffected bytea[];
+  each_lane @.lanes;
+  hashes bytea[];
+  woken @.lanes[];
+  has_blockers bool;
 begin
   for total in
-    select queue, counted as group_id, sum(running)::int as running, sum(interrupted)::int as interrupted, sum(kept)::int as kept,
-      bool_or(may_free) as may_free, bool_and(running < 0) as has_only_ends
+    select queue, counted as group_id, sum(running)::int as running, sum(interrupted)::int as interrupted,
+      sum(kept)::int as kept, bool_or(may_free) as may_free, bool_and(running < 0) as has_only_ends
     from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
-    where counted is not null group by 1, 2 order by 1, 2
+    where counted is not null
+    group by 1, 2
+    order by 1, 2
   loop
     if total.group_id = '' then
       if budgets is not null then
@@ -212,13 +308,15 @@ begin
       end if;
       ${findSettings('total.queue')}
       if settings.is_limited and total.may_free then
-        foreach this in array array(select l from @.lanes l where queue = settings.id) loop
-          if this.wake_ms is not null then update @.lanes set wake_ms = null where queue = settings.id and id = this.id; end if;
-          has_blockers := has_blockers or this.blockers is not null;
+        foreach each_lane in array array(select lane from @.lanes lane where queue = settings.id) loop
+          if each_lane.wake_ms is not null then
+            update @.lanes set wake_ms = null where queue = settings.id and id = each_lane.id;
+          end if;
+          has_blockers := has_blockers or each_lane.blockers is not null;
           -- One worker is woken for each module and route. If it fills up, it wakes another.
-          continue when ${laneHashSql('this.id')} = any(hashes);
-          hashes := hashes || ${laneHashSql('this.id')};
-          woken := woken || this;
+          continue when ${laneHashSql('each_lane.id')} = any(hashes);
+          hashes := hashes || ${laneHashSql('each_lane.id')};
+          woken := woken || each_lane;
         end loop;
       end if;
       continue when (total.running, total.interrupted, total.kept) = (0, 0, 0);
@@ -237,49 +335,75 @@ begin
       budgets := budgets || budget;
     end if;
   end loop;
-  if budgets is not null then ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms); end if;
+  if budgets is not null then
+    ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms);
+  end if;
   return woken;
 end $$;
 
 -- Whether an ancestor of the run keeps a slot in its queue.
 create function @.inherits_slot(run @.live_runs) returns bool language plpgsql as $$
-declare whole bytea := coalesce(run.long_key, run.key); reached int := 0; step int; ancestor bytea;
+declare
+  whole bytea := coalesce(run.long_key, run.key);
+  reached int := 0;
+  step int;
+  ancestor bytea;
 begin
   loop
     step := position('/' in substring(whole, reached + 1));
-    if step = 0 then return false; end if;
+    if step = 0 then
+      return false;
+    end if;
     reached := reached + step;
     ancestor := substring(whole, 1, reached - 1);
-    if length(ancestor) > ${nameBytesMax} then ancestor := substring(ancestor, 1, ${nameBytesMax}) || sha256(ancestor); end if;
-    if (select keeps_slot and queue = run.queue from @.live_runs where key = ancestor) then return true; end if;
+    if length(ancestor) > ${nameBytesMax} then
+      ancestor := substring(ancestor, 1, ${nameBytesMax}) || sha256(ancestor);
+    end if;
+    if (select keeps_slot and queue = run.queue from @.live_runs where key = ancestor) then
+      return true;
+    end if;
   end loop;
 end $$;
 
 -- The lane of a run that is not exempt, by whether it has a slot now.
 create function @.lane_of(run @.live_runs, keep_slot bool) returns bytea language plpgsql as $$
 begin
-  return set_byte(run.lane, ${laneBytes.lacksSlot}, case
-    when run.is_interrupted then 0
-    when keep_slot is not true then 1
-    when run.keeps_slot or @.inherits_slot(run) then 0
-    else 1 end);
+  return set_byte(
+    run.lane, ${laneBytes.lacksSlot},
+    case
+      when run.is_interrupted then 0
+      when keep_slot is not true then 1
+      when run.keeps_slot or @.inherits_slot(run) then 0
+      else 1
+    end
+  );
 end $$;
 
 -- Moves a run to its other lane if it has gained or lost a slot.
-create function @.review_slot(run @.live_runs, keep_slot bool, new_version bigint) returns @.move[] language plpgsql as $$
-declare entered @.lanes;
+create function @.review_slot(run @.live_runs, keep_slot bool, new_version bigint)
+returns @.move[] language plpgsql as $$
+declare
+  entered @.lanes;
 begin
-  if run.lane is null or run.is_exempt or run.lane = @.lane_of(run, keep_slot) then return null; end if;
+  if run.lane is null or run.is_exempt or run.lane = @.lane_of(run, keep_slot) then
+    return null;
+  end if;
   run.lane := @.lane_of(run, keep_slot);
   update @.live_runs set lane = run.lane where key = run.key;
   entered := @.enter_lane(run, new_version);
-  if entered.is_grouped then perform @.enter_line(run, entered, new_version); end if;
+  if entered.is_grouped then
+    perform @.enter_line(run, entered, new_version);
+  end if;
   return array[(run.queue, run.line, 0, 0, 0, true)::@.move];
 end $$;
 
 -- Call this for the runs that have begun or ceased to keep a slot in a queue with "keep_slot".
-create function @.review_descendants(ancestors @.live_runs[], new_version bigint) returns @.move[] language plpgsql as $$
-declare ancestor @.live_runs; run @.live_runs; moves @.move[];
+create function @.review_descendants(ancestors @.live_runs[], new_version bigint)
+returns @.move[] language plpgsql as $$
+declare
+  ancestor @.live_runs;
+  run @.live_runs;
+  moves @.move[];
 begin
   foreach ancestor in array ancestors loop
     for run in select * from ${descendantsSql('ancestor')} where below.queue = ancestor.queue loop
@@ -290,20 +414,39 @@ begin
 end $$;
 
 -- Counts the runs of a queue again, after it has gained or lost its limits or "keep_slot".
-create function @.recount(settings @.queues, reviews_slots bool, new_version bigint, clock_ms float8) returns void language plpgsql as $$
-declare moves @.move[];
+create function @.recount(settings @.queues, reviews_slots bool, new_version bigint, clock_ms float8)
+returns void language plpgsql as $$
+declare
+  moves @.move[];
 begin
   update @.tallies set running = 0, interrupted = 0, kept = 0 where queue = settings.id and group_id = '';
   with reset as (
-    update @.tallies set running = 0, interrupted = 0, kept = 0 where queue = settings.id and running + interrupted + kept > 0 returning *)
-  select array_agg((queue, group_id, 0, 0, 0, true)::@.move) into moves from reset;
-  moves := moves || array(select (queue, group_id, ${countsSql('run')}, true)::@.move from (
-    select * from @.live_runs where state = 'running' and queue = settings.id
-    union all
-    select * from @.live_runs where state in ('ready', 'waiting') and queue = settings.id and (is_interrupted or keeps_slot) is true) run);
+    update @.tallies
+    set running = 0, interrupted = 0, kept = 0
+    where queue = settings.id and running + interrupted + kept > 0
+    returning *
+  )
+  select array_agg((queue, group_id, 0, 0, 0, true)::@.move)
+  into moves
+  from reset;
+  moves := moves || array(
+    select (queue, group_id, ${countsSql('run')}, true)::@.move
+    from (
+      select * from @.live_runs where state = 'running' and queue = settings.id
+      union all
+      select *
+      from @.live_runs
+      where state in ('ready', 'waiting') and queue = settings.id and (is_interrupted or keeps_slot) is true
+    ) run
+  );
   if reviews_slots then
-    moves := moves || array(select unnest(@.review_slot(run, settings.keep_slot, new_version)) from @.live_runs run
-      where state in ('ready', 'waiting') and queue = settings.id and (keeps_slot or position('/' in coalesce(long_key, key)) > 0));
+    moves := moves || array(
+      select unnest(@.review_slot(run, settings.keep_slot, new_version))
+      from @.live_runs run
+      where state in ('ready', 'waiting')
+        and queue = settings.id
+        and (keeps_slot or position('/' in coalesce(long_key, key)) > 0)
+    );
   end if;
   perform @.apply_moves(moves, new_version, clock_ms);
 end $$;

@@ -6,7 +6,7 @@
 /** A process is notified of marks on the channel with this prefix and its writer's id. */
 export const channelPrefix = 'cardumen_'
 
-/** These are added to the mark of a run, which itself says that the run has a new version. */
+/** These offsets are added to the mark of a run, which itself says that the run has a new version. */
 export const endOffset = 1
 export const removalOffset = 2
 /** Some run was given a deadline. */

@@ -28,7 +28,7 @@ export function mayMerge(earlier: Offer, later: Offer): boolean {
   )
 }
 
-/** Other claims may, and writes of runs whose versions the caller already knows, such as steps and ends. */
+/** A claim may be overtaken by other claims, and by writes that name their runs' versions, such as steps and ends. */
 export function mayOvertakeClaim({ then, otherwise, runs, claim }: Commanding): boolean {
   if (then.length > 0 || otherwise !== undefined) return false
   return runs?.every(({ ifVersion }) => ifVersion !== undefined) ?? claim !== undefined

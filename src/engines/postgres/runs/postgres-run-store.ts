@@ -21,6 +21,8 @@ import {
   type RunStore,
   type Subject,
 } from '../../../platform/run-store.ts'
+import type { SystemTime, TimeSample } from '../../../platform/system-time.ts'
+import { monotonicMs } from '../../monotonic.ts'
 import { type Database, expanded } from '../database.ts'
 import { type Asked, ReadBatches } from '../read-batches.ts'
 import type { StoredSystem } from '../stored-system.ts'
@@ -30,9 +32,9 @@ import type { Answered } from '../write-request.ts'
 import { type Command, queueCommand } from './commands.ts'
 import type { KnownOffer } from './known-offers.ts'
 import { markOf } from './marks.ts'
-import { type Caller, divide, mayMerge, mayOvertakeClaim, merged } from './merged-claims.ts'
+import { type Caller, divide, mayMerge, merged } from './merged-claims.ts'
 import { allPartsQuery, claimedQuery, bound, endingsQuery, endOf, limitOf, type Query } from './queries.ts'
-import { type PackedQueue, packedQueueSql, settingsOf } from './queue-rows.ts'
+import { type PackedQueue, queuesQuery, settingsOf } from './queue-rows.ts'
 import { Fields, indexedName, jsonBytes, jsonNumber, recordsOf } from './records.ts'
 import { type ClaimedRun, entriesOf, namedPartsOf, partsOf } from './rows.ts'
 import type { Commanding } from './run-rounds.ts'
@@ -52,6 +54,9 @@ export interface RunStoreParts {
   readonly database: Database
   readonly writes: WriteQueue
   readonly waits: RunWaits
+  readonly time: SystemTime
+  /** Gets the server's time if a claim shows that `time` is ahead of it. */
+  readonly onTime: (sample: TimeSample) => void
   /** Throws if the engine has ended. */
   readonly checkOpen: () => void
 }
@@ -73,11 +78,7 @@ export class PostgresRunStore implements RunStore {
       const caller = { offer, resolve, reject }
       const known = waits.offers.of(offer)
       const earlier = known.latestClaim
-      if (
-        earlier !== undefined &&
-        mayMerge(earlier.offer, offer) &&
-        writes.withdraw(earlier.transaction, mayOvertakeClaim)
-      )
+      if (earlier !== undefined && mayMerge(earlier.offer, offer) && writes.withdrawClaim(earlier.transaction))
         void this.#claimFor([...earlier.callers, caller], merged(earlier.offer, offer), known)
       else void this.#claimFor([caller], offer, known)
     })
@@ -143,9 +144,7 @@ export class PostgresRunStore implements RunStore {
     const found = new Map<string, QueueSettings>()
     for (let first = 0; first < ids.length; first += queuesPerQuery) {
       const some = ids.slice(first, first + queuesPerQuery)
-      const { packed } = await this.#query(
-        (bind) => `select ${packedQueueSql} as packed from @.queues q where id in (${some.map(bind).join()})`,
-      )
+      const { packed } = await this.#query(queuesQuery(some))
       for (const queue of recordsOf<PackedQueue>(packed)) found.set(queue[0].toString(), settingsOf(queue))
     }
     return ids.map((id) => found.get(id) ?? { limits: {}, groupLimits: [], pausedUntilMs: undefined })
@@ -184,17 +183,19 @@ export class PostgresRunStore implements RunStore {
   }
 
   async #claimFor(callers: readonly Caller[], offer: Offer, known: KnownOffer): Promise<void> {
-    const { waits, system, writes } = this.#engine
+    const { waits, system, writes, time, onTime } = this.#engine
+    const sentMs = monotonicMs()
     const transaction: Commanding = {
       conditions: [{ kind: 'present', key: offer.whilePresent }],
       then: [],
-      claim: { offer, id: known.id, listener: waits.listener },
+      claim: { offer, id: known.id, listener: waits.listener, sentAtMs: time.nowMs() },
     }
     known.latestClaim = { offer, callers, transaction }
     known.wokenVersion = 0
     try {
       const { answer, claimed } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
-      const { version, retryMs, visits, hasLimits } = claimAnswerOf(answer)
+      const { version, retryMs, visits, hasLimits, engineMs } = claimAnswerOf(answer)
+      if (engineMs !== undefined) onTime({ sentMs, engineMs, receivedMs: monotonicMs() })
       known.claimedVersion = version ?? system.seenVersion
       const found = claimed ?? (await this.#readClaimed(visits))
       const runs = inTurns(visits, found)
@@ -260,7 +261,7 @@ export class PostgresRunStore implements RunStore {
 interface Visit {
   readonly version: number
   readonly count: number
-  /** In the order of the choice. */
+  /** The marks of the runs, in the order of the choice. */
   readonly marks: ReadonlySet<number>
 }
 
@@ -269,6 +270,8 @@ interface ClaimAnswer {
   readonly retryMs: number
   readonly visits: readonly Visit[]
   readonly hasLimits: boolean
+  /** The server's time, if the worker's was ahead of it. */
+  readonly engineMs?: number | undefined
 }
 
 /** A claim whose worker is gone has no answer. */
@@ -277,10 +280,13 @@ function claimAnswerOf(packed: Buffer | undefined): ClaimAnswer {
   const answer = new Answer(packed)
   const version = answer.number()
   const retryMs = answer.number()
-  const hasLimits = answer.int() === 1
+  const flags = answer.int()
+  const hasLimits = (flags & 1) !== 0
+  const isAhead = (flags & 2) !== 0
+  const engineMs = isAhead ? answer.number() : undefined
   const visits: Visit[] = []
   while (answer.hasMore) visits.push({ version: answer.number(), count: answer.int(), marks: answer.intSet() })
-  return { version, retryMs, visits, hasLimits }
+  return { version, retryMs, visits, hasLimits, engineMs }
 }
 
 /**

@@ -1,14 +1,28 @@
 /** Reads the settings of queues from their rows. */
 import type { GroupLimits, QueueLimits, QueueSettings, Rate } from '../../../platform/run-store.ts'
+import type { Query } from './queries.ts'
 import { recordsOf } from './records.ts'
 import { readClockMsSql } from './rows.ts'
 
-/** Packs the row `q` as a `PackedQueue`. */
-export const packedQueueSql: string = `record_send(row(q.id, q.held_until_ms,
-  case when q.paused_until_ms > ${readClockMsSql} then q.paused_until_ms end, q.keep_slot,
-  array[q.concurrency, q.rate_calls, q.rate_ms], array[q.group_concurrency, q.group_rate_calls, q.group_rate_ms],
-  (select string_agg(record_send(row(coalesce(long_group, group_id), array[concurrency, rate_calls, rate_ms])), ''
-    order by coalesce(long_group, group_id)) from @.group_limits where queue = q.id)))`
+/** Packs the row `settings` as a `PackedQueue`. */
+export const packedQueueSql: string = `record_send(row(
+  settings.id, settings.held_until_ms,
+  case when settings.paused_until_ms > ${readClockMsSql} then settings.paused_until_ms end, settings.keep_slot,
+  array[settings.concurrency, settings.rate_calls, settings.rate_ms],
+  array[settings.group_concurrency, settings.group_rate_calls, settings.group_rate_ms],
+  (
+    select string_agg(
+      record_send(row(coalesce(long_group, group_id), array[concurrency, rate_calls, rate_ms])),
+      '' order by coalesce(long_group, group_id)
+    )
+    from @.group_limits
+    where queue = settings.id
+  )
+))`
+
+export function queuesQuery(ids: readonly string[]): Query {
+  return (bind) => `select ${packedQueueSql} as packed from @.queues settings where id in (${ids.map(bind).join()})`
+}
 
 type PackedLimits = readonly [concurrency?: number, calls?: number, perMs?: number]
 

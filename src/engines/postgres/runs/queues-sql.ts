@@ -1,6 +1,7 @@
 /** The changes of a queue's settings. Like all writes of the store, they are commands of a request. */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { clockMsSql } from '../settings-sql.ts'
+import { latestStartSql } from './tables-sql.ts'
 
 /** A queue records its endings for longer than it must, so that few calls of `endings` need a write. */
 const followedMs = endingsKeptMs * 1.2
@@ -14,7 +15,12 @@ declare
   own @.group_limits := jsonb_populate_record(null::@.group_limits, change);
   restored @.tallies := jsonb_populate_record(null::@.tallies, change);
   clock_ms float8 := ${clockMsSql};
-  old @.queues; settings @.queues; budget @.budget; reviews_slots bool; has_own bool; woken @.lanes[];
+  old @.queues;
+  settings @.queues;
+  budget @.budget;
+  reviews_slots bool;
+  has_own bool;
+  woken @.lanes[];
 begin
   effects.version := effects.version + 1;
   effects.answer := null;
@@ -22,8 +28,10 @@ begin
   select * into old from @.queues where id = given.id;
   case kind
     when 'follow' then
-      update @.queues set followed_until_ms = clock_ms + ${followedMs},
-        endings_after = case when followed_until_ms is null then effects.version else endings_after end where id = given.id;
+      update @.queues
+      set followed_until_ms = clock_ms + ${followedMs},
+        endings_after = case when followed_until_ms is null then effects.version else endings_after end
+      where id = given.id;
       return effects;
     when 'pause' then
       update @.queues set paused_until_ms = greatest(paused_until_ms, given.paused_until_ms) where id = given.id;
@@ -35,17 +43,24 @@ begin
     when 'limit-group' then
       own.queue := given.id;
       delete from @.group_limits where queue = given.id and group_id = own.group_id;
-      if num_nonnulls(own.concurrency, own.rate_calls) > 0 then insert into @.group_limits values (own.*); end if;
+      if num_nonnulls(own.concurrency, own.rate_calls) > 0 then
+        insert into @.group_limits values (own.*);
+      end if;
     when 'restore-starts' then
       budget := @.budget_of(old, restored.group_id, clock_ms);
       budget.starts_ms := restored.starts_ms;
       budget.start_counts := restored.start_counts;
       perform @.save_tally(given.id, budget, effects.version);
     when 'limit', 'forget' then
-      update @.queues set concurrency = given.concurrency, rate_calls = given.rate_calls, rate_ms = given.rate_ms,
-          group_concurrency = given.group_concurrency, group_rate_calls = given.group_rate_calls, group_rate_ms = given.group_rate_ms,
-          keep_slot = given.keep_slot
-        where id = given.id;
+      update @.queues
+      set concurrency = given.concurrency,
+        rate_calls = given.rate_calls,
+        rate_ms = given.rate_ms,
+        group_concurrency = given.group_concurrency,
+        group_rate_calls = given.group_rate_calls,
+        group_rate_ms = given.group_rate_ms,
+        keep_slot = given.keep_slot
+      where id = given.id;
   end case;
   if kind = 'forget' then
     update @.queues set paused_until_ms = null, held_until_ms = null where id = given.id;
@@ -54,27 +69,38 @@ begin
   end if;
 
   has_own := exists (select from @.group_limits where queue = given.id);
-  update @.queues set has_group_limits = has_own,
-      is_limited = has_own or keep_slot is true or num_nonnulls(concurrency, rate_calls, group_concurrency, group_rate_calls) > 0
-    where id = given.id returning * into settings;
+  update @.queues
+  set has_group_limits = has_own,
+    is_limited = has_own
+      or keep_slot is true
+      or num_nonnulls(concurrency, rate_calls, group_concurrency, group_rate_calls) > 0
+  where id = given.id
+  returning *
+  into settings;
   reviews_slots := (settings.keep_slot is true) <> (old.keep_slot is true);
   if reviews_slots or settings.is_limited <> old.is_limited then
     perform @.recount(settings, reviews_slots, effects.version, clock_ms);
   end if;
   if own.group_id is not null then
     perform @.apply_moves(array[(given.id, own.group_id, 0, 0, 0, true)::@.move], effects.version, clock_ms);
-  elsif reviews_slots or (settings.group_concurrency, settings.group_rate_calls, settings.group_rate_ms, settings.has_group_limits)
-    is distinct from (old.group_concurrency, old.group_rate_calls, old.group_rate_ms, old.has_group_limits)
+  elsif reviews_slots
+    or (settings.group_concurrency, settings.group_rate_calls, settings.group_rate_ms, settings.has_group_limits)
+      is distinct from (old.group_concurrency, old.group_rate_calls, old.group_rate_ms, old.has_group_limits)
   then
     -- A longer period counts the recent starts for longer.
-    update @.tallies set forget_ms = starts_ms[cardinality(starts_ms)] + settings.group_rate_ms
-      where queue = given.id and forget_ms < starts_ms[cardinality(starts_ms)] + settings.group_rate_ms;
+    update @.tallies
+    set forget_ms = ${latestStartSql} + settings.group_rate_ms
+    where queue = given.id and forget_ms < ${latestStartSql} + settings.group_rate_ms;
     -- Claims park again the heads that the new limits still block.
-    perform @.free_heads(l, '-Infinity', 'Infinity') from @.lanes l where queue = given.id and is_grouped;
+    perform @.free_heads(lane, '-Infinity', 'Infinity') from @.lanes lane where queue = given.id and is_grouped;
   end if;
-  if kind = 'forget' then delete from @.tallies where queue = given.id and group_id = ''; end if;
-  with freed as (update @.lanes l set wake_ms = null where queue = given.id returning l)
-  select array_agg(l) into woken from freed;
+  if kind = 'forget' then
+    delete from @.tallies where queue = given.id and group_id = '';
+  end if;
+  with freed as (update @.lanes lane set wake_ms = null where queue = given.id returning lane)
+  select array_agg(lane)
+  into woken
+  from freed;
   return @.waking(effects, woken);
 end $$;
 `

@@ -1,11 +1,12 @@
 /**
  * A request with runs: its rounds, its record, and its repetition. `versions-sql.ts` explains its locks.
  *
- * A request of runs alone is the procedure `write_runs`. One that also has keys is `write` (`../engine-sql.ts`), which
- * shares these statements.
+ * A request of runs alone is the procedure `write_runs`. One that also has keys is `write` (`../key-write-sql.ts`),
+ * which shares these statements.
  *
- * The store is *calm* since the last event after which a client's history may be lost, or its request overtaken: a gap in the
- * versions, or a request with an `attempt`. A client that has seen a version since then has passed those checks already.
+ * The store is *calm* since the last event after which a client's history may be lost, or its request overtaken: a gap
+ * in the versions, or a request with an `attempt`. A client that has seen a version since then has passed those checks
+ * already.
  */
 import { findHead, headVariables, keyLock, linesLock, runLock, runsLock, turnLock } from '../commit-order-sql.ts'
 import { argumentsOf, byIndex, hasDefaultsSql, hasStandbySql } from '../settings-sql.ts'
@@ -16,50 +17,75 @@ import { notifyListeners } from './waits-sql.ts'
 /** A request with more marks has written several runs, so other requests are likely to come during its flush. */
 const batchMarks = 5
 
-export const runVariables: string = `${versionVariables} effects @.run_effects; run_round @.run_round;
-  written_version bigint; own_offers bigint[];`
+export const runVariables: string = `
+  ${versionVariables}
+  effects @.run_effects;
+  run_round @.run_round;
+  written_version bigint;
+  own_offers bigint[];`
 
 /** Sets `is_met` if another request had the lock. */
-export const lockRuns: string = `is_met := not pg_try_advisory_xact_lock(${runsLock});
-  if is_met then ignored := pg_advisory_xact_lock(${runsLock}); end if;`
+export const lockRuns: string = `
+  is_met := not pg_try_advisory_xact_lock(${runsLock});
+  if is_met then
+    ignored := pg_advisory_xact_lock(${runsLock});
+  end if;`
 
 /**
- * Sets `answer` if the request has run before. Every repetition is recorded in `commits`, so a first attempt that arrives
- * late need not search `run_commits`.
+ * Sets `answer` if the request has run before. Every repetition is recorded in `commits`, so a first attempt that
+ * arrives late need not search `run_commits`.
  */
 export const findAnswer = (writesKeys: string): string => `
-    select seq, c.answer into latest_number, answer from @.commits c where writer = me and seq >= number order by seq;
-    if found or attempt >= 2 then
-      if not found and run_rounds is not null then
-        select seq, c.answer into latest_number, answer from @.run_commits c
-          where c.version > seen_version and writer = me and seq >= number order by c.version;
-      end if;
-      if latest_number > number then raise 'a later request has overtaken it' using errcode = 'CD003'; end if;
-      if answer is null and (found or ${writesKeys} and seen < done
-        or run_rounds is not null and attempt = 3 and greatest(seen_version, 1) < (select min(version) from @.run_commits))
-      then
-        raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
-      end if;
-    end if;`
+  select seq, earlier.answer
+  into latest_number, answer
+  from @.commits earlier
+  where writer = me and seq >= number
+  order by seq;
+  if found or attempt >= 2 then
+    if not found and run_rounds is not null then
+      select seq, earlier.answer
+      into latest_number, answer
+      from @.run_commits earlier
+      where earlier.version > seen_version and writer = me and seq >= number
+      order by earlier.version;
+    end if;
+    if latest_number > number then
+      raise 'a later request has overtaken it' using errcode = 'CD003';
+    end if;
+    if answer is null
+      and (
+        found
+          or ${writesKeys} and seen < done
+          or run_rounds is not null
+            and attempt = 3
+            and greatest(seen_version, 1) < (select min(version) from @.run_commits)
+      )
+    then
+      raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
+    end if;
+  end if;`
 
 /** Executes the writes and the command of `run_round`, and adds to `failed`. `roundAnswerSql` is the result. */
 export const executeRound = `
-    if run_round.changes is distinct from null then
-      effects := @.change_runs(effects, run_round.changes, failed, lost, false);
-      failed := effects.failed;
-      written_version := effects.version;
-    end if;
-    if run_round.commander is not null and run_round.commander = any(failed) is not true then
-      effects := case when run_round.command is null then @.claim(effects, run_round.offer)
-        else @.run_command(effects, run_round.command::jsonb) end;
-    end if;`
+  if run_round.changes is distinct from null then
+    effects := @.change_runs(effects, run_round.changes, failed, lost, false);
+    failed := effects.failed;
+    written_version := effects.version;
+  end if;
+  if run_round.commander is not null and run_round.commander = any(failed) is not true then
+    effects := case
+      when run_round.command is null then @.claim(effects, run_round.offer)
+      else @.run_command(effects, run_round.command::jsonb)
+    end;
+  end if;`
 export const roundAnswerSql = '@.num(written_version) || @.sized(effects.answer)'
 
 /** With a standby the commit is asynchronous, so that it waits for the standby without its locks. */
-export const recordRuns: string = `${notifyListeners}
-    is_async := is_async or ${hasStandbySql} or (cardinality(effects.marks) > ${batchMarks}) is true;
-    insert into @.run_commits (version, writer, seq, calm_since, is_async, marks, answer)
-      values (effects.version, me, number, calm_version, is_async, effects.marks, answer);`
+export const recordRuns: string = `
+  ${notifyListeners}
+  is_async := is_async or ${hasStandbySql} or (cardinality(effects.marks) > ${batchMarks}) is true;
+  insert into @.run_commits (version, writer, seq, calm_since, is_async, marks, answer)
+  values (effects.version, me, number, calm_version, is_async, effects.marks, answer);`
 
 /** Makes every earlier request check whether it was overtaken. The caller has the turn. */
 export const endCalm: string = `update @.run_commits set calm_since = version + 1 where version = ${latestVersionSql};`
@@ -67,16 +93,20 @@ export const endCalm: string = `update @.run_commits set calm_since = version + 
 /** `WriteQueue` reads these fields. */
 export const effectsSql = 'effects.version, effects.marks, own_offers, wake_turn, effects.claimed'
 
-const shareKeySql = `pg_advisory_xact_lock_shared(${turnLock})::text || pg_advisory_xact_lock_shared(${keyLock('required_key')})::text`
+const shareKeySql = `pg_advisory_xact_lock_shared(${turnLock})::text
+  || pg_advisory_xact_lock_shared(${keyLock('required_key')})::text`
 
-const parameters = `system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
+const parameters = `
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
   run_rounds @.run_round[], required_key bytea, locked_runs int[]`
 
 /** A request that must be alone sets `is_met`. Any other sets `lacks_lines` to whether another has the lines' lock. */
 const takeLocks = `
   if locked_runs is null or attempt > 0 then
     ${lockRuns}
-    if attempt > 0 then ignored := pg_advisory_xact_lock(${turnLock}); end if;
+    if attempt > 0 then
+      ignored := pg_advisory_xact_lock(${turnLock});
+    end if;
     ignored := ${shareKeySql};
   else
     ignored := pg_advisory_xact_lock_shared(${runsLock})::text || ${shareKeySql};
@@ -91,52 +121,91 @@ const takeLocks = `
  * earlier ones of their runs, though other runs may get it too.
  */
 const writeEarly = `
-      if (run_round.changes).marks is not null and num_nonnulls((run_round.changes).inputs, (run_round.changes).enters_lines) = 0 then
-        early := @.change_runs(effects, run_round.changes, failed, null, true);
-      end if;
-      ignored := pg_advisory_xact_lock(${linesLock});
-      lacks_lines := false;
-      is_met := true;
-      select c.version, c.is_async and c.version > seen_version into last_version, is_unflushed
-        from @.run_commits c order by c.version desc limit 1;
-      effects.version := last_version;
-      if early.version is not null then
-        written_version := early.version;
-        effects.version := last_version + 1;
-        effects.marks := early.marks;
-        run_round.changes := null;
-      end if;`
+  if (run_round.changes).marks is not null
+    and num_nonnulls((run_round.changes).inputs, (run_round.changes).enters_lines) = 0
+  then
+    early := @.change_runs(effects, run_round.changes, failed, null, true);
+  end if;
+  ignored := pg_advisory_xact_lock(${linesLock});
+  lacks_lines := false;
+  is_met := true;
+  select latest.version, latest.is_async and latest.version > seen_version
+  into last_version, is_unflushed
+  from @.run_commits latest
+  order by latest.version desc
+  limit 1;
+  effects.version := last_version;
+  if early.version is not null then
+    written_version := early.version;
+    effects.version := last_version + 1;
+    effects.marks := early.marks;
+    run_round.changes := null;
+  end if;`
 
 export const requestRoutines: string = `
--- The planner evaluates this, which is sound in a statement that reads "system": a plan does not outlive the server, or that table's file.
+-- The planner evaluates this, which is sound in a statement that reads "system": a plan does not outlive the server, or
+-- that table's file.
 create function @.planned_incarnation() returns text language plpgsql immutable as $$
 begin
   return @.incarnation();
 end $$;
 
--- Each condition of the request is that "required_key" is present. "apply" explains the other parameters.
--- It turns "synchronous_commit" off if the request must wait for the disk after its commit.
--- After a restart of the server it returns null, unless the request is alone.
+-- Executes a command other than a claim.
+create function @.run_command(effects @.run_effects, command jsonb) returns @.run_effects language plpgsql as $$
+begin
+  case command ->> 'kind'
+    when 'remove-expired' then
+      return @.remove_expired(effects, (command ->> 'until_ms')::float8, (command ->> 'runs_max')::bigint);
+    else
+      return @.change_queue(effects, command);
+  end case;
+end $$;
+
+-- Each condition of the request is that "required_key" is present. "apply" explains the other parameters. It turns
+-- "synchronous_commit" off if the request must wait for the disk after its commit. After a restart of the server it
+-- returns null, unless the request is alone.
 create function @.apply_runs(${parameters}) returns bytea language plpgsql ${byIndex} as $$
 declare
-  ${headVariables} ${runVariables}
-  is_met bool; is_plain bool; is_absent bool; is_async bool; has_restarted bool;
-  latest_number bigint; failed int[]; lost int[]; answer bytea; ignored text;
-  locked int; lacks_lines bool; early @.run_effects;
-begin ${takeLocks}
-  select c.version, coalesce(c.calm_since, c.version), c.is_async and c.version > seen_version,
-      (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
-      required_key is not null and not exists (select from @.kv where k = required_key)
-    into last_version, calm_version, is_unflushed, is_plain, is_absent from @.run_commits c order by c.version desc limit 1;
+  ${headVariables}
+  ${runVariables}
+  is_met bool;
+  is_plain bool;
+  is_absent bool;
+  is_async bool;
+  has_restarted bool;
+  latest_number bigint;
+  failed int[];
+  lost int[];
+  answer bytea;
+  ignored text;
+  locked int;
+  lacks_lines bool;
+  early @.run_effects;
+begin
+  ${takeLocks}
+  select latest.version, coalesce(latest.calm_since, latest.version),
+    latest.is_async and latest.version > seen_version,
+    (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
+    required_key is not null and not exists (select from @.kv where k = required_key)
+  into last_version, calm_version, is_unflushed, is_plain, is_absent
+  from @.run_commits latest
+  order by latest.version desc
+  limit 1;
   if (is_plain and attempt = 0 and seen_version between calm_version and last_version) is not true then
     ${findHead}
     has_restarted := known <> @.incarnation();
-    if has_restarted and lacks_lines is not null then return null; end if;
-    if has_restarted then head := @.turn(system_id, seen); end if;
+    if has_restarted and lacks_lines is not null then
+      return null;
+    end if;
+    if has_restarted then
+      head := @.turn(system_id, seen);
+    end if;
     ${findVersion}
     ${findAnswer('false')}
     if answer is not null then
-      if not has_restarted then set local synchronous_commit = off; end if;
+      if not has_restarted then
+        set local synchronous_commit = off;
+      end if;
       effects.version := last_version;
       return record_send(row(${hasStandbySql}, ${effectsSql}, answer));
     end if;
@@ -145,12 +214,15 @@ begin ${takeLocks}
   effects := (last_version, null, null, null, null, '{}')::@.run_effects;
   foreach run_round in array run_rounds loop
     failed := case when is_absent then run_round.guarded end;
-    if lacks_lines then ${writeEarly}
-    end if; ${executeRound}
+    if lacks_lines then
+      ${writeEarly}
+    end if;
+    ${executeRound}
     answer := coalesce(answer, '') || @.sized(array_send(failed)) || ${roundAnswerSql};
   end loop;
   if effects.version > last_version then
-    is_async := is_met is true; ${recordRuns}
+    is_async := is_met is true;
+    ${recordRuns}
   else
     -- It waits for the disk only if it has read a commit that may not be there.
     is_async := is_unflushed or is_absent or ${hasStandbySql};
@@ -160,16 +232,21 @@ begin ${takeLocks}
     ${endCalm}
   end if;
   -- New revisions after a restart are not marked as pending, so they must not be visible before they are durable.
-  if is_async and has_restarted is not true then ignored := set_config('synchronous_commit', 'off', true); end if;
+  if is_async and has_restarted is not true then
+    ignored := set_config('synchronous_commit', 'off', true);
+  end if;
   return record_send(row(${hasStandbySql}, ${effectsSql}, answer));
 end $$;
 
 create procedure @.write_runs(${parameters}, inout answer bytea) language plpgsql as $$
-declare is_flushed bool;
+declare
+  is_flushed bool;
 begin
   loop
     -- The standby has the revision that the client has seen.
-    if not (${hasDefaultsSql}) then call @.begin_write(seen); end if;
+    if not (${hasDefaultsSql}) then
+      call @.begin_write(seen);
+    end if;
     answer := @.apply_runs(${argumentsOf(parameters)});
     exit when answer is not null;
     rollback;

@@ -45,7 +45,7 @@ export const packedPartSql = 'record_send(row(coalesce(part.long_name, part.name
 
 /** Packs the row `run` for `entryOf`. A claim adds its parts. */
 export function packedRunSql(state: string, parts = 'null::bytea'): string {
-  return `record_send(row(${wholeKeySql}, run.version, (select input from @.run_inputs i where i.run = run.id), run.details,
+  return `record_send(row(${wholeKeySql}, run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
     run.claim_label, run.is_marked, ${state}, ${Object.values(factColumns).join(', ')}, ${parts}))`
 }
 
@@ -63,7 +63,7 @@ function entryOf(fields: Fields): RunEntry {
   return { key, version, facts, input, details, claim: label === undefined ? undefined : { label, isMarked } }
 }
 
-/** In the order of `factColumns`. */
+/** Reads the facts in the order of `factColumns`. */
 function factsOf(fields: Fields): RunFacts {
   return {
     state: fields.value(),
@@ -109,7 +109,7 @@ export function entriesOf(packed: Buffer | undefined): RunEntry[] {
   return entries
 }
 
-/** In the order of their names. */
+/** Returns the parts in the order of their names. */
 export function partsOf(fields: Fields): RunPart[] {
   const parts: RunPart[] = []
   while (fields.next() > 0)
@@ -197,7 +197,7 @@ function packAge(packer: Packer, { key, put: { facts } }: PlacedPut): void {
   else packer.raw(shortKey)
 }
 
-/** It begins with the `laneBytes`. The server changes the first if the queue has `keepSlot`. */
+/** A lane's id begins with the `laneBytes`. The server changes the first if the queue has `keepSlot`. */
 function packLane(packer: Packer, facts: RunFacts): void {
   const { module, route, isExempt = false } = facts
   packer.rawByte(facts.isInterrupted ? 0 : 1)

@@ -1,7 +1,7 @@
 /** What the rounds of a request do to runs, as its parameter `run_rounds`. `tables-sql.ts` has the types. */
 import type { Transaction } from '../../../platform/engine.ts'
 import type { PartWrite, RunPut, RunWrite } from '../../../platform/run-store.ts'
-import { packBytes, Packer, packInt } from '../packer.ts'
+import { packBytes, packedArray, type Packer, packInt } from '../packer.ts'
 import { type Claim, type Command, offerFieldCount, packOffer } from './commands.ts'
 import { deadlineMark, endOffset, markOf, partMarkOf, removalOffset, workMarkOf } from './marks.ts'
 import { indexedName } from './records.ts'
@@ -11,7 +11,6 @@ import { idsPerVersion } from './write-sql.ts'
 const fieldCounts = { round: 5, changes: 11, write: 8, partVersion: 2, input: 3, part: 5 }
 /** The server has one table of locks for all its users, with 64 for each connection by default. */
 const lockedRunsMax = 48
-const sharedPacker = new Packer()
 
 /** A claim or a command is executed after the writes of its round, if the conditions of its transaction hold. */
 export interface Commanding extends Transaction {
@@ -38,8 +37,7 @@ export class SharedVersion {
 }
 
 export function packRounds(rounds: readonly Round[]): Buffer {
-  // A parameter gets its length from the message that carries it.
-  return sharedPacker.packed((packer) => packer.array(rounds, packRound, fieldCounts.round)).subarray(4)
+  return packedArray(rounds, packRound, fieldCounts.round)
 }
 
 /** The parameter `locked_runs`: the marks of all written runs, in the order of their locks. Null if the request must be alone. */

@@ -53,7 +53,7 @@ export class RunWaits {
   readonly #waits = new Set<Wait>()
   readonly #byMark = new Map<number, Set<Wait>>()
   readonly #unchecked = new Set<Wait>()
-  /** They are few, and begin and end with each job. */
+  /** Waits for work are few, and begin and end with each job. */
   #workWaits: readonly WorkWait[] = []
   /** The marks that this process has in `run_waits`, and those of them that it no longer needs. */
   readonly #registered = new Set<number>()
@@ -139,8 +139,13 @@ export class RunWaits {
     if (isListening === this.#isListening) return
     this.#isListening = isListening
     this.#renew()
-    for (const id of this.offers.byId.keys()) this.#wake(id, Infinity)
+    this.wakeWorkers()
     this.#pollLater()
+  }
+
+  /** Makes every waiting worker of this process claim again. */
+  wakeWorkers(): void {
+    for (const id of this.offers.byId.keys()) this.#wake(id, Infinity)
   }
 
   close(): void {
@@ -326,7 +331,7 @@ function marksOf(subject: CheckedSubject): number[] {
   }
 }
 
-/** For `check_subjects`. */
+/** A subject in the form that `check_subjects` reads. */
 function packedSubject(subject: CheckedSubject): object {
   const { kind } = subject
   switch (kind) {

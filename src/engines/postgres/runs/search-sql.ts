@@ -1,9 +1,9 @@
 /**
  * The statements that find and count runs. Each has one column, `packed`, with a record for each row.
  *
- * A page can be found in two ways: by *walking* an index that has its order, or by *sorting* what another index selects.
- * The planner assumes that matches are spread evenly, and cannot estimate a rare tag, so it may walk past millions of
- * runs. Where the choice matters, a statement therefore tries both ways with a budget.
+ * A page can be found in two ways: by *walking* an index that has its order, or by *sorting* what another index
+ * selects. The planner assumes that matches are spread evenly, and cannot estimate a rare tag, so it may walk past
+ * millions of runs. Where the choice matters, a statement therefore tries both ways with a budget.
  */
 import {
   type CountedFact,
@@ -28,9 +28,11 @@ const shortSortRunsMax = 2_048
  * tried, so it would compile the statement, which takes far longer than to execute it.
  */
 export const searchRoutine: string = `
-create function @.search(system_id text, seen bigint, seen_version bigint, query text, texts bytea[]) returns bytea
-language plpgsql stable set jit = off set enable_seqscan = off set max_parallel_workers_per_gather = 0 set work_mem = '32MB' as $$
-declare packed bytea;
+create function @.search(system_id text, seen bigint, seen_version bigint, query text, texts bytea[])
+returns bytea language plpgsql stable
+set jit = off set enable_seqscan = off set max_parallel_workers_per_gather = 0 set work_mem = '32MB' as $$
+declare
+  packed bytea;
 begin
   execute format('select string_agg(packed, null) from (%s) found', query) into packed using texts;
   return record_send(row(@.shown_version(system_id, seen, seen_version), packed));
@@ -119,8 +121,9 @@ interface Scan {
 }
 
 /**
- * Each way yields the keys of the page, or null if its budget is spent, and `coalesce` executes no later way than it must.
- * "materialized" and "offset 0" hide the order and the limit from the planner. The caller orders and cuts runs with the same time.
+ * Each way yields the keys of the page, or null if its budget is spent, and `coalesce` executes no later way than it
+ * must. "materialized" and "offset 0" hide the order and the limit from the planner. The caller orders and cuts runs
+ * with the same time.
  */
 function eitherWay({ table, walked, matches, direction, runsMax }: Scan): string {
   const first = (count: number): string =>

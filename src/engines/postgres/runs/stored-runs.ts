@@ -10,10 +10,18 @@ const rowsPerPage = 256
 const allRunsSql = '(select * from @.live_runs union all select * from @.ended_runs) run'
 
 /** A tally has only the indexed form of a long group, so its name is taken from a run or a limit. */
-const startsSql = `select record_send(row(queue, name, starts_ms, start_counts)) as packed from @.tallies tally,
-  lateral (select case when length(group_id) <= ${nameBytesMax} then group_id else coalesce(
-    (select long_group from @.group_limits where queue = tally.queue and group_id = tally.group_id),
-    (select long_group from ${allRunsSql} where group_id = tally.group_id limit 1)) end as name) whole
+const startsSql = `
+  select record_send(row(queue, name, starts_ms, start_counts)) as packed
+  from @.tallies tally,
+    lateral (
+      select case
+        when length(group_id) <= ${nameBytesMax} then group_id
+        else coalesce(
+          (select long_group from @.group_limits where queue = tally.queue and group_id = tally.group_id),
+          (select long_group from ${allRunsSql} where group_id = tally.group_id limit 1)
+        )
+      end as name
+    ) whole
   where cardinality(starts_ms) > 0 and name is not null`
 
 /** Runs a statement in which `@` stands for the schema, and resolves to its rows. */
@@ -36,7 +44,7 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
   }
 
   async function* items(): AsyncGenerator<RunStoreItem> {
-    for await (const packed of rowsOf(`select ${packedQueueSql} as packed from @.queues q`)) {
+    for await (const packed of rowsOf(`select ${packedQueueSql} as packed from @.queues settings`)) {
       const queue = recordOf<PackedQueue>(packed)
       for (const change of changesOf(queue)) yield { kind: 'queue', id: queue[0].toString(), change }
     }
@@ -48,21 +56,27 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
     }
     for await (const packed of rowsOf(`select ${packedRunSql('run.state')} as packed from ${allRunsSql}`))
       for (const run of entriesOf(packed)) yield { kind: 'run', ...run }
-    const partsSql = `select record_send(row(${wholeKeySql}, ${packedPartSql})) as packed
-      from ${allRunsSql} join @.run_parts part on part.run = run.id`
+    const partsSql = `
+      select record_send(row(${wholeKeySql}, ${packedPartSql})) as packed
+      from ${allRunsSql}
+      join @.run_parts part on part.run = run.id`
     for await (const packed of rowsOf(partsSql))
       for (const part of namedPartsOf(packed)) yield { kind: 'part', ...part }
   }
 
   async function has(key: string, part?: string): Promise<boolean> {
-    const sql = `select from ${allRunsSql} where key = $1
-      and ($2::bytea is null or exists (select from @.run_parts p where p.run = run.id and name = $2))`
+    const sql = `
+      select from ${allRunsSql}
+      where key = $1
+        and ($2::bytea is null or exists (select from @.run_parts where run_parts.run = run.id and name = $2))`
     const names = [key, part].map((name) => (name === undefined ? null : Buffer.from(indexedName(name))))
     return (await query(sql, names)).length > 0
   }
 
-  const [totals] = await packedOf(`select record_send(row(${latestVersionSql},
-    (select count(*) from @.run_inputs) + (select count(*) from @.run_parts))) as packed`)
+  const [totals] = await packedOf(`
+    select record_send(row(
+      ${latestVersionSql}, (select count(*) from @.run_inputs) + (select count(*) from @.run_parts)
+    )) as packed`)
   const [latestVersion, itemCount] = recordOf<[number, number]>(totals)
   return { latestVersion, itemCount, items, has }
 }

@@ -1,15 +1,17 @@
 /**
  * How the writes of runs are ordered, and what a client may learn of them.
  *
- * A request of runs alone shares the *runs' lock*, and locks each run that it writes. It holds the *lines' lock* while it changes
- * what claims see, and until it commits. So commits are in the order of their versions, and limits are counted exactly. Any
- * other request with runs is *alone*: it has the runs' lock to itself, and needs neither of the other two.
+ * A request of runs alone shares the *runs' lock*, and locks each run that it writes. It holds the *lines' lock* while
+ * it changes what claims see, and until it commits. So commits are in the order of their versions, and limits are
+ * counted exactly. Any other request with runs is *alone*: it has the runs' lock to itself, and needs neither of the
+ * other two.
  *
- * A request that meets another or notifies a process commits asynchronously, and waits for the disk without its locks. A
- * client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
+ * A request that meets another or notifies a process commits asynchronously, and waits for the disk without its locks.
+ * A client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
  *
- * The order of locks is: the runs' lock, the writers' turn, keys (`commit-order-sql.ts`), runs, lines, waits. A request of runs
- * shares the turn and the key that it requires, and needs no revision. So the turn alone excludes all writers of runs.
+ * The order of locks is: the runs' lock, the writers' turn, keys (`commit-order-sql.ts`), runs, lines, waits. A request
+ * of runs shares the turn and the key that it requires, and needs no revision. So the turn alone excludes all writers
+ * of runs.
  */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { asOwner, callerSql, runsLock, tidyLock, turnLock } from '../commit-order-sql.ts'
@@ -23,25 +25,41 @@ const versionsKeptMin = 1_000
 export const waitsRenewedMs = 120_000
 const tidiedRowsMax = 1_000
 
-export const versionVariables = 'last_version bigint; calm_version bigint; is_unflushed bool; is_version_lost bool;'
-/** Sets `last_version` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if `seen_version` was lost. */
-export const findVersion = `select c.version, coalesce(c.calm_since, c.version), c.is_async and c.version > seen_version,
-      c.version < seen_version or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-    into last_version, calm_version, is_unflushed, is_version_lost from @.run_commits c order by c.version desc limit 1;
+export const versionVariables = `
+  last_version bigint;
+  calm_version bigint;
+  is_unflushed bool;
+  is_version_lost bool;`
+/**
+ * Sets `last_version` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if `seen_version`
+ * was lost.
+ */
+export const findVersion = `
+  select latest.version, coalesce(latest.calm_since, latest.version),
+    latest.is_async and latest.version > seen_version,
+    latest.version < seen_version
+      or exists (select from @.version_gaps where before > seen_version and after < seen_version)
+  into last_version, calm_version, is_unflushed, is_version_lost
+  from @.run_commits latest
+  order by latest.version desc
+  limit 1;
   if is_version_lost then
     raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
   end if;`
 
 export const versionRoutines: string = `
--- Returns the latest version to a reader, whose transaction then ends only when that is durable. It refuses like "head".
-create function @.shown_version(system_id text, seen bigint, seen_version bigint) returns bigint
-language plpgsql stable set enable_seqscan = off set jit = off as $$
+-- Returns the latest version to a reader, whose transaction then ends only when that is durable. It refuses like
+-- "head".
+create function @.shown_version(system_id text, seen bigint, seen_version bigint)
+returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 declare
   ${versionVariables}
   head bigint := @.head(system_id, seen);
 begin
   ${findVersion}
-  if (is_unflushed or ${hasStandbySql}) and last_version > greatest(seen_version, pg_sequence_last_value('@.settled_version'), 1) then
+  if (is_unflushed or ${hasStandbySql})
+    and last_version > greatest(seen_version, pg_sequence_last_value('@.settled_version'), 1)
+  then
     perform @.flush();
   end if;
   return last_version;
@@ -49,9 +67,12 @@ end $$;
 
 -- Records that the standby has this version, unless a failover has lost it.
 create function @.confirm_version(system_id text, seen bigint, seen_version bigint) returns bytea ${asOwner} as $$
-declare ${versionVariables}
+declare
+  ${versionVariables}
 begin
-  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then raise insufficient_privilege; end if;
+  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
+    raise insufficient_privilege;
+  end if;
   perform @.head(system_id, seen);
   ${findVersion}
   perform setval('@.settled_version', greatest(seen_version, pg_sequence_last_value('@.settled_version')));
@@ -62,9 +83,15 @@ end $$;
 -- Skips the versions that a lost primary may have given out. The caller has the turn.
 create function @.skip_versions() returns void language sql as $$
   with gap as (
-    insert into @.version_gaps select version, version + ${skippedSql('at')} from @.run_commits where version = ${latestVersionSql}
-    returning before)
-  insert into @.run_commits (version) select before from gap;
+    insert into @.version_gaps
+    select version, version + ${skippedSql('at')}
+    from @.run_commits
+    where version = ${latestVersionSql}
+    returning before
+  )
+  insert into @.run_commits (version)
+  select before
+  from gap;
 $$;
 
 -- Makes all later versions greater than this number.
@@ -76,10 +103,13 @@ end $$;
 
 -- Empties the store. A client that has seen any earlier version finds its history lost.
 create function @.clear_runs() returns void language plpgsql as $$
-declare next_version bigint;
+declare
+  next_version bigint;
 begin
   perform pg_advisory_xact_lock(${turnLock});
-  if (select incarnation from @.system) <> @.incarnation() then perform @.skip_versions(); end if;
+  if (select incarnation from @.system) <> @.incarnation() then
+    perform @.skip_versions();
+  end if;
   next_version := ${latestVersionSql} + 1;
   truncate ${runTableNames.join(', ')};
   insert into @.run_commits (version) values (next_version);
@@ -88,47 +118,77 @@ end $$;
 
 -- Removes some of the tallies that nothing needs any more, and returns whether more may be left.
 create function @.forget_groups(clock_ms float8) returns bool language plpgsql ${byIndex} as $$
-declare tally @.tallies; forgotten int := 0;
+declare
+  tally @.tallies;
+  forgotten int := 0;
 begin
-  for tally in select * from @.tallies where forget_ms < clock_ms - ${answersKeptMs} order by forget_ms limit ${tidiedRowsMax} loop
+  for tally in
+    select * from @.tallies where forget_ms < clock_ms - ${answersKeptMs} order by forget_ms limit ${tidiedRowsMax}
+  loop
     delete from @.tallies where queue = tally.queue and group_id = tally.group_id and version = tally.version;
     forgotten := forgotten + 1;
   end loop;
   return forgotten = ${tidiedRowsMax};
 end $$;
 
--- Removes old answers, endings, groups and waits. The large deletions do not hold the runs' lock.
--- "ahead_ms" moves the clock forward.
+-- Removes old answers, endings, groups and waits. The large deletions do not hold the runs' lock. "ahead_ms" moves the
+-- clock forward.
 create procedure @.tidy_runs(ahead_ms float8) language plpgsql as $$
 declare
   clock_ms float8 := ${clockMsSql} + ahead_ms;
   clock timestamptz := to_timestamp(clock_ms / 1000);
-  trimmed_queues bytea[]; trimmed_versions bigint[]; has_more bool := true;
+  trimmed_queues bytea[];
+  trimmed_versions bigint[];
+  has_more bool := true;
 begin
   call @.begin_tidying();
-  delete from @.run_commits where version < least(${latestVersionSql} - ${versionsKeptMin},
-    (select version from @.run_commits where abs(extract(epoch from clock - at)) * 1000 < ${answersKeptMs} order by version limit 1));
+  delete from @.run_commits
+  where version < least(
+    ${latestVersionSql} - ${versionsKeptMin},
+    (
+      select version
+      from @.run_commits
+      where abs(extract(epoch from clock - at)) * 1000 < ${answersKeptMs}
+      order by version
+      limit 1
+    )
+  );
   -- An answer may name keys, which a quiet system must not keep.
   update @.run_commits set answer = null where answer is not null and at < clock - interval '${2 * answersKeptMs} ms';
-  delete from @.run_waits where ctid = any(array(
-    select ctid from @.run_waits where at < clock - interval '${3 * waitsRenewedMs} ms' for update skip locked));
-  select array_agg(queue), array_agg(version) into trimmed_queues, trimmed_versions
-    from (select queue, max(version) as version from @.endings where recorded_ms < clock_ms - ${endingsKeptMs} group by queue) old;
+  delete from @.run_waits
+  where ctid = any(array(
+    select ctid from @.run_waits where at < clock - interval '${3 * waitsRenewedMs} ms' for update skip locked
+  ));
+  select array_agg(queue), array_agg(version)
+  into trimmed_queues, trimmed_versions
+  from (
+    select queue, max(version) as version
+    from @.endings
+    where recorded_ms < clock_ms - ${endingsKeptMs}
+    group by queue
+  ) old;
   call @.begin_tidying();
-  delete from @.heads where ctid = any(array(
-    select ctid from @.heads where age is null and due_ms < clock_ms - ${answersKeptMs} for update skip locked));
+  delete from @.heads
+  where ctid = any(array(
+    select ctid from @.heads where age is null and due_ms < clock_ms - ${answersKeptMs} for update skip locked
+  ));
   while has_more loop
     call @.begin_tidying();
     perform pg_advisory_xact_lock(${runsLock}), pg_advisory_xact_lock_shared(${turnLock});
     has_more := @.forget_groups(clock_ms);
   end loop;
-  update @.queues set endings_after = greatest(endings_after, old.version)
-    from unnest(trimmed_queues, trimmed_versions) old(queue, version) where id = old.queue;
-  delete from @.queues where not is_limited and keep_slot is null and greatest(paused_until_ms, held_until_ms, followed_until_ms, 0) < clock_ms;
+  update @.queues
+  set endings_after = greatest(endings_after, old.version)
+  from unnest(trimmed_queues, trimmed_versions) old(queue, version)
+  where id = old.queue;
+  delete from @.queues
+  where not is_limited
+    and keep_slot is null
+    and greatest(paused_until_ms, held_until_ms, followed_until_ms, 0) < clock_ms;
   delete from @.idle_offers where (select revision from @.kv where k = present_key) is null;
   call @.begin_tidying();
-  delete from @.endings e using unnest(trimmed_queues, trimmed_versions) old(queue, version)
-    where e.queue = old.queue and e.version <= old.version;
+  delete from @.endings ending using unnest(trimmed_queues, trimmed_versions) old(queue, version)
+  where ending.queue = old.queue and ending.version <= old.version;
   commit;
 end $$;
 

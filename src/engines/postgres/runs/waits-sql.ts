@@ -1,11 +1,11 @@
 /**
  * How a commit of runs reaches the processes that wait for it.
  *
- * A process that gets notifications is a *listener*, with a channel of its own. `run_waits` has the marks (`marks.ts`) that it
- * waits for, and `idle_offers` its offers whose last claim has left a slot free. A writer holds the *waits' lock* from
- * reading these until its commit. A waiter takes it before its own commit, and checks its subject afterwards, so one of them
- * sees the other. Every waiting process also polls the marks of the recent commits, which covers lost notifications, frozen
- * workers and poolers.
+ * A process that gets notifications is a *listener*, with a channel of its own. `run_waits` has the marks (`marks.ts`)
+ * that it waits for, and `idle_offers` its offers whose last claim has left a slot free. A writer holds the *waits'
+ * lock* from reading these until its commit. A waiter takes it before its own commit, and checks its subject
+ * afterwards, so one of them sees the other. Every waiting process also polls the marks of the recent commits, which
+ * covers lost notifications, frozen workers and poolers.
  */
 import { waitsLock } from '../commit-order-sql.ts'
 import { byIndex } from '../settings-sql.ts'
@@ -19,79 +19,121 @@ const newsLengthMax = 7_900
 const polledVersionsMax = 20_000
 
 const notifySql = (listener: string, news: string): string =>
-  `case when pg_notification_queue_usage() < 0.5 then pg_notify('${channelPrefix}' || ${listener}, concat_ws(',', effects.version, ${news})) end`
-
-/** Each woken lane gets the next of its idle offers, counted by the writer's `wake_turn`. Those of the writer go to `own_offers`. */
-const wakeWorkers = `
-      declare woken @.lanes; previous bytea; offers @.idle_offers[]; chosen @.idle_offers; asleep int;
-      begin
-        foreach woken in array effects.woken loop
-          if ${laneHashSql('woken.id')} is distinct from ${laneHashSql('previous')} then
-            previous := woken.id;
-            offers := array(select idle from @.idle_offers idle
-              where work_mark = woken.work_mark and is_idle and ${isInScopeSql('(scope)', 'woken')}
-                and (select revision from @.kv where k = present_key) is not null);
-            asleep := cardinality(offers);
-          end if;
-          continue when asleep = 0;
-          asleep := asleep - 1;
-          wake_turn := wake_turn + 1;
-          chosen := offers[1 + wake_turn % cardinality(offers)];
-          if chosen.listener = me then
-            own_offers := own_offers || chosen.id;
-          else
-            ignored := ${notifySql('chosen.listener', 'chosen.id')};
-            is_async := true;
-          end if;
-        end loop;
-      end;`
+  `case
+    when pg_notification_queue_usage() < 0.5
+      then pg_notify('${channelPrefix}' || ${listener}, concat_ws(',', effects.version, ${news}))
+  end`
 
 /**
- * Notifies the listeners that wait for a request's `effects`. NOTIFY holds a lock of the whole server until its commit ends,
- * so this sets `is_async`. A worker then also wakes while the commit is on its way to the disk.
+ * Each woken lane gets the next of its idle offers, counted by the writer's `wake_turn`. Those of the writer go to
+ * `own_offers`.
+ */
+const wakeWorkers = `
+  declare
+    woken @.lanes;
+    previous bytea;
+    offers @.idle_offers[];
+    chosen @.idle_offers;
+    asleep int;
+  begin
+    foreach woken in array effects.woken loop
+      if ${laneHashSql('woken.id')} is distinct from ${laneHashSql('previous')} then
+        previous := woken.id;
+        offers := array(
+          select idle
+          from @.idle_offers idle
+          where work_mark = woken.work_mark
+            and is_idle
+            and ${isInScopeSql('(scope)', 'woken')}
+            and (select revision from @.kv where k = present_key) is not null
+        );
+        asleep := cardinality(offers);
+      end if;
+      continue when asleep = 0;
+      asleep := asleep - 1;
+      wake_turn := wake_turn + 1;
+      chosen := offers[1 + wake_turn % cardinality(offers)];
+      if chosen.listener = me then
+        own_offers := own_offers || chosen.id;
+      else
+        ignored := ${notifySql('chosen.listener', 'chosen.id')};
+        is_async := true;
+      end if;
+    end loop;
+  end;`
+
+/**
+ * Notifies the listeners that wait for a request's `effects`. NOTIFY holds a lock of the whole server until its commit
+ * ends, so this sets `is_async`. A worker then also wakes while the commit is on its way to the disk.
  */
 export const notifyListeners: string = `
-    ignored := pg_advisory_xact_lock(${waitsLock});
-    perform from @.run_waits where mark = any(effects.marks) and listener <> me;
-    if found then
-      perform ${notifySql('listener', `case when length(news) < ${newsLengthMax} then news end`)}
-        from (select listener, string_agg(mark::text, ',') as news from @.run_waits
-          where mark = any(effects.marks) and listener <> me group by listener) grouped;
-      is_async := true;
-    end if;
-    if effects.woken is not null then ${wakeWorkers}
-    end if;`
+  ignored := pg_advisory_xact_lock(${waitsLock});
+  perform from @.run_waits where mark = any(effects.marks) and listener <> me;
+  if found then
+    perform ${notifySql('listener', `case when length(news) < ${newsLengthMax} then news end`)}
+    from (
+      select listener, string_agg(mark::text, ',') as news
+      from @.run_waits
+      where mark = any(effects.marks) and listener <> me
+      group by listener
+    ) grouped;
+    is_async := true;
+  end if;
+  if effects.woken is not null then
+    ${wakeWorkers}
+  end if;`
 
 export const waitRoutines: string = `
--- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it wakes another.
-create function @.note_offer(effects @.run_effects, offer @.offer, has_room bool, last_queue bytea) returns @.run_effects
-language plpgsql as $$
+-- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it
+-- wakes another.
+create function @.note_offer(effects @.run_effects, offer @.offer, has_room bool, last_queue bytea)
+returns @.run_effects language plpgsql as $$
 begin
   if has_room then
-    insert into @.idle_offers values (offer.id, offer.listener, offer.work_mark, true, offer.present_key, offer.scope)
-      on conflict (work_mark, id) do update set is_idle = true;
+    insert into @.idle_offers
+    values (offer.id, offer.listener, offer.work_mark, true, offer.present_key, offer.scope)
+    on conflict (work_mark, id) do update
+    set is_idle = true;
     return effects;
   end if;
   update @.idle_offers set is_idle = false where work_mark = offer.work_mark and id = offer.id;
-  return @.waking(effects, array(select l from @.lanes l where queue = last_queue and ${isInScopeSql('(offer.scope)', 'l')} limit 1));
+  return @.waking(
+    effects,
+    array(select lane from @.lanes lane where queue = last_queue and ${isInScopeSql('(offer.scope)', 'lane')} limit 1)
+  );
 end $$;
 
--- Answers with the latest version, and with the indexes of the subjects that hold. "name" is a run's key or a queue's id.
-create function @.check_subjects(system_id text, seen bigint, seen_version bigint, subjects jsonb) returns bytea
-language plpgsql stable ${byIndex} as $$
-declare subject record; held int[];
+-- Answers with the latest version, and with the indexes of the subjects that hold. "name" is a run's key or a queue's
+-- id.
+create function @.check_subjects(system_id text, seen bigint, seen_version bigint, subjects jsonb)
+returns bytea language plpgsql stable ${byIndex} as $$
+declare
+  subject record;
+  held int[];
 begin
-  for subject in select * from jsonb_to_recordset(subjects) given(index int, kind text, name bytea, part bytea, number float8) loop
-    declare run_id bigint; found_version bigint; holds bool;
+  for subject in
+    select * from jsonb_to_recordset(subjects) given(index int, kind text, name bytea, part bytea, number float8)
+  loop
+    declare
+      run_id bigint;
+      found_version bigint;
+      holds bool;
     begin
       case subject.kind
         when 'end' then
-          select version into found_version from @.run_inputs where run = (select id from @.live_runs where key = subject.name);
+          select version
+          into found_version
+          from @.run_inputs
+          where run = (select id from @.live_runs where key = subject.name);
           holds := not found or found_version > subject.number;
         when 'change' then
           select id, version into run_id, found_version from @.live_runs where key = subject.name;
-          if not found then select id, version into run_id, found_version from @.ended_runs where key = subject.name; end if;
-          if subject.part is not null then select version into found_version from @.run_parts where run = run_id and name = subject.part; end if;
+          if not found then
+            select id, version into run_id, found_version from @.ended_runs where key = subject.name;
+          end if;
+          if subject.part is not null then
+            select version into found_version from @.run_parts where run = run_id and name = subject.part;
+          end if;
           holds := coalesce(found_version, 0) <> subject.number;
         when 'deadline' then
           holds := exists (select from @.live_runs where deadline_ms < subject.number)
@@ -99,15 +141,19 @@ begin
         when 'ending' then
           holds := exists (select from @.endings where queue = subject.name and version > subject.number::bigint);
       end case;
-      if holds then held := held || subject.index; end if;
+      if holds then
+        held := held || subject.index;
+      end if;
     end;
   end loop;
   return record_send(row(@.shown_version(system_id, seen, seen_version), held));
 end $$;
 
 -- Changes the marks that a listener waits for, and then checks the subjects.
-create procedure @.await_runs(system_id text, seen bigint, seen_version bigint, subjects jsonb, me bigint, added int[], dropped int[],
-  inout answer bytea) language plpgsql as $$
+create procedure @.await_runs(
+  system_id text, seen bigint, seen_version bigint, subjects jsonb, me bigint, added int[], dropped int[],
+  inout answer bytea
+) language plpgsql as $$
 begin
   if added is not null or dropped is not null then
     call @.begin_hint();
@@ -120,8 +166,13 @@ end $$;
 
 create function @.change_waits(me bigint, added int[], dropped int[]) returns void language plpgsql ${byIndex} as $$
 begin
-  if dropped is not null then delete from @.run_waits where mark = any(dropped) and listener = me; end if;
-  insert into @.run_waits (listener, mark) select me, unnest(added) on conflict (mark, listener) do update set at = excluded.at;
+  if dropped is not null then
+    delete from @.run_waits where mark = any(dropped) and listener = me;
+  end if;
+  insert into @.run_waits (listener, mark)
+  select me, unnest(added)
+  on conflict (mark, listener) do update
+  set at = excluded.at;
   perform pg_advisory_xact_lock_shared(${waitsLock});
 end $$;
 
@@ -131,19 +182,26 @@ begin
   return ${latestVersionSql};
 end $$;
 
--- Answers with the latest version, whether the commits after "since" were read, and their marks, each with its last version.
--- "wanted" narrows the marks unless it is null.
-create function @.marks_since(system_id text, seen bigint, seen_version bigint, since bigint, wanted int[]) returns bytea
-language plpgsql stable ${byIndex} as $$
-declare last_version bigint := @.shown_version(system_id, seen, seen_version);
+-- Answers with the latest version, whether the commits after "since" were read, and their marks, each with its last
+-- version. "wanted" narrows the marks unless it is null.
+create function @.marks_since(system_id text, seen bigint, seen_version bigint, since bigint, wanted int[])
+returns bytea language plpgsql stable ${byIndex} as $$
+declare
+  last_version bigint := @.shown_version(system_id, seen, seen_version);
 begin
   if last_version - since > ${polledVersionsMax}
     or (select version from @.run_commits where version <= since order by version desc limit 1) is null
   then
     return record_send(row(last_version, false));
   end if;
-  return (select record_send(row(last_version, true, array_agg(mark), array_agg(version))) from (
-    select mark, max(version) as version from (select unnest(marks) as mark, version from @.run_commits where version > since) recent
-    where wanted is null or mark = any(wanted) group by mark) latest);
+  return (
+    select record_send(row(last_version, true, array_agg(mark), array_agg(version)))
+    from (
+      select mark, max(version) as version
+      from (select unnest(marks) as mark, version from @.run_commits where version > since) recent
+      where wanted is null or mark = any(wanted)
+      group by mark
+    ) latest
+  );
 end $$;
 `

@@ -1,6 +1,7 @@
 /**
- * The writes of runs: starts, steps, ends and removals. A request calls `change_runs` for each round, with its locks and
- * its settings for plans. That checks the conditions, writes each table in one statement, and puts runs into their lines.
+ * The writes of runs: starts, steps, ends and removals. A request calls `change_runs` for each round, with its locks
+ * and its settings for plans. That checks the conditions, writes each table in one statement, and puts runs into their
+ * lines.
  */
 import { clockMsSql } from '../settings-sql.ts'
 import { countsSql } from './budgets-sql.ts'
@@ -23,181 +24,269 @@ const storedIn = (table: string): string =>
   `select id, version, state, owner, queue from ${table} where key = given.key`
 
 /**
- * The id of each write's run. It is 0 if a condition fails. It is negated if the write is *accounted*: it may change more than
- * its own rows, or must first remove some.
+ * The id of each write's run. It is 0 if a condition fails. It is negated if the write is *accounted*: it may change
+ * more than its own rows, or must first remove some.
  */
 const checkedIdsSql = `array(
-    select coalesce(stored.id, new_version * ${idsPerVersion} + given.ordinality) * case
-        when given.if_version <> coalesce(stored.version, 0) or given.needs_run and stored.id is null
-          or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-          or given.if_parts is not null and exists (select from (select unnest(given.if_parts) as part) expected
-            where (part).version <> coalesce((select version from @.run_parts where run = stored.id and name = (part).name), 0))
-        then 0
-        when has_settings or stored.state <> 'running' or stored.queue <> all(changes.queues) or given.removes or given.replaces_input
-        then -1
-        else 1 end
-      from unnest(changes.writes) with ordinality given
-        left join lateral (${storedIn('@.live_runs')} union all ${storedIn('@.ended_runs')} limit 1) stored on true)`
+  select coalesce(stored.id, new_version * ${idsPerVersion} + given.ordinality) * case
+    when given.if_version <> coalesce(stored.version, 0)
+      or given.needs_run and stored.id is null
+      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+      or given.if_parts is not null
+        and exists (
+          select from (select unnest(given.if_parts) as part) expected
+          where (part).version <> coalesce(
+            (select version from @.run_parts where run = stored.id and name = (part).name), 0
+          )
+        )
+      then 0
+    when has_settings
+      or stored.state <> 'running'
+      or stored.queue <> all(changes.queues)
+      or given.removes
+      or given.replaces_input
+      then -1
+    else 1
+  end
+  from unnest(changes.writes) with ordinality given
+  left join lateral (${storedIn('@.live_runs')} union all ${storedIn('@.ended_runs')} limit 1) stored on true
+)`
 
+/** Reads `checkedIdsSql` into `failed` and `accounted`. */
 const sortOutWrites = `
-    writes := changes.writes;
-    for nth in 1 .. cardinality(ids) loop
-      if ids[nth] = 0 then
-        failed := failed || writes[nth].transaction;
-      elsif ids[nth] < 0 then
-        ids[nth] := -ids[nth];
-        accounted := accounted || nth;
-      end if;
-    end loop;`
+  writes := changes.writes;
+  for nth in 1 .. cardinality(ids) loop
+    if ids[nth] = 0 then
+      failed := failed || writes[nth].transaction;
+    elsif ids[nth] < 0 then
+      ids[nth] := -ids[nth];
+      accounted := accounted || nth;
+    end if;
+  end loop;`
 
 const executedOf = (rows: string, position: string): string =>
   `changes.${rows} := (select array_agg(given) from unnest(changes.${rows}) given where ${position} <> all(refused));`
 
 const dropRefusedWrites = `
-    refused := array(select ordinality from unnest(changes.writes) with ordinality where transaction = any(failed || lost));
-    accounted := (select array_agg(position) from unnest(accounted) position where position <> all(refused));
-    ${['started', 'changed', 'ended'].map((rows) => executedOf(rows, 'id')).join('\n    ')}
-    ${['inputs', 'parts', 'deleted_parts'].map((rows) => executedOf(rows, 'run')).join('\n    ')}
-    changes.ended_keys := array(select key from unnest(changes.ended));
-    if num_nonnulls(changes.started, changes.changed, changes.ended, changes.parts, changes.deleted_parts) = 0
-      and not exists (select from unnest(accounted) position where changes.writes[position].removes)
-    then
-      changes.marks := null;
-    end if;`
+  refused := array(
+    select ordinality from unnest(changes.writes) with ordinality where transaction = any(failed || lost)
+  );
+  accounted := (select array_agg(position) from unnest(accounted) position where position <> all(refused));
+  ${['started', 'changed', 'ended'].map((rows) => executedOf(rows, 'id')).join('\n    ')}
+  ${['inputs', 'parts', 'deleted_parts'].map((rows) => executedOf(rows, 'run')).join('\n    ')}
+  changes.ended_keys := array(select key from unnest(changes.ended));
+  if num_nonnulls(changes.started, changes.changed, changes.ended, changes.parts, changes.deleted_parts) = 0
+    and not exists (select from unnest(accounted) position where changes.writes[position].removes)
+  then
+    changes.marks := null;
+  end if;`
 
-/** Makes way for `new`, which is null if the run is removed. A run that continues after its end returns to the live runs. */
+/**
+ * Makes way for `new`, which is null if the run is removed. A run that continues after its end returns to the live
+ * runs.
+ */
 const removeOldRows = `
-        if write.removes or write.replaces_input then delete from @.run_inputs where run = old.id; end if;
-        if write.removes then
-          delete from @.run_parts where run = old.id;
-          delete from @.live_runs where key = old.key;
-        end if;
-        if not ${isLive('old')} then
-          delete from @.ended_runs where key = old.key;
-          if ${isLive('new')} then insert into @.live_runs values (old.*); end if;
-        end if;`
+  if write.removes or write.replaces_input then
+    delete from @.run_inputs where run = old.id;
+  end if;
+  if write.removes then
+    delete from @.run_parts where run = old.id;
+    delete from @.live_runs where key = old.key;
+  end if;
+  if not ${isLive('old')} then
+    delete from @.ended_runs where key = old.key;
+    if ${isLive('new')} then
+      insert into @.live_runs values (old.*);
+    end if;
+  end if;`
 
 /** Takes `old` out of its queue's counts and lines. */
 const leaveQueue = `
-          if old.queue is distinct from settings.id then ${findSettings('old.queue')} end if;
-          if settings.is_limited or old.line <> '' then
-            moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, true)::@.move;
-          end if;
-          if old.lane is not null then
-            -- The lane may be parked until a time that only this run has needed.
-            update @.lanes set wake_ms = null where queue = case when old.is_exempt then '' else old.queue end and id = old.lane
-              and nullif(wake_ms, 'Infinity') is not null;
-          end if;
-          if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
-            ancestors := ancestors || old;
-          end if;`
+  if old.queue is distinct from settings.id then
+    ${findSettings('old.queue')}
+  end if;
+  if settings.is_limited or old.line <> '' then
+    moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, true)::@.move;
+  end if;
+  if old.lane is not null then
+    -- The lane may be parked until a time that only this run has needed.
+    update @.lanes
+    set wake_ms = null
+    where queue = case when old.is_exempt then '' else old.queue end
+      and id = old.lane
+      and nullif(wake_ms, 'Infinity') is not null;
+  end if;
+  if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
+    ancestors := ancestors || old;
+  end if;`
 
 /** Adds `new` to the counts of a queue with limits. */
 const enterQueue = `
-          if settings.keep_slot then
-            slot_seekers := slot_seekers || new;
-            if new.keeps_slot and (old.keeps_slot and old.queue = new.queue) is not true then ancestors := ancestors || new; end if;
-          end if;
-          if new.state = 'running' or new.is_interrupted or new.keeps_slot then
-            moves := moves || (new.queue, new.group_id, ${countsSql('new')}, new.lane is null)::@.move;
-          end if;`
+  if settings.keep_slot then
+    slot_seekers := slot_seekers || new;
+    if new.keeps_slot and (old.keeps_slot and old.queue = new.queue) is not true then
+      ancestors := ancestors || new;
+    end if;
+  end if;
+  if new.state = 'running' or new.is_interrupted or new.keeps_slot then
+    moves := moves || (new.queue, new.group_id, ${countsSql('new')}, new.lane is null)::@.move;
+  end if;`
 
 const recordEnding = `
-          if settings.followed_until_ms > ${clockMsSql} then
-            insert into @.endings values (new.queue, new_version, nth, coalesce(new.long_key, new.key), new.state,
-              case new.state when 'stopped' then ${clockMsSql} else new.at_ms end, ${clockMsSql});
-            changes.marks := changes.marks || ${endingMark};
-          else
-            update @.queues set followed_until_ms = null where id = new.queue returning * into settings;
-          end if;`
+  if settings.followed_until_ms > ${clockMsSql} then
+    insert into @.endings
+    values (
+      new.queue, new_version, nth, coalesce(new.long_key, new.key), new.state,
+      case new.state when 'stopped' then ${clockMsSql} else new.at_ms end, ${clockMsSql}
+    );
+    changes.marks := changes.marks || ${endingMark};
+  else
+    update @.queues set followed_until_ms = null where id = new.queue returning * into settings;
+  end if;`
 
+/** Notes how each accounted write changes its queue, and removes the rows that it replaces. */
 const accountWrites = `
-    declare write @.run_write; old @.live_runs; puts @.live_runs[]; settings @.queues; nth int;
-    begin
-      foreach new in array coalesce(changes.started || changes.changed || changes.ended, '{}') loop
-        puts[new.id] := new;
-      end loop;
-      foreach nth in array accounted loop
-        write := writes[nth];
-        new := puts[nth];
-        continue when new.id is null and write.removes is null;
-        old := null;
-        if write.if_version is distinct from 0 then
-          select * into old from @.live_runs where key = write.key;
-          if not found then select * into old from @.ended_runs where key = write.key; end if; ${removeOldRows}
+  declare
+    write @.run_write;
+    old @.live_runs;
+    puts @.live_runs[];
+    settings @.queues;
+    nth int;
+  begin
+    foreach new in array coalesce(changes.started || changes.changed || changes.ended, '{}') loop
+      puts[new.id] := new;
+    end loop;
+    foreach nth in array accounted loop
+      write := writes[nth];
+      new := puts[nth];
+      continue when new.id is null and write.removes is null;
+      old := null;
+      if write.if_version is distinct from 0 then
+        select * into old from @.live_runs where key = write.key;
+        if not found then
+          select * into old from @.ended_runs where key = write.key;
         end if;
-        -- A step changes nothing in the run's queue.
-        continue when new.state = 'running' and ${standingOf('new')} is not distinct from ${standingOf('old')};
-        if ${isLive('old')} then ${leaveQueue}
-        end if;
-        continue when write.removes;
-        if new.queue is distinct from settings.id then ${findSettings('new.queue')} end if;
-        if ${isLive('new')} then
-          continue when settings.is_limited is not true; ${enterQueue}
-        elsif settings.followed_until_ms is not null and new.state is distinct from old.state then ${recordEnding}
-        end if;
-      end loop;
-    end;`
+        ${removeOldRows}
+      end if;
+      -- A step changes nothing in the run's queue.
+      continue when new.state = 'running' and ${standingOf('new')} is not distinct from ${standingOf('old')};
+      if ${isLive('old')} then
+        ${leaveQueue}
+      end if;
+      continue when write.removes;
+      if new.queue is distinct from settings.id then
+        ${findSettings('new.queue')}
+      end if;
+      if ${isLive('new')} then
+        continue when settings.is_limited is not true;
+        ${enterQueue}
+      elsif settings.followed_until_ms is not null and new.state is distinct from old.state then
+        ${recordEnding}
+      end if;
+    end loop;
+  end;`
 
 const insertInputs = 'insert into @.run_inputs select ids[run], new_version, input from unnest(changes.inputs);'
+
 const startRuns = `insert into @.live_runs ${rowsOf('changes.started')};`
-/** With the statistics of an empty table, a plain join would read all live runs. */
-const updateRuns = `update @.live_runs run set ${putNames.map((name) => `${name} = ${valueOf(name)}`).join(', ')}
-      from unnest(changes.changed) put, lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
-      where run.ctid = stored.row_id;`
-const endRuns = `delete from @.live_runs where key = any(changes.ended_keys);
-    insert into @.ended_runs ${rowsOf('changes.ended')};`
-const putParts = `insert into @.run_parts select ids[run], new_version, name, long_name, value from unnest(changes.parts)
-      on conflict (run, name) do update set version = excluded.version, value = excluded.value;`
-const deleteParts = `delete from @.run_parts where ctid = any(array(
-      select (select ctid from @.run_parts where run = ids[given.run] and name = given.name) from unnest(changes.deleted_parts) given));`
+
+/**
+ * Commits a step, or any other change of a live run. It finds each row by a subquery, since with the statistics of an
+ * empty table a plain join would read all live runs.
+ */
+const updateRuns = `
+  update @.live_runs run
+  set ${putNames.map((name) => `${name} = ${valueOf(name)}`).join(', ')}
+  from unnest(changes.changed) put,
+    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+  where run.ctid = stored.row_id;`
+
+/** Moves the runs that have ended to their own table. */
+const endRuns = `
+  delete from @.live_runs where key = any(changes.ended_keys);
+  insert into @.ended_runs ${rowsOf('changes.ended')};`
+
+const putParts = `
+  insert into @.run_parts
+  select ids[run], new_version, name, long_name, value
+  from unnest(changes.parts)
+  on conflict (run, name) do update
+  set version = excluded.version, value = excluded.value;`
+
+const deleteParts = `
+  delete from @.run_parts
+  where ctid = any(array(
+    select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
+    from unnest(changes.deleted_parts) given
+  ));`
 
 const enterLine = `
-      continue when new.lane is null;
-      -- The first of a series of starts has prepared the lane for the younger ones.
-      if (new.lane = entered.id and new.age >= entered_age) is not true then
-        entered := @.enter_lane(new, new_version);
-        entered_age := new.age;
-      end if;
-      woken := woken || entered;
-      if entered.is_grouped then
-        if @.enter_line(new, entered, new_version) and has_settings then
-          moves := moves || (new.queue, new.group_id, 0, 0, 0, false)::@.move;
-        end if;
-      end if;`
+  continue when new.lane is null;
+  -- The first of a series of starts has prepared the lane for the younger ones.
+  if (new.lane = entered.id and new.age >= entered_age) is not true then
+    entered := @.enter_lane(new, new_version);
+    entered_age := new.age;
+  end if;
+  woken := woken || entered;
+  if entered.is_grouped then
+    if @.enter_line(new, entered, new_version) and has_settings then
+      moves := moves || (new.queue, new.group_id, 0, 0, 0, false)::@.move;
+    end if;
+  end if;`
 
 export const writeRoutines: string = `
 -- Makes a request wake a worker for each of these lanes.
 create function @.waking(effects @.run_effects, lanes @.lanes[]) returns @.run_effects language plpgsql as $$
-declare lane @.lanes;
+declare
+  lane @.lanes;
 begin
   foreach lane in array coalesce(lanes, '{}') loop
-    if lane.work_mark = any(effects.marks) is not true then effects.marks := effects.marks || lane.work_mark; end if;
+    if lane.work_mark = any(effects.marks) is not true then
+      effects.marks := effects.marks || lane.work_mark;
+    end if;
   end loop;
   effects.woken := effects.woken || lanes;
   return effects;
 end $$;
 
 -- Executes the writes of one round, which have different keys, with one version. "failed" has the transactions whose
--- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked.
--- With "is_early", the caller lacks the lines' lock. It then does nothing, and returns null, if a write needs that.
+-- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked. With "is_early", the
+-- caller lacks the lines' lock. It then does nothing, and returns null, if a write needs that.
 create function @.change_runs(effects @.run_effects, changes @.run_changes, failed int[], lost int[], is_early bool)
 returns @.run_effects language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
   ids bigint[];
-  has_settings bool; writes @.run_write[]; refused int[]; accounted int[]; new @.live_runs;
-  moves @.move[]; ancestors @.live_runs[]; slot_seekers @.live_runs[];
-  entered @.lanes; entered_age bytea; woken @.lanes[];
+  has_settings bool;
+  writes @.run_write[];
+  refused int[];
+  accounted int[];
+  new @.live_runs;
+  moves @.move[];
+  ancestors @.live_runs[];
+  slot_seekers @.live_runs[];
+  entered @.lanes;
+  entered_age bytea;
+  woken @.lanes[];
 begin
-  select true into has_settings from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null);
-  if is_early and has_settings then return null; end if;
+  select true
+  into has_settings
+  from @.queues
+  where id = any(changes.queues) and (is_limited or followed_until_ms is not null);
+  if is_early and has_settings then
+    return null;
+  end if;
   ids := ${checkedIdsSql};
   if 0 >= any(ids) or cardinality(failed || lost) > 0 then
-    if is_early then return null; end if; ${sortOutWrites}
-    if cardinality(failed || lost) > 0 then ${dropRefusedWrites}
+    if is_early then
+      return null;
     end if;
-    if accounted is not null then ${accountWrites}
+    ${sortOutWrites}
+    if cardinality(failed || lost) > 0 then
+      ${dropRefusedWrites}
+    end if;
+    if accounted is not null then
+      ${accountWrites}
     end if;
   end if;
 
@@ -220,7 +309,8 @@ begin
     ${updateRuns}
   end if;
   if changes.enters_lines then
-    foreach new in array coalesce(changes.started || changes.changed, '{}') loop ${enterLine}
+    foreach new in array coalesce(changes.started || changes.changed, '{}') loop
+      ${enterLine}
     end loop;
   end if;
 
@@ -228,22 +318,37 @@ begin
     foreach new in array coalesce(slot_seekers, '{}') loop
       moves := moves || @.review_slot(new, true, new_version);
     end loop;
-    if ancestors is not null then moves := moves || @.review_descendants(ancestors, new_version); end if;
-    if moves is not null then effects := @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql})); end if;
+    if ancestors is not null then
+      moves := moves || @.review_descendants(ancestors, new_version);
+    end if;
+    if moves is not null then
+      effects := @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql}));
+    end if;
   end if;
-  return (case when changes.marks is null then effects.version else new_version end, failed, effects.marks || changes.marks,
-    effects.woken || woken, null, effects.claimed)::@.run_effects;
+  return (
+    case when changes.marks is null then effects.version else new_version end, failed, effects.marks || changes.marks,
+    effects.woken || woken, null, effects.claimed
+  )::@.run_effects;
 end $$;
 
 -- Answers with the number of runs that it has removed.
-create function @.remove_expired(effects @.run_effects, until_ms float8, runs_max bigint) returns @.run_effects language plpgsql as $$
-declare ids bigint[]; marks int[]; unfinished @.run_changes;
+create function @.remove_expired(effects @.run_effects, until_ms float8, runs_max bigint)
+returns @.run_effects language plpgsql as $$
+declare
+  ids bigint[];
+  marks int[];
+  unfinished @.run_changes;
 begin
   with removed as (
-    delete from @.ended_runs where ctid = any(array(
-      select ctid from @.ended_runs where expires_ms <= until_ms and flag is null order by expires_ms limit runs_max))
-    returning id, mark)
-  select coalesce(array_agg(id), '{}'), array_agg(mark) || array_agg(mark + ${removalOffset}) into ids, marks from removed;
+    delete from @.ended_runs
+    where ctid = any(array(
+      select ctid from @.ended_runs where expires_ms <= until_ms and flag is null order by expires_ms limit runs_max
+    ))
+    returning id, mark
+  )
+  select coalesce(array_agg(id), '{}'), array_agg(mark) || array_agg(mark + ${removalOffset})
+  into ids, marks
+  from removed;
   if marks is not null then
     delete from @.run_inputs where run = any(ids);
     delete from @.run_parts where run = any(ids);
@@ -251,10 +356,15 @@ begin
     effects.marks := effects.marks || marks;
   end if;
   select coalesce(array_agg((0, key, null, null, null, null, null, true)::@.run_write), '{}'),
-      array_agg(mark) || array_agg(mark + ${endOffset}) || array_agg(mark + ${removalOffset})
-    into unfinished.writes, unfinished.marks
-    from (select key, mark from @.live_runs where expires_ms <= until_ms and flag is null
-      order by expires_ms limit runs_max - cardinality(ids)) expired;
+    array_agg(mark) || array_agg(mark + ${endOffset}) || array_agg(mark + ${removalOffset})
+  into unfinished.writes, unfinished.marks
+  from (
+    select key, mark
+    from @.live_runs
+    where expires_ms <= until_ms and flag is null
+    order by expires_ms
+    limit runs_max - cardinality(ids)
+  ) expired;
   effects := @.change_runs(effects, unfinished, null, null, false);
   effects.answer := int4send(cardinality(ids) + cardinality(unfinished.writes));
   return effects;

@@ -13,9 +13,14 @@ const sql = {
   unfollow: 'DELETE FROM run_followed_queues WHERE until_ms < ?',
   record: 'INSERT INTO run_endings (queue, version, key, state, at_ms, recorded_ms) VALUES (?, ?, ?, ?, ?, ?)',
   versionAt: 'SELECT version FROM run_endings WHERE queue = ? AND version > ? ORDER BY version LIMIT 1 OFFSET +?',
-  between: `SELECT json_quote(key), state, at_ms FROM run_endings WHERE queue = ? AND version > ? AND version <= ?
+  between: `
+    SELECT json_quote(key), state, at_ms
+    FROM run_endings
+    WHERE queue = ? AND version > ? AND version <= ?
     ORDER BY version, id`,
-  removeOld: `DELETE FROM run_endings WHERE id IN (SELECT id FROM run_endings ORDER BY id ${limited}) AND recorded_ms < ?
+  removeOld: `
+    DELETE FROM run_endings
+    WHERE id IN (SELECT id FROM run_endings ORDER BY id ${limited}) AND recorded_ms < ?
     RETURNING json_array(queue, version)`,
   raiseSince: 'UPDATE run_followed_queues SET since_version = max(since_version, ?) WHERE queue = ?',
 }
@@ -60,7 +65,7 @@ export function readEndings(
   return { endings: rows.map(([key, state, atMs]) => ({ key: JSON.parse(key) as string, state, atMs })), cursor: end }
 }
 
-/** Returns their number. */
+/** Returns the number of removed endings. */
 export function removeOldEndings(queries: Queries, nowMs: number, rowsMax: number): number {
   queries.run(sql.unfollow, nowMs)
   const removed = queries.parsed<[string, number]>(sql.removeOld, rowsMax, nowMs - endingsKeptMs)

@@ -29,13 +29,23 @@ const ofLine = `${ofTurn} AND module = ? AND route = ? AND state = ?`
 const sql = {
   head: `SELECT line_due_ms, position, json_quote(key) FROM ${runsOfLineSql} LIMIT 1`,
   turn: `SELECT turn_ms, turn_sequence FROM run_lines WHERE ${ofTurn}`,
-  putLine: `INSERT OR FAIL INTO run_lines VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO UPDATE
-    SET due_ms = excluded.due_ms, position = excluded.position, key = excluded.key,
-      parked_for = excluded.parked_for, wake_ms = excluded.wake_ms
+  putLine: `
+    INSERT OR FAIL INTO run_lines
+    VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+    ON CONFLICT DO UPDATE
+    SET due_ms = excluded.due_ms,
+      position = excluded.position,
+      key = excluded.key,
+      parked_for = excluded.parked_for,
+      wake_ms = excluded.wake_ms
     WHERE (due_ms, position, key) <> (excluded.due_ms, excluded.position, excluded.key)`,
   deleteLine: `DELETE FROM run_lines WHERE ${ofLine}`,
-  putLane: `INSERT OR FAIL INTO run_lanes (queue, module, route) VALUES (?, ?, ?) ON CONFLICT DO UPDATE
-    SET is_parked = 0, due_wake_ms = NULL, rate_wake_ms = NULL WHERE is_parked`,
+  putLane: `
+    INSERT OR FAIL INTO run_lanes (queue, module, route)
+    VALUES (?, ?, ?)
+    ON CONFLICT DO UPDATE
+    SET is_parked = 0, due_wake_ms = NULL, rate_wake_ms = NULL
+    WHERE is_parked`,
   anyLine: `SELECT 1 FROM run_lines INDEXED BY run_lines_in_order WHERE ${ofLaneSql}`,
   deleteLane: `DELETE FROM run_lanes WHERE ${ofLaneSql}`,
   setTurn: `UPDATE OR FAIL run_lines SET turn_ms = ?, turn_sequence = ? WHERE ${ofTurn}`,

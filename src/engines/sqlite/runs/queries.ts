@@ -22,7 +22,7 @@ export class Queries {
     return this.row<[Value | null]>(sql, ...values)?.[0] ?? undefined
   }
 
-  /** For a query whose only column is JSON. Some versions of Node end a text at a NUL, so users' texts are read as JSON. */
+  /** Runs a query whose only column is JSON. Some versions of Node end a text at a NUL, so users' texts are read as JSON. */
   parsed<Item>(sql: string, ...values: SQLInputValue[]): Item[] {
     return this.rows<[string]>(sql, ...values).map(([json]) => JSON.parse(json) as Item)
   }

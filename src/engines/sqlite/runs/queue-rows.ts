@@ -11,7 +11,10 @@ import { readRateClock, storeRateClock } from './rate-clock.ts'
 const sql = {
   state: 'SELECT limits, paused_until_ms, held_until_ms FROM run_queues WHERE queue = ?',
   putState: 'REPLACE INTO run_queues VALUES (?, ?, ?, ?)',
-  anyLimit: `SELECT 1 FROM run_queues WHERE queue = ? AND limits <> '{}' UNION ALL SELECT 1 FROM run_group_limits WHERE queue = ?`,
+  anyLimit: `
+    SELECT 1 FROM run_queues WHERE queue = ? AND limits <> '{}'
+    UNION ALL
+    SELECT 1 FROM run_group_limits WHERE queue = ?`,
   anyGroup: 'SELECT 1 FROM run_group_limits WHERE queue = ?',
   group: 'SELECT limits FROM run_group_limits WHERE queue = ? AND group_name = ?',
   groups: 'SELECT json_array(group_name, limits) FROM run_group_limits WHERE queue = ? ORDER BY group_name',

@@ -28,31 +28,46 @@ const lineColumns =
 type LineRow = readonly [names: string, dueMs: number, order: number, turnMs: number | null, sequence: number]
 
 const holders = `runs INDEXED BY runs_holding WHERE ${isHolderSql} AND queue = +?`
-const countHolders = `SELECT total(state = 'running' AND NOT is_exempt), total(is_interrupted AND NOT is_exempt), total(keeps_slot)
+const countHolders = `
+  SELECT total(state = 'running' AND NOT is_exempt), total(is_interrupted AND NOT is_exempt), total(keeps_slot)
   FROM ${holders}`
 const withSlot = (state: RunState): string =>
   `runs INDEXED BY runs_${state}_with_slot WHERE state = '${state}' AND ${mayHaveSlotSql} AND line_queue = ?`
 const slotOrder = 'line_priority, line_due_ms, position, key'
-const firstWake = (parkedFor: string): string => `(SELECT min(wake_ms) FROM run_lines INDEXED BY run_lines_in_order
-  WHERE queue = lane.queue AND module = lane.module AND route = lane.route AND parked_for = '${parkedFor}')`
+const firstWake = (parkedFor: string): string => `(
+  SELECT min(wake_ms)
+  FROM run_lines INDEXED BY run_lines_in_order
+  WHERE queue = lane.queue AND module = lane.module AND route = lane.route AND parked_for = '${parkedFor}'
+)`
 
 const sql = {
   holdersOfQueue: countHolders,
   holdersOfGroup: `${countHolders} AND group_name = ?`,
-  interruptedByLane: `SELECT json_object('queue', queue, 'module', module, 'route', route, 'count', count(*))
-    FROM ${holders} AND is_interrupted AND NOT is_exempt GROUP BY module, route`,
+  interruptedByLane: `
+    SELECT json_object('queue', queue, 'module', module, 'route', route, 'count', count(*))
+    FROM ${holders} AND is_interrupted AND NOT is_exempt
+    GROUP BY module, route`,
   interrupted: `SELECT ${runColumns} FROM ${withSlot('ready')} AND is_interrupted ORDER BY ${slotOrder} ${paged}`,
-  dueWithSlot: `SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('ready')}
-    UNION ALL SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('waiting')} AND due_ms <= ?
+  dueWithSlot: `
+    SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('ready')}
+    UNION ALL
+    SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('waiting')} AND due_ms <= ?
     ORDER BY ${slotOrder} ${paged}`,
-  nextWithSlot: `SELECT ${runColumns} FROM ${withSlot('waiting')} AND due_ms > ? AND module = ? AND route = ?
-    ORDER BY due_ms LIMIT 1`,
-  descendants: `SELECT ${runColumns} FROM runs INDEXED BY runs_by_key
+  nextWithSlot: `
+    SELECT ${runColumns}
+    FROM ${withSlot('waiting')} AND due_ms > ? AND module = ? AND route = ?
+    ORDER BY due_ms
+    LIMIT 1`,
+  descendants: `
+    SELECT ${runColumns}
+    FROM runs INDEXED BY runs_by_key
     WHERE key >= ? AND key < ? AND line_queue = ? AND line_due_ms IS NOT NULL`,
   lanes: `SELECT ${laneSql} FROM run_lanes WHERE queue = ?`,
   firstWakes: `SELECT ${firstWake('due')}, ${firstWake('rate')} FROM run_lanes AS lane WHERE ${ofLaneSql}`,
   wakeLines: `${wakeLinesSql} WHERE ${ofLaneSql} AND parked_for = ? AND wake_ms <= ?`,
-  lines: `SELECT ${lineColumns} FROM run_lines INDEXED BY run_lines_in_order
+  lines: `
+    SELECT ${lineColumns}
+    FROM run_lines INDEXED BY run_lines_in_order
     WHERE ${ofLaneSql} AND parked_for = '' AND wake_ms = 0
     ORDER BY priority, place_ms, place_sequence, due_ms, position, key ${paged}`,
   linesOfGroup: `SELECT ${lineColumns} FROM run_lines WHERE queue = ? AND group_name = ?`,

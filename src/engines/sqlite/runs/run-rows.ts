@@ -11,7 +11,7 @@ export interface StoredRun extends Candidate {
   readonly version: number
 }
 
-/** Read as one JSON array. */
+/** These columns are read as one JSON array. */
 const exactColumns = {
   state: 'state',
   module: 'module',
@@ -28,7 +28,7 @@ const exactColumns = {
   failure: 'failure',
 } as const
 const switchColumns = { isInterrupted: 'is_interrupted', keepsSlot: 'keeps_slot', isExempt: 'is_exempt' } as const
-/** JSON would round their fractions. */
+/** Times are read as columns, since JSON would round their fractions. */
 const timeColumns = {
   startedAtMs: 'started_at_ms',
   atMs: 'at_ms',
@@ -37,7 +37,7 @@ const timeColumns = {
   expiresMs: 'expires_ms',
 } as const
 
-/** In the order of `valuesOf`. */
+/** The column of each fact, in the order of `valuesOf`. */
 export const columnOf: Readonly<Record<keyof RunFacts, string>> = {
   ...exactColumns,
   ...switchColumns,
@@ -49,7 +49,8 @@ const exactFacts = Object.keys(exactColumns) as (keyof typeof exactColumns)[]
 const switchFacts = Object.keys(switchColumns) as (keyof typeof switchColumns)[]
 const timeFacts = Object.keys(timeColumns) as (keyof typeof timeColumns)[]
 
-export const runColumns: string = `json_array(id, version, key, tags, ${Object.values({ ...exactColumns, ...switchColumns }).join(', ')}),
+export const runColumns: string = `
+  json_array(id, version, key, tags, ${Object.values({ ...exactColumns, ...switchColumns }).join(', ')}),
   ${Object.values(timeColumns).join(', ')}`
 export type RunRow = readonly [json: string, ...times: unknown[]]
 
@@ -70,10 +71,17 @@ const sql = {
   latestVersion: 'SELECT revision FROM counters',
   keepsSlot: 'SELECT keeps_slot AND queue = ? FROM runs WHERE key = ?',
   partVersion: `SELECT run_parts.version FROM ${parts} WHERE key = ? AND name = ?`,
-  namedParts: `SELECT ${partColumns} FROM ${parts} WHERE key = ? AND name IN (SELECT value FROM json_each(?)) ORDER BY name`,
+  namedParts: `
+    SELECT ${partColumns}
+    FROM ${parts}
+    WHERE key = ? AND name IN (SELECT value FROM json_each(?))
+    ORDER BY name`,
   partsBetween: `SELECT ${partColumns} FROM ${parts} WHERE key = ? AND name >= ? AND name < ? ORDER BY name ${limited}`,
-  partsAfter: `SELECT json_quote(key), ${partColumns} FROM ${parts}
-    WHERE key >= ? AND name > iif(key = ?, ?, '') ORDER BY key, name ${limited}`,
+  partsAfter: `
+    SELECT json_quote(key), ${partColumns}
+    FROM ${parts}
+    WHERE key >= ? AND name > iif(key = ?, ?, '')
+    ORDER BY key, name ${limited}`,
 }
 
 export function valuesOf(facts: RunFacts): SQLInputValue[] {

@@ -16,16 +16,34 @@ const factColumns = Object.values(columnOf)
 const update = `UPDATE OR FAIL runs SET version = ?, details = ${bytesParameter}, claim_label = NULL, is_marked = NULL`
 
 const sql = {
-  insert: `INSERT OR FAIL INTO runs (key, version, details, has_kept_ancestor, ${factColumns.join(', ')})
+  insert: `
+    INSERT OR FAIL INTO runs (key, version, details, has_kept_ancestor, ${factColumns.join(', ')})
     VALUES (?, ?, ${bytesParameter}, ?${', ?'.repeat(factColumns.length)})`,
+  /** Commits a step. */
   updateDetails: `${update} WHERE id = ?`,
+  /** Ends a run, or changes any other of its facts. */
   updateAll: `${update}, has_kept_ancestor = ?, ${factColumns.map((column) => `${column} = ?`).join(', ')} WHERE id = ?`,
-  claim: `UPDATE OR FAIL runs SET version = ?, state = 'running', owner = ?, keeps_slot = ?, is_interrupted = 0,
-    deadline_ms = NULL, claim_label = ?, is_marked = ? WHERE id = ?`,
-  putInput: `INSERT OR FAIL INTO run_inputs VALUES (?, ?, ${bytesParameter})
-    ON CONFLICT DO UPDATE SET version = excluded.version, input = excluded.input`,
-  putPart: `INSERT OR FAIL INTO run_parts VALUES (?, ?, ?, ${bytesParameter})
-    ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value`,
+  claim: `
+    UPDATE OR FAIL runs
+    SET version = ?,
+      state = 'running',
+      owner = ?,
+      keeps_slot = ?,
+      is_interrupted = 0,
+      deadline_ms = NULL,
+      claim_label = ?,
+      is_marked = ?
+    WHERE id = ?`,
+  putInput: `
+    INSERT OR FAIL INTO run_inputs
+    VALUES (?, ?, ${bytesParameter})
+    ON CONFLICT DO UPDATE
+    SET version = excluded.version, input = excluded.input`,
+  putPart: `
+    INSERT OR FAIL INTO run_parts
+    VALUES (?, ?, ?, ${bytesParameter})
+    ON CONFLICT DO UPDATE
+    SET version = excluded.version, value = excluded.value`,
   deletePart: 'DELETE FROM run_parts WHERE run = ? AND name = ?',
   putTag: 'INSERT OR IGNORE INTO run_tags VALUES (?, ?)',
   deleteTag: 'DELETE FROM run_tags WHERE tag = ? AND key = ?',
@@ -34,7 +52,9 @@ const sql = {
     'DELETE FROM run_inputs WHERE run = ?',
     'DELETE FROM runs WHERE id = ?',
   ],
-  descendants: `SELECT json_array(key, queue) FROM runs INDEXED BY runs_by_key
+  descendants: `
+    SELECT json_array(key, queue)
+    FROM runs INDEXED BY runs_by_key
     WHERE key >= ? AND key < ? AND line_due_ms IS NOT NULL`,
   setKeptAncestor: 'UPDATE OR FAIL runs SET has_kept_ancestor = ? WHERE key = ?',
 }

@@ -16,7 +16,10 @@ import { WorkerWaits } from './worker-waits.ts'
 const failedWaitMs = 250
 
 const sql = {
-  continues: `SELECT 1 FROM runs LEFT JOIN run_inputs ON run = id
+  continues: `
+    SELECT 1
+    FROM runs
+    LEFT JOIN run_inputs ON run = id
     WHERE key = ? AND state IN ('ready', 'running', 'waiting') AND coalesce(run_inputs.version, 0) <= ?`,
   deadlineBefore: 'SELECT 1 FROM runs INDEXED BY runs_by_deadline WHERE deadline_ms < ?',
 }

@@ -35,9 +35,13 @@ const sweepEveryMs = 10_000
 const sweptRowsMax = 1_024
 
 const sql = {
-  expired: `SELECT ${runColumns} FROM runs INDEXED BY runs_by_expiry WHERE expires_ms <= ? AND flag IS NULL
+  expired: `
+    SELECT ${runColumns}
+    FROM runs INDEXED BY runs_by_expiry
+    WHERE expires_ms <= ? AND flag IS NULL
     ORDER BY expires_ms ${limited}`,
-  hasFewParts: `SELECT count(*) <= ${claimedPartsMax} AND total(size) <= ${claimedPartBytesMax}
+  hasFewParts: `
+    SELECT count(*) <= ${claimedPartsMax} AND total(size) <= ${claimedPartBytesMax}
     FROM (SELECT length(value) AS size FROM run_parts WHERE run = ? LIMIT ${claimedPartsMax + 1})`,
 }
 

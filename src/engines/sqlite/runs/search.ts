@@ -139,7 +139,7 @@ function sparseAccessFor({ flag, states, queue }: RunSelector): Access | undefin
   return undefined
 }
 
-/** Those that usually select the fewest runs come first. */
+/** The accesses that usually select the fewest runs come first. */
 function accessesFor({ tag, pin, queue, prefix, functionName }: RunSelector): Access[] {
   const usable: Access[] = []
   if (tag !== undefined) usable.push(accesses.tag)
@@ -222,7 +222,7 @@ function selectionOf(
   return joined(selects, 'UNION ALL')
 }
 
-/** By the stored state. */
+/** The condition for each stored state that the filter selects. */
 function stateConditionsOf({ states = runStates }: RunSelector, nowMs: number): Map<RunState, Clause> {
   const wanted = runStates.filter((state) => states.includes(state))
   const conditions = new Map(wanted.map((state): [RunState, Clause] => [state, [`state = '${state}'`]]))

@@ -16,7 +16,8 @@ const partsPerPage = 64
 const sql = {
   itemCount: 'SELECT (SELECT count(*) FROM runs) + (SELECT count(*) FROM run_parts)',
   nextId: 'SELECT min(id) FROM runs WHERE id > ?',
-  queues: `SELECT json_quote(queue)
+  queues: `
+    SELECT json_quote(queue)
     FROM (SELECT queue FROM run_queues UNION SELECT queue FROM run_group_limits UNION SELECT queue FROM run_starts)`,
   groupsWithStarts: 'SELECT json_quote(group_name) FROM run_starts WHERE queue = ?',
 }

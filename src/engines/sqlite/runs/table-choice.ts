@@ -28,30 +28,42 @@ const listed = '(SELECT value FROM json_each(?))'
 /** A scope has few routes, and IN would build a temporary table. */
 const ofRoutes = 'module = ? AND EXISTS (SELECT 1 FROM json_each(?) WHERE value = route) = ?'
 const ofScope = `${ofRoutes} AND (queue IN ${listed}) = ?`
-const firstToWake = (
-  kind: 'due' | 'rate',
-  column = `${kind}_wake_ms`,
-): string => `(SELECT ${column} FROM run_lanes INDEXED BY run_lanes_by_${kind}_wake
-  WHERE ${kind}_wake_ms IS NOT NULL AND ${ofScope} ORDER BY ${kind}_wake_ms LIMIT 1)`
+const firstToWake = (kind: 'due' | 'rate', column = `${kind}_wake_ms`): string => `(
+  SELECT ${column}
+  FROM run_lanes INDEXED BY run_lanes_by_${kind}_wake
+  WHERE ${kind}_wake_ms IS NOT NULL AND ${ofScope}
+  ORDER BY ${kind}_wake_ms
+  LIMIT 1
+)`
 const awakeLanes = `SELECT ${laneSql} FROM run_lanes INDEXED BY run_lanes_awake WHERE NOT is_parked AND ${ofScope}`
 /** The queues after the offer's last one, and then the others. */
 const awakeQueues = (among: 'IN' | 'NOT IN'): string[] =>
   ['>', '<='].map(
-    (side) => `SELECT json_quote(queue) FROM run_lanes INDEXED BY run_lanes_awake
+    (side) => `
+      SELECT json_quote(queue)
+      FROM run_lanes INDEXED BY run_lanes_awake
       WHERE NOT is_parked AND ${ofRoutes} AND queue ${among} ${listed} AND queue ${side} ?
-      GROUP BY queue ORDER BY queue ${paged}`,
+      GROUP BY queue
+      ORDER BY queue ${paged}`,
   )
 
 const sql = {
   firstWakes: `SELECT ${firstToWake('due')}, ${firstToWake('rate')}`,
-  promising: `SELECT * FROM ${firstToWake('due', laneSql)} UNION ALL SELECT * FROM ${firstToWake('rate', laneSql)}
-    UNION ALL ${awakeLanes} LIMIT ${promisingLanesMax}`,
+  promising: `
+    SELECT * FROM ${firstToWake('due', laneSql)}
+    UNION ALL
+    SELECT * FROM ${firstToWake('rate', laneSql)}
+    UNION ALL
+    ${awakeLanes} LIMIT ${promisingLanesMax}`,
   wakeDue: `${wakeLanesSql} WHERE module = ? AND due_wake_ms <= ?`,
   wakeRate: `${wakeLanesSql} WHERE module = ? AND rate_wake_ms <= ?`,
   onlyQueues: awakeQueues('IN'),
   otherQueues: awakeQueues('NOT IN'),
-  running: `SELECT json_object('queue', line_queue, 'module', module, 'route', route, 'owner', owner, 'count', count(*))
-    FROM runs INDEXED BY runs_by_state WHERE state = 'running' AND module = ? GROUP BY line_queue, route, owner`,
+  running: `
+    SELECT json_object('queue', line_queue, 'module', module, 'route', route, 'owner', owner, 'count', count(*))
+    FROM runs INDEXED BY runs_by_state
+    WHERE state = 'running' AND module = ?
+    GROUP BY line_queue, route, owner`,
 }
 
 export function chooseInTables(look: Look, version: number): TableChoice {

@@ -78,7 +78,11 @@ export const runTables: string = `
 
   CREATE TABLE IF NOT EXISTS run_inputs (run INTEGER PRIMARY KEY, version INTEGER NOT NULL, input BLOB NOT NULL);
   CREATE TABLE IF NOT EXISTS run_parts (
-    run INTEGER NOT NULL, name TEXT NOT NULL, version INTEGER NOT NULL, value BLOB NOT NULL, UNIQUE (run, name)
+    run INTEGER NOT NULL,
+    name TEXT NOT NULL,
+    version INTEGER NOT NULL,
+    value BLOB NOT NULL,
+    UNIQUE (run, name)
   );
   CREATE TABLE IF NOT EXISTS run_tags (tag TEXT NOT NULL, key TEXT NOT NULL, PRIMARY KEY (tag, key)) WITHOUT ROWID;
 
@@ -120,35 +124,60 @@ export const runTables: string = `
 
   -- Limits and starts are JSON. The starts of a whole queue have an empty group.
   CREATE TABLE IF NOT EXISTS run_queues (
-    queue TEXT PRIMARY KEY, limits TEXT NOT NULL, paused_until_ms REAL NOT NULL, held_until_ms REAL NOT NULL
+    queue TEXT PRIMARY KEY,
+    limits TEXT NOT NULL,
+    paused_until_ms REAL NOT NULL,
+    held_until_ms REAL NOT NULL
   ) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS run_group_limits (
-    queue TEXT NOT NULL, group_name TEXT NOT NULL, limits TEXT NOT NULL, PRIMARY KEY (queue, group_name)
+    queue TEXT NOT NULL,
+    group_name TEXT NOT NULL,
+    limits TEXT NOT NULL,
+    PRIMARY KEY (queue, group_name)
   ) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS run_starts (
-    queue TEXT NOT NULL, group_name TEXT NOT NULL, expires_ms REAL NOT NULL, starts TEXT NOT NULL,
+    queue TEXT NOT NULL,
+    group_name TEXT NOT NULL,
+    expires_ms REAL NOT NULL,
+    starts TEXT NOT NULL,
     PRIMARY KEY (queue, group_name)
   ) WITHOUT ROWID;
   CREATE INDEX IF NOT EXISTS run_starts_by_expiry ON run_starts (expires_ms);
   -- At most one row. Starts, and the times at which a rate allows another, are on this clock.
   CREATE TABLE IF NOT EXISTS run_clock (
-    id INTEGER PRIMARY KEY, clock_ms REAL NOT NULL, monotonic_ms REAL NOT NULL, wall_ms REAL NOT NULL, boot_id TEXT NOT NULL
+    id INTEGER PRIMARY KEY,
+    clock_ms REAL NOT NULL,
+    monotonic_ms REAL NOT NULL,
+    wall_ms REAL NOT NULL,
+    boot_id TEXT NOT NULL
   );
 
   -- run_endings has all endings of a followed queue after since_version.
   CREATE TABLE IF NOT EXISTS run_followed_queues (
-    queue TEXT PRIMARY KEY, since_version INTEGER NOT NULL, until_ms REAL NOT NULL
+    queue TEXT PRIMARY KEY,
+    since_version INTEGER NOT NULL,
+    until_ms REAL NOT NULL
   ) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS run_endings (
-    id INTEGER PRIMARY KEY, queue TEXT NOT NULL, version INTEGER NOT NULL, key TEXT NOT NULL, state TEXT NOT NULL,
-    at_ms REAL NOT NULL, recorded_ms REAL NOT NULL
+    id INTEGER PRIMARY KEY,
+    queue TEXT NOT NULL,
+    version INTEGER NOT NULL,
+    key TEXT NOT NULL,
+    state TEXT NOT NULL,
+    at_ms REAL NOT NULL,
+    recorded_ms REAL NOT NULL
   );
   CREATE INDEX IF NOT EXISTS run_endings_by_queue ON run_endings (queue, version);
 
   -- The workers with a free slot. The lowest version has waited longest.
   CREATE TABLE IF NOT EXISTS run_workers (
-    module TEXT NOT NULL, worker TEXT NOT NULL, scope TEXT NOT NULL, version INTEGER NOT NULL, while_present TEXT NOT NULL,
-    is_dependent INTEGER NOT NULL, PRIMARY KEY (module, worker, scope)
+    module TEXT NOT NULL,
+    worker TEXT NOT NULL,
+    scope TEXT NOT NULL,
+    version INTEGER NOT NULL,
+    while_present TEXT NOT NULL,
+    is_dependent INTEGER NOT NULL,
+    PRIMARY KEY (module, worker, scope)
   ) WITHOUT ROWID;
   CREATE INDEX IF NOT EXISTS run_workers_dependent ON run_workers (scope) WHERE is_dependent;
   CREATE TABLE IF NOT EXISTS run_news (sequence INTEGER PRIMARY KEY, topics TEXT NOT NULL);

@@ -18,18 +18,28 @@ const bellsMax = 256
 const isPresent = 'EXISTS (SELECT 1 FROM kv WHERE key = while_present)'
 const ofWorker = 'module = ? AND worker = ? AND scope = ?'
 const sql = {
-  enter: `INSERT OR FAIL INTO run_workers VALUES (?, ?, ?, ?, ?, ?)
-    ON CONFLICT DO UPDATE SET version = excluded.version, is_dependent = excluded.is_dependent
+  enter: `
+    INSERT OR FAIL INTO run_workers
+    VALUES (?, ?, ?, ?, ?, ?)
+    ON CONFLICT DO UPDATE
+    SET version = excluded.version, is_dependent = excluded.is_dependent
     WHERE ? OR is_dependent <> excluded.is_dependent`,
   exists: `SELECT 1 FROM run_workers WHERE ${ofWorker}`,
   remove: `DELETE FROM run_workers WHERE ${ofWorker}`,
   removeAbsent: `DELETE FROM run_workers WHERE NOT ${isPresent}`,
-  ofModule: `SELECT json_quote(worker), scope FROM run_workers WHERE module = ? AND version < ? AND ${isPresent} ORDER BY version`,
-  dependents: `SELECT json_quote(worker), scope, min(version) FROM run_workers INDEXED BY run_workers_dependent
-    WHERE is_dependent AND version < ? AND ${isPresent} GROUP BY scope`,
+  ofModule: `
+    SELECT json_quote(worker), scope
+    FROM run_workers
+    WHERE module = ? AND version < ? AND ${isPresent}
+    ORDER BY version`,
+  dependents: `
+    SELECT json_quote(worker), scope, min(version)
+    FROM run_workers INDEXED BY run_workers_dependent
+    WHERE is_dependent AND version < ? AND ${isPresent}
+    GROUP BY scope`,
 }
 
-/** Both are JSON. */
+/** Both columns are JSON. */
 type WorkerRow = readonly [worker: string, scope: string]
 
 export function bellOf(offer: Offer): string {

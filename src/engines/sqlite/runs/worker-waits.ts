@@ -41,7 +41,7 @@ export class WorkerWaits {
   readonly #read: Read
   readonly #bells = new Map<string, Bell>()
   readonly #claims = new WeakMap<Offer, Claim>()
-  /** By the function that ends each. */
+  /** The claim of each wait, by the function that ends the wait. */
   readonly #waits = new Map<() => void, Claim | undefined>()
   #looks = 0
 
