@@ -75,6 +75,8 @@ export interface MemberPlatform {
   readonly tracerOf?: ((member: MemberId) => Tracer) | undefined
   /** The operating-system process in which this member runs. */
   readonly process: Pick<MemberEntry, 'pid' | 'host' | 'site' | 'user'>
+  /** Tells apart the containers that share one state folder. The network must then dial `volumeScheme`. */
+  readonly container?: string | undefined
 }
 
 export interface MemberOptions {
@@ -220,6 +222,7 @@ export class Member implements AsyncDisposable {
       this.#links.send(to, kind, priority, header, headerBytes, body)
     this.groupFrames = new GroupFrames(self, clock, send)
     this.#membership = new Membership({
+      container: platform.container,
       engine,
       clock,
       onJoined: (entry) => this.#onJoined(entry),
@@ -485,9 +488,18 @@ export class Member implements AsyncDisposable {
     return this.#membership.members()
   }
 
+  /** Where others dial this member. */
+  get endpoints(): readonly Endpoint[] {
+    return this.#membership.endpointsOf(this.address)
+  }
+
   /** The level of a live member's release, as far as its row tells. */
   levelOf(member: Address): number | undefined {
     return this.#membership.levelOf(member)
+  }
+
+  tagsOf(member: Address): Tags | undefined {
+    return this.#membership.tagsOf(member)
   }
 
   get ports(): Pick<Ports, 'located' | 'hasLeft'> {

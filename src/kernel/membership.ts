@@ -7,7 +7,7 @@
  */
 import { BoundedMap } from '../base/bounded-map.ts'
 import type { Change, Condition, Engine, Entry, Lease, LeaseId } from '../platform/engine.ts'
-import type { Endpoint } from '../platform/network.ts'
+import { type Endpoint, volumeScheme } from '../platform/network.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { equalBytes, fromHex, toHex } from '../base/bytes.ts'
 import {
@@ -60,6 +60,8 @@ export interface MemberEntry {
   readonly isUnreachable?: true
   /** Set until it first serves something. A caller may be frozen or end at any time, so it leaves the system's roles to others. */
   readonly isCaller?: true
+  /** Set on SQLite if it runs in another container than this process, so its `pid` means nothing here. */
+  readonly isInOtherContainer?: true
   readonly tags: Tags
   /** Ed25519 key of this incarnation. The member proves its identity with it, and capabilities can be bound to it. */
   readonly publicKey: Uint8Array
@@ -70,6 +72,7 @@ interface Row {
   readonly pid: number
   readonly host: string
   readonly site?: string | undefined
+  readonly container?: string | undefined
   /** Missing in rows written by earlier versions. */
   readonly user?: string
   readonly joinedMs: number
@@ -89,6 +92,7 @@ interface Known extends PeerRecord {
 }
 
 export interface MembershipOptions extends FollowingMember {
+  readonly container?: string | undefined
   onJoined(entry: MemberEntry): void
   onLeft(entry: MemberEntry): void
   onMarkChanged?(member: Address): void
@@ -113,12 +117,24 @@ export async function storedMembers(engine: Pick<Engine, 'list'>): Promise<Membe
   return entries.flatMap(({ key, value, lease }) => readRow(key, value, lease)?.entry ?? [])
 }
 
+/**
+ * A condition that fails once the member's lease has ended. It also fails after the member has changed its row, so ask again then.
+ * @throws CardumenError `lease-lost`
+ */
+export async function whileMember(engine: Pick<Engine, 'get'>, of: Address): Promise<Condition> {
+  const key = prefix + memberOf(of)
+  const row = await engine.get(key)
+  if (row !== undefined && readRow(key, row.value, row.lease)?.address === of)
+    return { kind: 'revision', key, equals: row.revision }
+  throw new CardumenError('lease-lost', `${of} is no longer a member; nothing was changed.`)
+}
+
 export class Membership {
   readonly #options: MembershipOptions
   readonly #known = new Map<Address, Known>()
   readonly #addresses = new Map<MemberId, Address>()
-  /** Public keys of members that were identified before the watch reported them. */
-  readonly #identified = new BoundedMap<Address, Uint8Array>(identifiedMax)
+  /** Members that were identified before the watch reported them. */
+  readonly #identified = new BoundedMap<Address, MemberEntry>(identifiedMax)
   readonly #silent = new Set<Address>()
   #inherited: ReadonlySet<LeaseId> | undefined
   #following: Following | undefined
@@ -141,6 +157,7 @@ export class Membership {
     const { id, publicKey, ...rest } = claim
     const row: Row = {
       ...rest,
+      container: this.#options.container,
       publicKey: toHex(publicKey),
       joinedMs: this.#options.clock.wallMs(),
       level: ownLevel,
@@ -197,6 +214,10 @@ export class Membership {
     return this.#known.get(of)?.level
   }
 
+  endpointsOf(of: Address): readonly Endpoint[] {
+    return this.#known.get(of)?.endpoints ?? []
+  }
+
   leaseOf(of: Address): string | undefined {
     return this.#known.get(of)?.leaseId
   }
@@ -206,9 +227,9 @@ export class Membership {
     const known = this.#known.get(of)
     if (known !== undefined) return known
     const entry = await this.#options.engine.get(prefix + memberOf(of))
-    const read = entry && readRow(entry.key, entry.value, entry.lease)
+    const read = entry && readRow(entry.key, entry.value, entry.lease, this.#options.container)
     if (read?.address !== of || !this.#isItsKey(read)) return undefined
-    this.#identified.set(of, read.publicKey)
+    this.#identified.set(of, read.entry)
     return read
   }
 
@@ -227,7 +248,12 @@ export class Membership {
    * this one.
    */
   publicKeyOf(of: Address): Uint8Array | undefined {
-    return this.#known.get(of)?.publicKey ?? this.#identified.get(of)
+    return this.#known.get(of)?.publicKey ?? this.#identified.get(of)?.publicKey
+  }
+
+  /** Known for every member that has a link to this one. */
+  tagsOf(of: Address): Tags | undefined {
+    return (this.entryOf(of) ?? this.#identified.get(of))?.tags
   }
 
   /** The operating-system user of a live member. */
@@ -279,7 +305,7 @@ export class Membership {
   #onListing(entries: readonly Entry[]): void {
     const listed = new Set<Address>()
     for (const entry of entries) {
-      const read = readRow(entry.key, entry.value, entry.lease)
+      const read = readRow(entry.key, entry.value, entry.lease, this.#options.container)
       if (read === undefined) continue
       listed.add(read.address)
       this.#learn(read)
@@ -291,7 +317,8 @@ export class Membership {
     const id = change.key.slice(prefix.length) as MemberId
     const at = this.#addresses.get(id)
     const before = at && this.#known.get(at)
-    const read = change.kind === 'put' ? readRow(change.key, change.value, change.lease) : undefined
+    const read =
+      change.kind === 'put' ? readRow(change.key, change.value, change.lease, this.#options.container) : undefined
     if (before !== undefined && before.address !== read?.address) this.#part(before.address)
     if (read !== undefined) this.#learn(read)
   }
@@ -325,7 +352,12 @@ export class Membership {
   }
 }
 
-function readRow(key: string, value: Uint8Array, leaseId: string | undefined): Known | undefined {
+function readRow(
+  key: string,
+  value: Uint8Array,
+  leaseId: string | undefined,
+  ownContainer?: string,
+): Known | undefined {
   const id = memberId(key.slice(prefix.length))
   const row = parsed(value)
   if (!isName(id) || row === undefined) return undefined
@@ -335,13 +367,15 @@ function readRow(key: string, value: Uint8Array, leaseId: string | undefined): K
   const { pid, host, joinedMs, tags, endpoints } = row
   const user = row.user ?? 'unknown'
   const site = typeof row.site === 'string' && { site: row.site }
+  const isInOtherContainer = ownContainer !== undefined && (row.container ?? ownContainer) !== ownContainer
   const mark = {
+    ...(isInOtherContainer && { isInOtherContainer }),
     ...(row.isUnreachable === true && { isUnreachable: row.isUnreachable }),
     ...(row.isCaller === true && { isCaller: row.isCaller }),
   }
   return {
     address: at,
-    endpoints,
+    endpoints: isInOtherContainer ? [`${volumeScheme}${id}.${row.incarnation}`, ...endpoints] : endpoints,
     publicKey,
     leaseId,
     level: levelOf(row),

@@ -5,10 +5,29 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 
 /** Before Node 24, `enterWith` changes the resource itself, so the value would outlast its call. */
 const hasContextFrames = Number.parseInt(process.versions.node, 10) >= 24
-const outside = new AsyncResource('cardumen')
+
+/** The context in which it was created. */
+export class SavedContext extends AsyncResource {
+  constructor() {
+    super('cardumen')
+  }
+
+  /** Jest reports a resource without this method as an open handle. */
+  hasRef(): boolean {
+    return false
+  }
+}
 
 /**
- * Calls `run` in the context in which the program loaded this module, and returns its result.
+ * A framework may load this module during a request, and Node has no call that leaves all storages. It keeps them under
+ * symbols of the resource: `context_frame`, or before Node 24 a `kResourceStore` for each.
+ */
+const outside = new SavedContext()
+for (const key of Object.getOwnPropertySymbols(outside))
+  if (/context|store/i.test(key.description ?? '')) Reflect.set(outside, key, undefined)
+
+/**
+ * Calls `run` in an empty context, and returns its result.
  *
  * Node runs the callbacks of a socket, timer or thread in the context in which it was created. Without this, they would
  * see the storage of whichever request happened to need it first.
@@ -24,7 +43,7 @@ export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
     work: (...args: Args) => Result,
     ...args: Args
   ): Result {
-    return this.runWithin(new AsyncResource('cardumen scope'), value, work, args)
+    return this.runWithin(new SavedContext(), value, work, args)
   }
 
   /** Adds the value to the context of the resource. */
@@ -44,14 +63,13 @@ export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
 
 /** Makes the current call or job known throughout the asynchronous code of its function, which sees no context of the caller. */
 export class AsyncScope<Value> extends QuickStorage<Value> {
-  readonly #resource = new AsyncResource('cardumen scope')
-
   override run<Result, Args extends readonly unknown[]>(
     value: Value,
     work: (...args: Args) => Result,
     ...args: Args
   ): Result {
-    return this.runWithin(this.#resource, value, work, args)
+    const resource = hasContextFrames ? outside : outsideRequests(() => new SavedContext())
+    return this.runWithin(resource, value, work, args)
   }
 
   current(): Value | undefined {

@@ -16,6 +16,8 @@ import { statOf } from './process-life.ts'
 
 /** libuv's pipe is the first that a process creates. Only inherited ones, such as that of `make -j`, come before it. */
 const pipesWatchedMax = 3
+/** As `timeout` of GNU coreutils has it. */
+const timedOutCode = 124
 
 /** The number of the signal that ended each running child of this thread; 0 until then. */
 const signals = new Map<number, number>()
@@ -35,6 +37,12 @@ export function onChildExit(child: ChildProcess, listener: (status: ExitStatus) 
     if (code === 0 && number !== 0) listener({ code: undefined, signal: `SIG${number}` })
     else listener({ code: code ?? undefined, signal: signal ?? undefined })
   })
+}
+
+/** The exit code that a shell would give. */
+export function shellCodeOf({ code, signal, limit }: Partial<ExitStatus>): number {
+  if (limit === undefined && signal === undefined) return code ?? 0
+  return limit === 'time' ? timedOutCode : 128 + signalNumber(signal ?? 'SIGKILL')
 }
 
 /** 0 if the name is not that of a signal. */

@@ -25,3 +25,22 @@ it('the memory in use counts all processes of the container, and no cached file'
   ])
     assert.equal(usedContainerMegabytes(readerOf(files)), 3)
 })
+
+it('in version 2, the memory in use is that of the own group, under either of its limits', (test) => {
+  test.mock.method(process, 'constrainedMemory', () => 2 ** 28)
+  for (const group of ['', '/system.slice/app.service'])
+    for (const [max, high] of [
+      [2 ** 28, 'max'],
+      ['max', 2 ** 28],
+      [2 ** 29, 2 ** 28],
+    ]) {
+      const folder = group && `${group}/`
+      const files = {
+        'memory.stat': 'anon 999999999\n',
+        [`${folder}memory.max`]: `${max}\n`,
+        [`${folder}memory.high`]: `${high}\n`,
+        [`${folder}memory.stat`]: 'anon 3145728\nfile 9000000\nanon_thp 2097152\ninactive_anon 4096\n',
+      }
+      assert.equal(usedContainerMegabytes(readerOf(files), `0::${group || '/'}\n`), 3)
+    }
+})

@@ -7,7 +7,12 @@ import { attempt } from '../base/thrown.ts'
 const bytesPerMegabyte = 1_048_576
 /** What a process takes before its threads do any work, and the least that is worth giving each of them. */
 const processMegabytes = 128
-const threadMegabytesMin = 96
+export const threadMegabytesMin = 96
+/** This much of a container's memory is kept free. */
+export const reserveMegabytes = 48
+
+/** In version 2, Node reports the lower of the first two. */
+const limitFiles = ['memory.max', 'memory.high', 'memory.limit_in_bytes']
 
 /** Reads a file below `/sys/fs/cgroup`. It is empty if there is none. */
 type ReadGroupFile = (name: string) => string
@@ -21,8 +26,15 @@ export function usableThreads(read: ReadGroupFile = readGroupFile): number {
   const quota = read('cpu.max') || `${read('cpu/cpu.cfs_quota_us')} ${read('cpu/cpu.cfs_period_us')}`
   const [quotaUs = 0, periodUs = 0] = quota.trim().split(/\s+/).map(Number)
   const byQuota = quotaUs > 0 ? Math.ceil(quotaUs / periodUs) : Infinity
-  const byMemory = Math.floor((containerMegabytes() - processMegabytes) / threadMegabytesMin)
-  return Math.max(1, Math.min(availableParallelism(), byQuota, byMemory))
+  return Math.max(1, Math.min(availableParallelism(), byQuota, threadsInMemory()))
+}
+
+export function threadsInMemory(): number {
+  return Math.floor((containerMegabytes() - processMegabytes) / threadMegabytesMin)
+}
+
+export function freeContainerMegabytes(): number {
+  return containerMegabytes() - usedContainerMegabytes()
 }
 
 /** Infinity if the memory has no limit. */
@@ -34,10 +46,23 @@ export function containerMegabytes(): number {
 /**
  * The memory that counts against the container's limit. Cached files do not count, since the kernel drops them first.
  */
-export function usedContainerMegabytes(read: ReadGroupFile = readGroupFile): number {
-  // The files describe the whole machine unless they have this process's limit.
-  const isOwn = Number(read('memory.max') || read('memory/memory.limit_in_bytes')) === process.constrainedMemory()
-  const statistics = isOwn ? read('memory.stat') || read('memory/memory.stat') : ''
+export function usedContainerMegabytes(read: ReadGroupFile = readGroupFile, groups: string = ownGroups()): number {
+  const limitBytes = process.constrainedMemory()
+  // The root is this process's group only in a container. A group with another limit describes something else.
+  const own = groupFolders(groups).find((folder) =>
+    limitFiles.some((name) => Number(read(folder + name)) === limitBytes),
+  )
+  const statistics = own === undefined ? '' : read(`${own}memory.stat`)
   const anonymous = /^(?:anon|total_rss) (\d+)$/m.exec(statistics)?.[1]
   return (anonymous === undefined ? process.memoryUsage.rss() : Number(anonymous)) / bytesPerMegabyte
+}
+
+/** Where the files about this process's memory may be, in both versions of control groups. */
+function groupFolders(groups: string): string[] {
+  const paths = [...groups.matchAll(/^\d+:(memory|):(\/.+)$/gm)].map(([, controller, path]) => `${controller}${path}/`)
+  return [...paths, '', 'memory/']
+}
+
+function ownGroups(): string {
+  return attempt(() => readFileSync('/proc/self/cgroup', 'latin1')) ?? ''
 }

@@ -21,7 +21,8 @@ export type Liveness = 'alive' | 'stopped' | 'dead' | 'unknowable'
 const exitingFlag = 0x4 // PF_EXITING of the kernel's include/linux/sched.h
 /** The part of a wait status that holds the signal. */
 const signalBits = 0x7f
-const statBytesMax = 1_024
+const statBytesMax = 2_048
+const statBuffer = Buffer.alloc(statBytesMax)
 
 export function ownIdentity(): ProcessIdentity {
   try {
@@ -57,7 +58,6 @@ export function isOfAnotherBoot(left: ProcessIdentity, right: ProcessIdentity): 
 export class ProcessProbe {
   readonly identity: ProcessIdentity
   readonly #own: ProcessIdentity
-  readonly #buffer = Buffer.alloc(statBytesMax)
   #handle: number | undefined
   #isDead = false
 
@@ -88,8 +88,8 @@ export class ProcessProbe {
     const { pid, startTime } = this.identity
     try {
       this.#handle ??= openSync(`/proc/${pid}/stat`, 'r')
-      const length = readSync(this.#handle, this.#buffer, 0, statBytesMax, 0)
-      const stat = parseStat(this.#buffer.toString('latin1', 0, length))
+      const length = readSync(this.#handle, statBuffer, 0, statBytesMax, 0)
+      const stat = parseStat(statBuffer.toString('latin1', 0, length))
       if (stat.startTime !== startTime || stat.isExiting) return this.#becomeDead()
       return stat.isStopped ? 'stopped' : 'alive'
     } catch (error) {
@@ -166,8 +166,8 @@ export interface ProcessStat {
   readonly parentPid: number
   readonly group: number
   readonly session: number
-  /** The process is replacing its program, and has no variables yet. */
-  readonly isLoading: boolean
+  /** False while the process loads a new program, although it shows no variables then. */
+  readonly hasNoVariables: boolean
   /** The number of the signal that is ending the process, or 0. */
   readonly fatalSignal: number
 }
@@ -178,6 +178,9 @@ function parseStat(text: string): ProcessStat {
   const isZombie = /^[ZXx]$/.test(fields[0] ?? '')
   const isExiting = isZombie || (Number(fields[6]) & exitingFlag) !== 0
   const isStopped = /^[Tt]$/.test(fields[0] ?? '')
+  const hasMemory = fields[20] !== '0'
+  // Linux sets the address of a program's code after the start and the end of its variables.
+  const isLoaded = fields[23] !== '0'
   return {
     isExiting,
     isOver: isZombie && Number(fields[17]) <= 1,
@@ -186,7 +189,7 @@ function parseStat(text: string): ProcessStat {
     parentPid: Number(fields[1]),
     group: Number(fields[2]),
     session: Number(fields[3]),
-    isLoading: !isExiting && fields[20] !== '0' && fields[48] === '0',
+    hasNoVariables: isExiting || !hasMemory || (isLoaded && fields[47] === fields[48]),
     // Linux sets this as soon as a fatal signal is sent. For a stopped process, it is the signal that stopped it.
     fatalSignal: isStopped ? 0 : Number(fields[49]) & signalBits,
   }
@@ -194,8 +197,12 @@ function parseStat(text: string): ProcessStat {
 
 /** Undefined if the process is gone, or the system has no `/proc`. */
 export function statOf(pid: number): ProcessStat | undefined {
-  const text = procFile(pid, 'stat')
-  return text === undefined ? undefined : parseStat(text)
+  // `readFileSync` would allocate large buffers for each process of the machine, since these files state no size.
+  const handle = attempt(() => openSync(`/proc/${pid}/stat`, 'r'))
+  if (handle === undefined) return undefined
+  const length = attempt(() => readSync(handle, statBuffer))
+  closeSync(handle)
+  return length === undefined ? undefined : parseStat(statBuffer.toString('latin1', 0, length))
 }
 
 /** Undefined if the process is gone or hidden, or the system has no `/proc`. */

@@ -9,8 +9,10 @@
  * All that is read from `/proc`. Without it, a tree is its root's process group, or the root alone.
  */
 import { randomBytes } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import process from 'node:process'
-import { type ProcessStat, processIds, procFile, statOf } from './process-life.ts'
+import { attempt } from '../base/thrown.ts'
+import { isNumberFree, type ProcessStat, processIds, procFile, statOf } from './process-life.ts'
 import { guardTree, releaseTree, type TreeRoot } from './tree-guard.ts'
 
 /** Holds the ids of all trees that a process belongs to. A process that is started with an empty value leaves them. */
@@ -20,6 +22,8 @@ const killRoundsMax = 16
 const execWaitMsMax = 100
 /** Trees that are measured at about the same time share one reading of the process table. */
 const tableKeptMs = 100
+/** Linux gives out process ids in a cycle of at least 32,768 by default, which takes longer than this. */
+const pidCycleMsMin = 200
 
 interface TableRow extends ProcessStat {
   readonly pid: number
@@ -32,6 +36,7 @@ let kept: { readonly table: readonly TableRow[]; readonly atMs: number } = { tab
 export class ProcessTree {
   /** Starts with the start time of this process; no older one needs to be examined. */
   readonly #id = `${statOf(process.pid)?.startTime ?? 0}-${randomBytes(6).toString('hex')}`
+  readonly #createdMs = performance.now()
   #root: TreeRoot | undefined
 
   /** Create it before its root, which must start with `variables`. Call `end` or `release` in any case. */
@@ -57,6 +62,12 @@ export class ProcessTree {
     return processesOf(this.#id, this.#root).map(({ pid }) => pid)
   }
 
+  /** Whether any of its processes is left after the root has exited. */
+  hasProcesses(): boolean {
+    if (processIds().length > 0) return this.processIds().length > 0
+    return this.#root?.isSessionLeader === true && !isNumberFree(-this.#root.pid)
+  }
+
   /** The sum over its processes. */
   residentMegabytes(): number {
     if (performance.now() - kept.atMs > tableKeptMs) kept = { table: readTable(this.#id), atMs: performance.now() }
@@ -67,7 +78,9 @@ export class ProcessTree {
 
   /** Kills what is left after the root has exited. The root's number is free by then, unless it still names a session. */
   end(): void {
-    signalTree(this.#id, this.#root?.isSessionLeader === true ? this.#root : undefined, 'SIGKILL')
+    const root = this.#root?.isSessionLeader === true ? this.#root : undefined
+    const isYoung = performance.now() - this.#createdMs < pidCycleMsMin
+    signalTree(this.#id, root, 'SIGKILL', readTable(this.#id, isYoung ? root?.pid : undefined))
     this.release()
   }
 
@@ -78,15 +91,16 @@ export class ProcessTree {
 }
 
 /** Each process gets the signal once. */
-export function signalTree(id: string, root: TreeRoot | undefined, name: NodeJS.Signals): void {
+export function signalTree(id: string, root: TreeRoot | undefined, name: NodeJS.Signals, table = readTable(id)): void {
   // The tree is read first, since a child has no link to a parent that has ended.
-  let found = processesOf(id, root)
+  let found = processesOf(id, root, table)
   const group = root?.isSessionLeader === true ? root.pid : undefined
   if (root !== undefined) send(group === undefined ? root.pid : -group, name)
   const signalled = new Set([root?.pid])
   for (let round = 0; round < killRoundsMax && found.length > 0; round++) {
     for (const each of found) {
-      if (!signalled.has(each.pid) && each.group !== group) send(each.pid, name)
+      // The group is read again: a process that left it after the table was read has missed the group's signal.
+      if (!signalled.has(each.pid) && statOf(each.pid)?.group !== group) send(each.pid, name)
       signalled.add(each.pid)
     }
     found = name === 'SIGKILL' ? processesOf(id, root).filter(({ pid }) => !signalled.has(pid)) : []
@@ -103,10 +117,13 @@ function processesOf(id: string, root: TreeRoot | undefined, table = readTable(i
   return table.filter(({ pid }) => pids.has(pid))
 }
 
-/** The processes that are young enough to belong to the tree. */
-function readTable(id: string): readonly TableRow[] {
+/** The processes that are young enough to belong to the tree. Skips those before `firstPid`, unless the ids have wrapped. */
+function readTable(id: string, firstPid = 0): readonly TableRow[] {
   const sinceTime = Number.parseInt(id, 10)
-  return processIds().flatMap((pid) => {
+  const all = processIds()
+  const lastPid = firstPid && Number(attempt(() => readFileSync('/proc/sys/kernel/ns_last_pid', 'utf8')))
+  const pids = lastPid >= firstPid ? all.filter((pid) => pid >= firstPid) : all
+  return pids.flatMap((pid) => {
     const stat = statOf(pid)
     const isCandidate = stat !== undefined && !stat.isOver && Number(stat.startTime) >= sinceTime
     return isCandidate ? [{ ...stat, pid, trees: treesOf(pid) }] : []
@@ -117,10 +134,9 @@ function treesOf(pid: number): TableRow['trees'] {
   let variables = procFile(pid, 'environ')
   // A process that is loading a new program shows no variables for a moment.
   for (let waitedMs = 0; variables === '' && waitedMs < execWaitMsMax; waitedMs++) {
-    const isLoading = statOf(pid)?.isLoading === true
-    if (isLoading) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
+    if (statOf(pid)?.hasNoVariables !== false) break
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
     variables = procFile(pid, 'environ')
-    if (!isLoading) break
   }
   const start = `${treeVariable}=`
   const variable = variables?.split('\0').find((each) => each.startsWith(start))

@@ -36,13 +36,16 @@ export const pipePrefix = '\\\\.\\pipe\\cardumen-'
 
 /**
  * Creates and checks the socket folder for the system in this state folder, and returns its path.
+ * @param runtime - with '', a service and a login of the same user get the same folder.
  * @throws CardumenError `state-unwritable`
  */
-export async function openSocketFolder(stateFolder: string): Promise<string> {
+export async function openSocketFolder(
+  stateFolder: string,
+  runtime: string = process.env['XDG_RUNTIME_DIR'] ?? '',
+): Promise<string> {
   // Resolves links, so that a state folder has the same socket folder whichever path leads to it.
   const name = shortHash(await realpath(stateFolder).catch(() => resolve(stateFolder)))
   if (!hasSocketFiles) return privateFolder(join(tmpdir(), 'cardumen', name))
-  const runtime = process.env['XDG_RUNTIME_DIR'] ?? ''
   const inRuntime = join(runtime, `cardumen-${name}`)
   if (runtime !== '' && fits(inRuntime) && (await isPrivate(runtime))) return privateFolder(inRuntime)
   const user = `cardumen-${process.getuid?.() ?? 'user'}`

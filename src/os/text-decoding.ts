@@ -15,7 +15,8 @@ type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 /** Enough bytes to recognise an encoding. */
 const headBytes = 1_024
 const pieceBytes = 65_536
-const moduleBytesMax = 67_108_864
+export const moduleBytesMax = 67_108_864
+export const credentialBytesMax = 16_777_216
 const newline = 0x0a
 /** Matches control characters, and unassigned or private-use characters; text contains none of them. */
 const notText = /[^\P{C}\p{Cf}\t\n\f\r]/u
@@ -23,6 +24,14 @@ const notText = /[^\P{C}\p{Cf}\t\n\f\r]/u
 /** @throws CardumenError `option-invalid` if it is not text or is larger than `bytesMax`; the errors of `node:fs`. */
 export function readTextSync(path: string, bytesMax: number): string {
   return readThrough(new PieceDecoder(path, bytesMax), path)
+}
+
+/**
+ * Reads certificates, keys or passwords from a file that other tools read too. Those accept comments in any encoding, so
+ * a malformed character is replaced instead of refused. Throws like `readTextSync`.
+ */
+export function readCredentialFile(path: string): string {
+  return readThrough(new PieceDecoder(path, credentialBytesMax, { isLenient: true }), path)
 }
 
 /** Node loads every module as UTF-8, and silently replaces the letters of another encoding. Throws like `readTextSync`. */
@@ -33,32 +42,66 @@ export function checkModuleText(path: string): void {
     throw refusal(`${path} is in UTF-16, but a module must be in UTF-8.`, 'Save it as UTF-8.')
 }
 
+/** Reads a file that need not be text. Throws like `readTextSync`. */
+export function readBytesSync(path: string, bytesMax: number): Buffer {
+  const pieces: Buffer[] = []
+  let sizeBytes = 0
+  for (const piece of piecesOf(path)) {
+    sizeBytes += piece.length
+    checkSize(path, sizeBytes, bytesMax)
+    pieces.push(piece)
+  }
+  return Buffer.concat(pieces)
+}
+
 function readThrough(decoder: PieceDecoder, path: string): string {
+  let text = ''
+  for (const piece of piecesOf(path)) text += decoder.decode(piece)
+  return text + decoder.end()
+}
+
+function* piecesOf(path: string): Generator<Buffer> {
   const descriptor = openSync(path, 'r')
   try {
-    for (let text = ''; ; ) {
+    for (;;) {
       const piece = Buffer.allocUnsafe(pieceBytes)
       const sizeBytes = readSync(descriptor, piece)
-      if (sizeBytes === 0) return text + decoder.end()
-      text += decoder.decode(piece.subarray(0, sizeBytes))
+      if (sizeBytes === 0) return
+      yield piece.subarray(0, sizeBytes)
     }
   } finally {
     closeSync(descriptor)
   }
 }
 
+function checkSize(path: string, sizeBytes: number, bytesMax: number): void {
+  if (sizeBytes > bytesMax) throw refusal(`${nameOf(path)} is larger than ${bytesMax.toLocaleString('en')} bytes.`)
+}
+
+export interface DecoderOptions {
+  /** Replaces malformed UTF-8 instead of refusing it. */
+  readonly isLenient?: boolean
+  /** The text is a list of lines, so zero bytes may have been meant as separators. */
+  readonly hasLines?: boolean
+}
+
 /** Decodes whole characters, and keeps the bytes of an incomplete one. Counts lines, to report where an error is. */
 export class PieceDecoder {
   readonly #path: string
   readonly #bytesMax: number
+  readonly #isLenient: boolean
+  readonly #hasLines: boolean
   #sizeBytes = 0
+  #hasMark = false
   #encoding: Encoding | undefined
   #rest: Buffer = Buffer.alloc(0)
   #line = 1
   /** An XML file has declared Latin-1. UTF-8 is still tried first, because editors convert a file and leave its declaration. */
   #isWestern = false
 
-  constructor(path: string, bytesMax: number) {
+  constructor(path: string, bytesMax: number, { isLenient = false, hasLines = false }: DecoderOptions = {}) {
+    this.#hasLines = hasLines
+    this.#isLenient = isLenient
     this.#path = path
     this.#bytesMax = bytesMax
   }
@@ -69,8 +112,7 @@ export class PieceDecoder {
 
   decode(chunk: Buffer): string {
     this.#sizeBytes += chunk.length
-    if (this.#sizeBytes > this.#bytesMax)
-      throw refusal(`${nameOf(this.#path)} is larger than ${this.#bytesMax.toLocaleString('en')} bytes.`)
+    checkSize(this.#path, this.#sizeBytes, this.#bytesMax)
     this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     if (this.#encoding === undefined && this.#rest.length < headBytes) return ''
     this.#encoding ??= this.#recognise()
@@ -79,7 +121,14 @@ export class PieceDecoder {
 
   end(): string {
     this.#encoding ??= this.#recognise()
-    return this.#take(this.#rest.length)
+    const text = this.#take(this.#rest.length)
+    // The output of `find -print0` often passes for one line of UTF-16.
+    if (this.#hasLines && this.#encoding !== 'utf-8' && !this.#hasMark && this.#line === 1)
+      throw refusal(
+        `${nameOf(this.#path)} has zero bytes and no line break.`,
+        'End each line with a line break, not with NUL.',
+      )
+    return text
   }
 
   /** Recognises the encoding, and removes the byte order mark. */
@@ -88,6 +137,7 @@ export class PieceDecoder {
     const [encoding, markBytes] = markedEncoding(head) ?? [unmarkedEncoding(head), 0]
     if (encoding === undefined)
       throw refusal(`${nameOf(this.#path)} is not text: it contains zero bytes, as binary files do.`)
+    this.#hasMark = markBytes > 0
     this.#rest = this.#rest.subarray(markBytes)
     this.#isWestern = /^<\?xml[^>]*encoding=["'](iso-8859-1|windows-1252)/i.test(head.toString('latin1'))
     return encoding
@@ -96,6 +146,7 @@ export class PieceDecoder {
   #take(bytes: number): string {
     const block = this.#rest.subarray(0, bytes)
     this.#rest = this.#rest.subarray(bytes)
+    if (this.#isLenient && this.#encoding === 'utf-8') return block.toString()
     const text = decoded(block, this.#encoding ?? 'utf-8') ?? (this.#isWestern ? decoded(block, 'latin1') : undefined)
     if (text === undefined) throw this.#notText(block)
     for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) this.#line++

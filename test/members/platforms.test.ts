@@ -7,9 +7,13 @@ import { describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Surveyor } from '../../src/admin/problems/survey.ts'
 import { defineWork, join } from '../../src/cardumen.ts'
+import { leaveWhenDrained } from '../../src/node/daemons/draining.ts'
+import { localHostOf } from '../../src/node/daemons/local-host.ts'
+import { markDrained, removeMarkUntilRestart } from '../../src/services/members/drained-hosts.ts'
 import { slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
 
 type Jobs = typeof import('./fixtures/platform-jobs.ts')
 const jobsUrl = new URL('./fixtures/platform-jobs.ts', import.meta.url)
@@ -37,6 +41,41 @@ describe('a worker on a platform', slow, () => {
       await system.runs.get('run').result()
     })
 
+  it('leaves its backlog after one Ctrl-C under npm, but executes the runs that a request awaits', () => {
+    using folder = temporaryFolder()
+    const server = fileURLToPath(new URL('./fixtures/stopping-server.ts', import.meta.url))
+    const env = { ...process.env, CARDUMEN_GRACE_MS: '60000' }
+    const { stdout, stderr, status } = spawnSync(process.execPath, [server, folder.path], { env, encoding: 'utf8' })
+    assert.deepEqual([stdout, status], ['charged 0\ndirect\nqueued\n', 0], stderr)
+  })
+
+  it('claims no backlog while a kept service holds up the stop of its host', needsPostgres, async (test) => {
+    using folder = temporaryFolder()
+    await using server = await TestPostgres.start()
+    await using system = await join({ home: folder.path, engine: server.newSystem() })
+    const { mock } = test.mock.method(system.services, 'list', () =>
+      Promise.resolve([{ copies: [{ daemon: system.name }] }]),
+    )
+    const sent: string[] = []
+    const mail = defineWork('mail', { send: (text: string) => sent.push(text) })
+    const send = (text: string) =>
+      system
+        .open(mail)
+        .send.with({ queue: system.queue(`/queues/${text}`) })
+        .start(text)
+    await system.serve(mail)
+    await leaveWhenDrained(system, () => undefined)
+    const { engine } = system.internals.member
+    const { name } = await localHostOf(system.stateFolder)
+    await markDrained(engine, name, { untilRestart: true })
+    await until(() => mock.callCount() > 0, 'the drain waits for the service')
+    await send('backlog')
+    await (await send('awaited')).result()
+    assert.deepEqual(sent, ['awaited'])
+    await removeMarkUntilRestart(engine, name)
+    await until(() => sent.includes('backlog'), 'the backlog is claimed again')
+  })
+
   it('ends the thread of a leaking job before its container is full', async (test) => {
     using folder = temporaryFolder()
     const limitBytes = process.memoryUsage.rss() + 400 * 2 ** 20
@@ -58,6 +97,19 @@ describe('a worker on a platform', slow, () => {
       problems.map(({ kind }) => kind),
       ['runs-stuck', 'schedule-unserved'],
     )
+    await using dueOnly = new Surveyor(system.stateFolder, system, { isDueOnly: true })
+    assert.deepEqual((await dueOnly.survey(undefined, Date.now() + 20_000)).problems, [])
+    assert.partialDeepStrictEqual((await dueOnly.survey(undefined, Date.now() + 7_200_000)).problems, [
+      { kind: 'runs-stuck' },
+    ])
+  })
+
+  it('is the owner of a queue that it serves, also while that keeps no job', async () => {
+    using folder = temporaryFolder()
+    await using system = await join({ home: folder.path, name: 'worker' })
+    const [served, other] = [system.queue('/queues/served'), system.queue('/queues/other')]
+    await system.serve(defineWork('mail', { send() {} }), { queues: ['/queues/served'] })
+    assert.deepEqual([(await served.describe()).owner, (await other.describe()).owner], ['worker', undefined])
   })
 
   it('shares its connections with its threads', needsPostgres, async () => {

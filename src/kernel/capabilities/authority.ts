@@ -167,6 +167,8 @@ function narrow(left: MutableGrant, caveat: Caveat): void {
     case 'holder':
       left.holder = bothHolders(left.holder, caveat.publicKey)
       return
+    case 'ticket':
+      return
     case 'operations':
       left.operations = left.operations?.filter((name) => caveat.names.includes(name)) ?? caveat.names
   }

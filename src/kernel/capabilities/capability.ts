@@ -183,9 +183,7 @@ export class Capability {
    * @throws CardumenError `option-invalid` if the restriction is invalid; `too-large` over 16 caveats or 1,024 bytes.
    */
   restrict(restriction: Restriction): Capability {
-    const caveats = caveatsOf(restriction)
-    if (caveats.length === 0) return this
-    return new Capability(caveats.reduce(withCaveat, Capability.toBytes(this)), wellFormed)
+    return withCaveats(this, caveatsOf(restriction))
   }
 
   /** Compares the bytes in constant time. */
@@ -314,6 +312,12 @@ function caveatsOf(restriction: Restriction): readonly Caveat[] {
     if (restriction[key] !== undefined) caveats.push({ kind: 'expiry', atMs: checkedExpiry(key, restriction[key]) })
   if (holder !== undefined) caveats.push({ kind: 'holder', publicKey: checkedHolder(holder) })
   return caveats
+}
+
+/** @throws CardumenError `too-large` */
+export function withCaveats(capability: Capability, caveats: readonly Caveat[]): Capability {
+  if (caveats.length === 0) return capability
+  return new Capability(caveats.reduce(withCaveat, Capability.toBytes(capability)), wellFormed)
 }
 
 /** Appends a caveat, within the limits on their number and on the size of a capability. */

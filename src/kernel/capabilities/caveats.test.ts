@@ -19,6 +19,7 @@ const caveat: fc.Arbitrary<Caveat> = fc.oneof(
     publicKey: fc.uint8Array({ minLength: 32, maxLength: 32 }),
   }),
   plain({ kind: fc.constant('operations' as const), names }),
+  plain({ kind: fc.constant('ticket' as const), bytes: fc.uint8Array({ minLength: 1, maxLength: 255 }) }),
 )
 /** Bytes that are nearly a caveat. */
 const nearly = fc.oneof(
@@ -57,7 +58,7 @@ describe('a caveat', () => {
   })
 
   it('of an unknown kind is invalid', () => {
-    for (const kind of [0, 5, 255]) assert.equal(decodeCaveat(Uint8Array.of(kind, 4, 0, 0, 0, 0)), undefined)
+    for (const kind of [0, 6, 255]) assert.equal(decodeCaveat(Uint8Array.of(kind, 4, 0, 0, 0, 0)), undefined)
   })
 
   it('never ends behind the end of what holds it', () => {

@@ -5,6 +5,7 @@
  *     expiry      unix time in ms, u48             refused from that moment on, by the server's clock
  *     holder      Ed25519 public key, 32 bytes     only for the member that proved this key when its link was made
  *     operations  names, each with a length byte   only these
+ *     ticket      up to 255 bytes                  only the object of another system that this names (`gateway/tickets.ts`)
  *
  * Each is `| kind u8 | length u8 | payload |`. Each value has exactly one encoding, so that a chain cannot be written
  * in two ways. An unknown kind makes the whole capability invalid, because ignoring a restriction would grant too much.
@@ -12,10 +13,10 @@
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 
 export const holderBytes = 32
-const payloadBytesMax = 255
+export const payloadBytesMax = 255
 /** The largest 48-bit number: the year 10889. */
 export const expiryMsMax = 2 ** 48 - 1
-const kinds = { rights: 1, expiry: 2, holder: 3, operations: 4 } as const
+const kinds = { rights: 1, expiry: 2, holder: 3, operations: 4, ticket: 5 } as const
 
 /** One restriction that was added to a capability. */
 export type Caveat =
@@ -24,6 +25,8 @@ export type Caveat =
   | { readonly kind: 'holder'; readonly publicKey: Uint8Array }
   /** Sorted, without duplicates, at least one. */
   | { readonly kind: 'operations'; readonly names: readonly string[] }
+  /** Only a gateway reads it. */
+  | { readonly kind: 'ticket'; readonly bytes: Uint8Array }
 
 /** Returns undefined if the caveat is too long, which only a list of operations can be. */
 export function encodeCaveat(caveat: Caveat): Uint8Array | undefined {
@@ -59,6 +62,8 @@ export function decodeCaveat(bytes: Uint8Array): Caveat | undefined {
       const names = decodeNames(payload)
       return names && { kind: 'operations', names }
     }
+    case kinds.ticket:
+      return payload.length === 0 ? undefined : { kind: 'ticket', bytes: payload.slice() }
     default:
       return undefined
   }
@@ -78,6 +83,8 @@ function payloadOf(caveat: Caveat): Uint8Array {
       view.setUint32(2, caveat.atMs % 2 ** 32)
       return payload
     }
+    case 'ticket':
+      return caveat.bytes
     case 'holder':
       return caveat.publicKey
     case 'operations':

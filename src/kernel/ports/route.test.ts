@@ -26,6 +26,8 @@ class Site {
   readonly lookups: (number | undefined)[] = []
   readonly called: number[] = []
   readonly selectors = new Set<string>()
+  /** How long it takes to locate a server. */
+  readonly delaysMs = new Map<number, number>()
   readonly gone = new Set<number>()
   readonly client: Client<(typeof Counter)['operations']>
   readonly #located = new Map<Port, Address>()
@@ -39,6 +41,8 @@ class Site {
       locate: async (of: Port) => {
         const digit = Number(of[0])
         if (this.gone.has(digit)) throw new CardumenError('address-unknown', 'gone')
+        const delayMs = this.delaysMs.get(digit)
+        if (delayMs !== undefined) await new Promise<void>((resolve) => this.clock.after(delayMs, resolve))
         this.#located.set(of, `m${digit}#1` as Address)
         return `m${digit}#1` as Address
       },
@@ -113,6 +117,15 @@ describe('a client of a path', () => {
     await site.count()
     const answers = await Promise.all(Array.from({ length: 4 }, () => site.count()))
     assert.equal(answers.filter((digit) => digit === 1).length, 2)
+  })
+
+  it('shares a first burst among the replicas, without waiting for one that is not found', async () => {
+    const site = new Site([1, 2, 3])
+    site.delaysMs.set(2, 20).set(3, 60_000)
+    const answers = Promise.all(Array.from({ length: 20 }, () => site.client.count()))
+    await site.clock.advance(500)
+    assert.equal((await answers).filter((digit) => digit === 1).length, 10)
+    assert.equal(site.lookups.length, 1)
   })
 
   it('uses the first of several replicas that one server has', async () => {

@@ -12,6 +12,7 @@ import type { ErrorCode } from '../../base/error-codes.ts'
 import type { Port } from '../../base/identifiers.ts'
 import { Capability } from '../capabilities/capability.ts'
 import type { CallOptions } from '../service.ts'
+import { settlesWithin } from '../sleep.ts'
 import type { Names, ServerEntry } from './names.ts'
 import type { Ports } from './ports.ts'
 
@@ -58,6 +59,8 @@ export function routeByName(
 
 /** How long to wait before looking again for lost replicas while others take the calls. */
 const pollMs = 1_000
+/** Once a replica is found, the others get this long, or a tenth of the call's time if that is less. */
+const othersMsMax = 100
 
 interface Replica {
   readonly capability: Capability
@@ -68,20 +71,18 @@ interface Replica {
 export class RouteByCapability implements Route {
   readonly outdated: readonly ErrorCode[]
   readonly #ports: Pick<Ports, 'located' | 'locate' | 'isAwaited'>
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: Clock
   readonly #lookup: Lookup | undefined
   #replicas: readonly Replica[] = []
   #servers: readonly ServerEntry[] = []
   #hasLost = false
   #isChanging = false
   #searchedAt = 0
+  /** The search that is under way while no replica is known. */
+  #firstSearch: Promise<void> | undefined
 
   /** @param to - one object, or a look-up of replicas. */
-  constructor(
-    ports: Pick<Ports, 'located' | 'locate' | 'isAwaited'>,
-    clock: Pick<Clock, 'now'>,
-    to: Capability | Lookup,
-  ) {
+  constructor(ports: Pick<Ports, 'located' | 'locate' | 'isAwaited'>, clock: Clock, to: Capability | Lookup) {
     this.#ports = ports
     this.#clock = clock
     this.#lookup = to instanceof Capability ? undefined : to
@@ -111,8 +112,23 @@ export class RouteByCapability implements Route {
     return true
   }
 
-  /** Returns when the first replica is found; the search for the others goes on. */
+  /** A burst of calls shares one look-up. Otherwise the look-ups would delay the replica that also serves the directory. */
   async search(options: LookupOptions, known?: ReadonlySet<Port>): Promise<void> {
+    if (known !== undefined || this.#replicas.length > 0) return await this.#search(options, known)
+    if (this.#firstSearch === undefined) {
+      this.#firstSearch = this.#search(options).finally(() => (this.#firstSearch = undefined))
+      return await this.#firstSearch
+    }
+    const { timeoutMs = Infinity, signal } = options
+    const deadlineMs = this.#clock.now() + timeoutMs
+    await settlesWithin(this.#clock, timeoutMs, this.#firstSearch, signal)
+    if (this.servers().length > 0) return
+    // The shared search may have failed only by the time limit or the signal of its own call.
+    await this.#search({ ...options, timeoutMs: Math.max(0, deadlineMs - this.#clock.now()) })
+  }
+
+  /** Waits briefly for all replicas, or a burst of calls would go to the first. The search for slower ones goes on. */
+  async #search(options: LookupOptions, known?: ReadonlySet<Port>): Promise<void> {
     this.#searchedAt = this.#clock.now()
     if (this.#lookup !== undefined) {
       const found = await this.#lookup(options)
@@ -122,8 +138,12 @@ export class RouteByCapability implements Route {
       this.#hasLost = false
     }
     const wanted = this.#replicas.filter(({ port }) => known?.has(port) !== true)
+    const searches = wanted.map(({ port }) => this.#ports.locate(port))
     try {
-      await Promise.any(wanted.map(({ port }) => this.#ports.locate(port)))
+      await Promise.any(searches)
+      if (known !== undefined || wanted.every(({ port }) => this.#ports.located(port) !== undefined)) return
+      const waitMs = Math.min(othersMsMax, (options.timeoutMs ?? Infinity) / 10)
+      await settlesWithin(this.#clock, waitMs, Promise.allSettled(searches), options.signal)
     } catch (error) {
       const failures = (error as AggregateError).errors as readonly Error[]
       const failure = failures.find((each) => !isCardumenError(each, 'address-unknown'))

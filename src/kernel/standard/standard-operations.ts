@@ -10,7 +10,7 @@ import { CardumenError, isCardumenError, restated } from '../../base/cardumen-er
 import type { Address } from '../../base/identifiers.ts'
 import type { Handler, ServedService } from '../calls/served-service.ts'
 import type { Grant } from '../capabilities/authority.ts'
-import { Capability } from '../capabilities/capability.ts'
+import { Capability, withCaveats } from '../capabilities/capability.ts'
 import type { RefusalReason, Refusals } from '../capabilities/refusals.ts'
 import { branchesOfHoldersMax } from '../capabilities/revocations.ts'
 import { hasRights, rights, rightsText } from '../capabilities/rights.ts'
@@ -273,18 +273,7 @@ const typeNames: Readonly<Record<Parameter['type'], string>> = { text: 'string',
 
 /** Gives a capability of the new generation the caveats of the one that asked for it, so that it allows no more. */
 function withCaveatsOf(old: Capability, fresh: Capability): Capability {
-  return Capability.partsOf(old).caveats.reduce((capability, caveat) => {
-    switch (caveat.kind) {
-      case 'rights':
-        return capability.restrict({ rights: caveat.mask })
-      case 'expiry':
-        return capability.restrict({ expiresAtMs: caveat.atMs })
-      case 'holder':
-        return capability.restrict({ holder: caveat.publicKey })
-      case 'operations':
-        return capability.restrict({ operations: caveat.names })
-    }
-  }, fresh)
+  return withCaveats(fresh, Capability.partsOf(old).caveats)
 }
 
 function refuseWithout(needed: number, held: number, what: string): void {

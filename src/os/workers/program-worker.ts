@@ -3,13 +3,6 @@
  *
  * This class adds what Node does not guarantee: that a thread can be terminated in any loop, that it starts even if the
  * working folder was removed, and that a thread that uses too much memory does not end the process.
- *
- * V8's own heap limit ends the whole process if a thread reaches it with one large allocation, and it does not count
- * buffers. So we poll the thread's memory use often enough to act first, and set V8's limit far above ours. A thread
- * answers even in the middle of a loop. A thread that sleeps in `Atomics.wait` answers when it wakes, and allocates
- * nothing until then.
- *
- * The kernel ends a whole container at its limit. So shortly before that, the largest thread is ended.
  */
 import process from 'node:process'
 import { setFlagsFromString } from 'node:v8'
@@ -18,25 +11,7 @@ import type { WorkerExit } from '../../platform/workers.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { threadArguments } from '../node-arguments.ts'
 import { leaveRemovedFolder } from '../working-folder.ts'
-import { containerMegabytes, usedContainerMegabytes } from '../container.ts'
-
-/** Megabytes by which V8's limit exceeds `memoryMegabytesMax`. */
-const memoryMegabytesSpare = 1_024
-/** By default, V8 grows the young generation of each busy thread to 128 MB. It uses two thirds of this limit. */
-const youngMegabytesMax = 48
-const pollMsMin = 5
-const pollMsMax = 250
-/**
- * Threads rarely allocate faster than this, so the next check can wait until the thread could have reached its limit.
- */
-const megabytesPerMs = 4
-/**
- * This much of a container's memory is kept free. A thread smaller than this is not ended, since that would not help.
- */
-const reserveMegabytes = 48
-/** The latest size of each thread whose memory is watched. */
-const megabytesOfThreads = new Map<Worker, number>()
-const bytesPerMegabyte = 1_048_576
+import { heapLimitsOf, watchMemory } from './thread-memory.ts'
 
 /** Versions of Node that have the V8 flag that `prepare` sets. Others would print a warning about it. */
 const versionsWithFlag = /^v2[456]\./
@@ -68,7 +43,8 @@ export class ProgramWorker {
     this.worker.on('exit', (exitCode) =>
       onEnd({ ...(this.#end ?? { reason: 'exited', detail: `it exited with code ${exitCode}` }), exitCode }),
     )
-    if (memoryMegabytesMax !== undefined) this.#watchMemory(memoryMegabytesMax)
+    if (memoryMegabytesMax !== undefined)
+      watchMemory(this.worker, memoryMegabytesMax, (detail) => this.#onExcess(detail))
   }
 
   /** Ends the thread at whatever point it has reached. An error is reported as the one that ended it. */
@@ -85,39 +61,9 @@ export class ProgramWorker {
       : { reason: 'failed', detail: (error instanceof Error ? error.stack : undefined) ?? messageOf(error), error }
   }
 
-  #watchMemory(megabytesMax: number): void {
-    let timer: NodeJS.Timeout | undefined
-    let hasExited = false
-    const containerMax = containerMegabytes()
-    const look = async (): Promise<void> => {
-      const used = await usedMegabytes(this.worker)
-      if (hasExited) return
-      megabytesOfThreads.set(this.worker, used)
-      const room = containerMax === Infinity ? Infinity : containerMax - reserveMegabytes - usedContainerMegabytes()
-      const fillsContainer = room < 0 && used >= Math.max(reserveMegabytes, ...megabytesOfThreads.values())
-      if (used > megabytesMax || fillsContainer) {
-        const limit =
-          used > megabytesMax
-            ? `its limit is ${megabytesMax} MB`
-            : `its container of ${Math.round(containerMax)} MB was nearly full`
-        const detail = `it used ${Math.ceil(used)} MB, and ${limit}`
-        this.#end ??= { reason: 'out-of-memory', detail }
-        void this.worker.terminate()
-        return
-      }
-      const pollMs = Math.min(
-        pollMsMax,
-        Math.max(pollMsMin, Math.min(megabytesMax - used, room + reserveMegabytes) / megabytesPerMs),
-      )
-      timer = setTimeout(() => void look(), pollMs).unref()
-    }
-    // A thread that is asked before it runs never answers.
-    this.worker.once('online', () => void look())
-    this.worker.once('exit', () => {
-      hasExited = true
-      megabytesOfThreads.delete(this.worker)
-      clearTimeout(timer)
-    })
+  #onExcess(detail: string): void {
+    this.#end ??= { reason: 'out-of-memory', detail }
+    void this.worker.terminate()
   }
 }
 
@@ -125,11 +71,7 @@ function newWorker(main: URL, options: WorkerOptions, memoryMegabytesMax: number
   prepare()
   leaveRemovedFolder()
   let execArgv = threadArguments()
-  const resourceLimits = {
-    maxYoungGenerationSizeMb: youngMegabytesMax,
-    ...(memoryMegabytesMax !== undefined && { maxOldGenerationSizeMb: memoryMegabytesMax + memoryMegabytesSpare }),
-    ...options.resourceLimits,
-  }
+  const resourceLimits = { ...heapLimitsOf(memoryMegabytesMax), ...options.resourceLimits }
   for (;;) {
     try {
       return new Worker(main, {
@@ -164,14 +106,4 @@ function withoutRefused(execArgv: readonly string[], error: unknown): string[] {
     const isValue = !argument.startsWith('-')
     return !refused.has(isValue ? (execArgv[index - 1] ?? '') : argument)
   })
-}
-
-async function usedMegabytes(worker: Worker): Promise<number> {
-  try {
-    const { used_heap_size: heapBytes, external_memory: bufferBytes } = await worker.getHeapStatistics()
-    return (heapBytes + bufferBytes) / bytesPerMegabyte
-  } catch {
-    // The thread has ended; its exit event says why.
-    return 0
-  }
 }

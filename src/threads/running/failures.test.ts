@@ -206,6 +206,14 @@ test('a thread that takes more memory than it may ends alone', async () => {
   await other.terminate()
 })
 
+test('garbage does not count against the memory of a thread', async () => {
+  assert.equal(await started('makeGarbage', [], { memoryMegabytesMax: 48 }).joinAsync({ timeoutMs }), 1_000)
+})
+
+test('nor does it in the pool of another thread', async () => {
+  assert.equal(await started('makeGarbageInPool').joinAsync({ timeoutMs }), 1_000)
+})
+
 test('a blocked thread is told that the one it waits for has died', async () => {
   assert.equal(await started('startAndJoin', ['exitWith', 7]).joinAsync({ timeoutMs }), 'thread-exited')
   assert.equal(await started('startAndJoin', ['failWithClass']).joinAsync({ timeoutMs }), 'thread-failed')
