@@ -7,12 +7,21 @@
 import { close, fstatSync, fsyncSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import type { Part } from '../../services/files/client.ts'
 import { pieceBytesMax } from '../../services/files/interface.ts'
+import type { Sessions } from './callers.ts'
 
 const kinds = { facts: 1, write: 2, append: 3, truncate: 4 } as const
 const headBytes = 21
 
 /** Names one set of changes. A writer stores its sets in the order of their numbers. */
 export type Stamp = readonly [writer: string, number: number]
+
+/** The version that a put was about to replace: its row, its lineage, and the newest stamp in that. */
+export interface Attempt {
+  readonly name: string
+  readonly version: number
+  readonly file: string
+  readonly lastStamp: Stamp | undefined
+}
 
 export interface Facts {
   readonly stamp: Stamp
@@ -32,6 +41,16 @@ export interface Facts {
   readonly isEmptiedAtOpen?: boolean
   /** Set if the base was merged after these changes began: the last version before the merge, as text. */
   readonly seen?: string
+  /** The programs that made the changes. */
+  readonly authors?: readonly Sessions[]
+  /** Set when the changes are sealed; see `write-order.ts`. */
+  readonly cut?: number
+  /** Set if an earlier change of their program has become a conflict. They may then only add bytes. */
+  readonly isHeldBack?: boolean
+  /** Set while a put may have taken effect. */
+  readonly attempt?: Attempt | null
+  /** The address of the only member that may store them: once it has ended, another host may have their lock or program. */
+  readonly holder?: string
 }
 
 export interface Range {
@@ -50,6 +69,9 @@ export class Changes {
   readonly path: string
   /** Set once storing has begun. Later changes belong to the next set. */
   isSealed = false
+  /** When a program first and last added to them, by the monotonic clock. Both are 0 after a recovery. */
+  beganAtMs = 0
+  changedAtMs = 0
   readonly #descriptor: number
   readonly #closing = Promise.withResolvers<void>()
   #journalBytes = 0

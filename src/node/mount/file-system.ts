@@ -6,12 +6,14 @@ import { isUtf8 } from 'node:buffer'
 import { constants, statfsSync } from 'node:fs'
 import process from 'node:process'
 import type { System } from '../../services/system.ts'
+import { type Caller, Callers } from './callers.ts'
 import { type Answer, Device, type Request, writeBytesMax } from './device.ts'
 import { Refusal } from './errno.ts'
+import { FolderTimes } from './folder-times.ts'
 import { changing, Folders, isWritable, type Listed, modeOf, type StatusFolders } from './folders.ts'
 import { type FileInode, type FolderInode, type Inode, Inodes, sizeOf } from './inodes.ts'
-import type { Lock } from './locks.ts'
-import { OpenFiles } from './open-files.ts'
+import type { Lock } from './lock-table.ts'
+import { type FileChanges, OpenFiles } from './open-files.ts'
 import { WriteBack, type WriteBackOptions } from './write-back.ts'
 
 const { O_APPEND, O_RDWR, O_TRUNC, O_WRONLY, S_IFMT, S_IFREG } = constants
@@ -80,6 +82,8 @@ export class FileSystem implements AsyncDisposable {
   readonly #writeBack: WriteBack
   readonly #files: OpenFiles
   readonly #folders: Folders
+  readonly #folderTimes: FolderTimes
+  readonly #callers = new Callers()
   readonly #listings = new Map<number, readonly Listed[]>()
   readonly #texts = new Map<number, Buffer>()
   #lastHandle = 0
@@ -93,6 +97,7 @@ export class FileSystem implements AsyncDisposable {
     this.#writeBack = new WriteBack(system, this.#inodes, options)
     this.#files = new OpenFiles(system, this.#inodes, this.#writeBack)
     this.#folders = new Folders(this.#inodes, this.#files, this.#writeBack, options.status)
+    this.#folderTimes = new FolderTimes(system, this.#inodes)
     this.#device = new Device(options.descriptor, {
       onRequest: (request) => this.#onRequest(request),
       onUndelivered: (opcode, answer) => void this.#undoOpen(opcode, answer).catch(() => undefined),
@@ -104,6 +109,11 @@ export class FileSystem implements AsyncDisposable {
   /** Stores what earlier mounts on this machine have left. */
   recover(): Promise<void> {
     return this.#writeBack.recover()
+  }
+
+  /** Call this when the program that led the session has ended. */
+  finish(session: number): Promise<void> {
+    return this.#writeBack.finish(session)
   }
 
   get unmounted(): Promise<unknown> {
@@ -119,6 +129,7 @@ export class FileSystem implements AsyncDisposable {
   #onRequest({ opcode, id, pid, body, interruption }: Request): Answer | Promise<Answer> {
     const inodes = this.#inodes
     const folders = this.#folders
+    const caller = (): Caller => this.#callers.of(pid)
     switch (opcode) {
       case op.init:
         return initAnswer(body)
@@ -136,31 +147,36 @@ export class FileSystem implements AsyncDisposable {
         return undefined
       case op.getattr: {
         const inode = inodes.getCurrent(id)
+        if (inode.kind === 'folder') return this.#folderTimes.refresh(inode).then(() => this.#attributes(inode))
         if (inode.kind !== 'file' || inode.opens === 0) return this.#attributes(inode)
         return this.#files.follow(inode).then(() => this.#attributes(inode))
       }
       case op.setattr:
-        return this.#setAttributes(inodes.getCurrent(id), body)
+        return this.#setAttributes(caller(), inodes.getCurrent(id), body)
       case op.readlink:
         return this.#files.read(asFile(inodes.getCurrent(id)), 0, linkBytesMax)
       case op.symlink: {
         const target = Buffer.from(body.subarray(body.indexOf(0) + 1, -1))
-        return this.#entry(folders.enter(this.#changing(id), nameAt(body, 0), target, { isSymbolicLink: true }))
+        return this.#entry(
+          folders.enter(caller(), this.#changing(id), nameAt(body, 0), target, { isSymbolicLink: true }),
+        )
       }
       case op.mknod: {
         const mode = body.readUInt32LE(0)
         if ((mode & S_IFMT) !== S_IFREG) return 'EPERM'
-        return this.#entry(folders.enter(this.#changing(id), nameAt(body, 16), '', { mode: mode & permissionBits }))
+        return this.#entry(
+          folders.enter(caller(), this.#changing(id), nameAt(body, 16), '', { mode: mode & permissionBits }),
+        )
       }
       case op.link:
         return 'EPERM'
       case op.mkdir:
         return this.#entry(
-          folders.makeFolder(this.#changing(id), nameAt(body, 8), body.readUInt32LE(0) & permissionBits),
+          folders.makeFolder(caller(), this.#changing(id), nameAt(body, 8), body.readUInt32LE(0) & permissionBits),
         )
       case op.unlink:
       case op.rmdir:
-        return done(folders.remove(this.#changing(id), nameAt(body, 0)))
+        return done(folders.remove(caller(), this.#changing(id), nameAt(body, 0)))
       case op.rename:
       case op.rename2: {
         const flags = opcode === op.rename ? 0 : body.readUInt32LE(8)
@@ -168,12 +184,14 @@ export class FileSystem implements AsyncDisposable {
         if (flags > renameNoReplace) return 'EINVAL'
         const name = nameAt(body, at)
         const newName = nameAt(body, body.indexOf(0, at) + 1)
-        return done(folders.rename(this.#changing(id), name, this.#changing(longAt(body, 0)), newName, flags === 0))
+        return done(
+          folders.rename(caller(), this.#changing(id), name, this.#changing(longAt(body, 0)), newName, flags === 0),
+        )
       }
       case op.create:
-        return this.#create(this.#changing(id), nameAt(body, 16), body.readUInt32LE(0), body.readUInt32LE(4))
+        return this.#create(pid, this.#changing(id), nameAt(body, 16), body.readUInt32LE(0), body.readUInt32LE(4))
       case op.open:
-        return this.#open(inodes.getCurrent(id), body.readUInt32LE(0))
+        return this.#open(pid, inodes.getCurrent(id), body.readUInt32LE(0))
       case op.read: {
         const text = this.#texts.get(longAt(body, 0))
         const offset = longAt(body, 8)
@@ -187,7 +205,9 @@ export class FileSystem implements AsyncDisposable {
         const offset = offsetAt(body, 8)
         const isAppend = has(body.readUInt32LE(32), O_APPEND)
         const bytes = body.subarray(40)
-        const waiting = this.#files.write(asFile(inodes.get(id)), offset, bytes, isAppend)
+        // The kernel names no process for the pages of a memory map.
+        const writer = this.#callers.of(pid || this.#files.openerOf(longAt(body, 0)))
+        const waiting = this.#files.write(writer, asFile(inodes.get(id)), offset, bytes, isAppend)
         const answer = [packed([], [bytes.length, 0])]
         return waiting?.then(() => answer) ?? answer
       }
@@ -198,10 +218,14 @@ export class FileSystem implements AsyncDisposable {
         return inode.kind === 'file' ? done(this.#files.sync(inode)) : []
       }
       case op.getLock:
-        return this.#testLock(asFile(inodes.get(id)), lockIn(body))
+        return this.#testLock(asFile(inodes.get(id)), this.#lockIn(body, pid))
       case op.setLock:
-      case op.awaitLock:
-        return done(this.#setLock(asFile(inodes.get(id)), body, opcode === op.awaitLock, interruption))
+      case op.awaitLock: {
+        const file = asFile(inodes.get(id))
+        const lock = this.#lockIn(body, pid)
+        if (body.readUInt32LE(32) === lockTypes.none) return done(this.#files.unlock(file, lock))
+        return done(this.#files.lock(file, lock, opcode === op.awaitLock, interruption()))
+      }
       case op.opendir:
         return [packed([++this.#lastHandle], [0, 0])]
       case op.readdir:
@@ -215,7 +239,7 @@ export class FileSystem implements AsyncDisposable {
   }
 
   #changing(id: number): FolderInode {
-    return changing(this.#inodes.get(id), this.#inodes.nowMs)
+    return changing(this.#inodes.get(id))
   }
 
   /** fuse_entry_out. The kernel never keeps the absence of a name, since there would be no inode to recall. */
@@ -226,7 +250,9 @@ export class FileSystem implements AsyncDisposable {
 
   #entryOf(inode: Inode): Uint8Array[] {
     const name = timeOf(this.#inodes.handOut(inode))
-    const attributes = timeOf(this.#inodes.attributesKeptMs(inode))
+    // The kernel asks again for a folder whose time must be read first.
+    const isCurrent = inode.kind !== 'folder' || this.#folderTimes.isCurrent(inode)
+    const attributes = timeOf(isCurrent ? this.#inodes.attributesKeptMs(inode) : 0)
     return [
       packed([inode.id, 0, name.seconds, attributes.seconds], [name.nanos, attributes.nanos]),
       attributesOf(inode),
@@ -240,7 +266,7 @@ export class FileSystem implements AsyncDisposable {
   }
 
   /** fuse_setattr_in. Owners and the higher bits of a mode are ignored, so that `cp -a` and `tar` succeed. */
-  async #setAttributes(inode: Inode, body: Buffer): Promise<Answer> {
+  async #setAttributes(caller: Caller, inode: Inode, body: Buffer): Promise<Answer> {
     if (!isWritable(inode)) return inode.kind === 'status' ? 'EROFS' : 'EACCES'
     const valid = body.readUInt32LE(0)
     const timeMs = has(valid, given.modifiedNow)
@@ -251,20 +277,29 @@ export class FileSystem implements AsyncDisposable {
       modifiedMs: has(valid, given.modified) ? timeMs : undefined,
       mode: has(valid, given.mode) ? body.readUInt32LE(68) & permissionBits : undefined,
     }
-    if (inode.kind === 'folder' && changes.mode !== undefined) await this.#folders.setMode(inode, changes.mode)
-    if (inode.kind === 'file') await this.#files.change(inode, changes, has(valid, given.handle))
+    if (inode.kind === 'file') await this.#files.change(caller, inode, changes, has(valid, given.handle))
+    else if (inode.kind === 'folder') await this.#changeFolder(caller, inode, changes)
     else inode.modifiedMs = changes.modifiedMs ?? inode.modifiedMs
     return this.#attributes(inode)
   }
 
-  async #create(folder: FolderInode, name: string, flags: number, mode: number): Promise<Answer> {
-    const file = asFile(await this.#folders.create(folder, name, flags, mode & permissionBits))
-    const handle = await this.#openFile(file, sizeOf(file) === 0 ? flags & ~O_TRUNC : flags)
+  async #changeFolder(caller: Caller, folder: FolderInode, { mode, modifiedMs }: FileChanges): Promise<void> {
+    if (mode !== undefined) await this.#folders.setMode(caller, folder, mode)
+    if (modifiedMs !== undefined) {
+      const change = await this.#folders.admit(caller)
+      await change(folder, '.', () => this.#folderTimes.set(folder, Math.floor(modifiedMs)))
+    }
+    await this.#folderTimes.refresh(folder)
+  }
+
+  async #create(pid: number, folder: FolderInode, name: string, flags: number, mode: number): Promise<Answer> {
+    const file = asFile(await this.#folders.create(this.#callers.of(pid), folder, name, flags, mode & permissionBits))
+    const handle = await this.#openFile(pid, file, sizeOf(file) === 0 ? flags & ~O_TRUNC : flags)
     return [...this.#entryOf(file), handle]
   }
 
   /** fuse_open_out */
-  async #open(inode: Inode, flags: number): Promise<Answer> {
+  async #open(pid: number, inode: Inode, flags: number): Promise<Answer> {
     const writes = has(flags, O_WRONLY | O_RDWR | O_TRUNC)
     if (inode.kind === 'status') {
       if (writes) return 'EROFS'
@@ -274,14 +309,14 @@ export class FileSystem implements AsyncDisposable {
       return [packed([this.#lastHandle], [opened.directIo, 0])]
     }
     if (writes && !isWritable(inode)) return 'EACCES'
-    return [await this.#openFile(asFile(inode), flags)]
+    return [await this.#openFile(pid, asFile(inode), flags)]
   }
 
-  async #openFile(file: FileInode, flags: number): Promise<Buffer> {
+  async #openFile(pid: number, file: FileInode, flags: number): Promise<Buffer> {
     const writing = has(flags, O_APPEND) ? 'append' : 'write'
     const handle = ++this.#lastHandle
-    if (has(flags, O_TRUNC)) this.#files.empty(file)
-    this.#files.open(file, handle, has(flags, O_WRONLY | O_RDWR | O_TRUNC) ? writing : 'read')
+    if (has(flags, O_TRUNC)) this.#files.empty(this.#callers.of(pid), file)
+    this.#files.open(file, handle, has(flags, O_WRONLY | O_RDWR | O_TRUNC) ? writing : 'read', pid)
     // The page cache would cut an append in two, and another host's could come between the halves.
     const isDirect = has(flags, O_APPEND) && has(flags, O_WRONLY)
     await file.dropping
@@ -298,14 +333,19 @@ export class FileSystem implements AsyncDisposable {
     if (opcode === op.open || opcode === op.create) await this.#release(longAt(Buffer.concat(answer.slice(-1)), 0))
   }
 
-  async #setLock(file: FileInode, body: Buffer, mayWait: boolean, interruption: () => AbortSignal): Promise<void> {
-    const { locks } = this.#files
-    const lock = lockIn(body)
-    if (body.readUInt32LE(32) === lockTypes.none)
-      return await locks.release(file, ({ family, owner }) => family === lock.family && owner === lock.owner, lock)
-    const signal = interruption()
-    await this.#files.syncName(file)
-    await locks.take(file, lock, mayWait, signal)
+  /** fuse_lk_in */
+  #lockIn(body: Buffer, pid: number): Lock {
+    return {
+      handle: longAt(body, 0),
+      owner: body.readBigUInt64LE(8),
+      start: body.readBigUInt64LE(16),
+      end: body.readBigUInt64LE(24),
+      isExclusive: body.readUInt32LE(32) === lockTypes.exclusive,
+      pid: body.readUInt32LE(36),
+      caller: this.#callers.of(pid),
+      opener: this.#callers.of(this.#files.openerOf(longAt(body, 0))),
+      family: has(body.readUInt32LE(40), flockFlag) ? 'flock' : 'fcntl',
+    }
   }
 
   /** fuse_lk_out */
@@ -346,24 +386,12 @@ function initAnswer(body: Buffer): Answer {
   return [packed([], [7, 31, readAheadBytes, offered & wanted, ...limits], 64)]
 }
 
-/** fuse_lk_in */
-function lockIn(body: Buffer): Lock {
-  return {
-    handle: longAt(body, 0),
-    owner: body.readBigUInt64LE(8),
-    start: body.readBigUInt64LE(16),
-    end: body.readBigUInt64LE(24),
-    isExclusive: body.readUInt32LE(32) === lockTypes.exclusive,
-    pid: body.readUInt32LE(36),
-    family: has(body.readUInt32LE(40), flockFlag) ? 'flock' : 'fcntl',
-  }
-}
-
 /** fuse_attr. A link count of 1 tells `find` that it cannot infer the number of subfolders. */
 function attributesOf(inode: Inode): Buffer {
   const sizeBytes = inode.kind === 'file' ? sizeOf(inode) : 0
   const links = inode.kind === 'file' && inode.parent === undefined ? 0 : 1
-  const { seconds, nanos } = timeOf(inode.modifiedMs)
+  // The fraction of a folder's time tells changes within one millisecond apart.
+  const { seconds, nanos } = timeOf(inode.kind === 'folder' ? inode.modifiedMs : Math.floor(inode.modifiedMs))
   return packed(
     [inode.number, sizeBytes, Math.ceil(sizeBytes / 512), seconds, seconds, seconds],
     [nanos, nanos, nanos, modeOf(inode), links, ...ownIds, 0, 131_072, 0],
@@ -407,7 +435,7 @@ function nameAt(body: Buffer, at: number): string {
 
 function timeOf(ms: number): { readonly seconds: number; readonly nanos: number } {
   const seconds = Math.floor(ms / 1_000)
-  return { seconds, nanos: Math.floor(ms - seconds * 1_000) * 1e6 }
+  return { seconds, nanos: Math.floor((ms - seconds * 1_000) * 1e6) }
 }
 
 function has(flags: number, any: number): boolean {

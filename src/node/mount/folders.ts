@@ -4,8 +4,9 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
 import { type FileAttributes, type FileSource, folderModeDefault, type Stat } from '../../services/files/interface.ts'
+import type { Caller } from './callers.ts'
 import { Refusal } from './errno.ts'
-import { detach, type FileInode, type FolderInode, type Inode, type Inodes, inTurn, isDirty, move } from './inodes.ts'
+import { detach, type FileInode, type FolderInode, type Inode, type Inodes, inTurns, isDirty, move } from './inodes.ts'
 import { identityOf, isSameLineage } from './lineage.ts'
 import type { OpenFiles } from './open-files.ts'
 import type { WriteBack } from './write-back.ts'
@@ -85,10 +86,10 @@ export class Folders {
   }
 
   /** Creates a file. Without O_EXCL, it returns the existing file if another host has created it first. */
-  async create(folder: FolderInode, name: string, flags: number, mode: number): Promise<Inode> {
+  async create(caller: Caller, folder: FolderInode, name: string, flags: number, mode: number): Promise<Inode> {
     for (;;) {
       try {
-        return await this.enter(folder, name, '', { mode })
+        return await this.enter(caller, folder, name, '', { mode })
       } catch (error) {
         if ((flags & O_EXCL) !== 0 || !isCardumenError(error, 'name-clash')) throw error
       }
@@ -100,67 +101,102 @@ export class Folders {
     }
   }
 
-  async enter(folder: FolderInode, name: string, source: FileSource, attributes: FileAttributes): Promise<Inode> {
+  async enter(
+    caller: Caller,
+    folder: FolderInode,
+    name: string,
+    source: FileSource,
+    attributes: FileAttributes,
+  ): Promise<Inode> {
+    const change = await this.admit(caller)
     const put = () =>
       folder.files.put(name, source, { ...attributes, modifiedMs: this.#inodes.nowMs, expected: 'absent' })
-    return this.#inodes.inodeOf(folder, await this.#inodes.change(folder, name, put))
+    return this.#inodes.inodeOf(folder, await change(folder, name, put))
   }
 
-  async makeFolder(folder: FolderInode, name: string, mode: number): Promise<Inode | undefined> {
-    await this.#inodes.change(folder, name, () => folder.files.mkdir(name, { mode }))
+  async makeFolder(caller: Caller, folder: FolderInode, name: string, mode: number): Promise<Inode | undefined> {
+    const change = await this.admit(caller)
+    await change(folder, name, () => folder.files.mkdir(name, { mode }))
     return await this.lookUp(folder, name)
   }
 
   /** The root has no name, so its mode lasts only as long as the mount. */
-  async setMode(folder: FolderInode, mode: number): Promise<void> {
+  async setMode(caller: Caller, folder: FolderInode, mode: number): Promise<void> {
+    const change = await this.admit(caller)
     const { parent, name } = folder
     if (parent !== undefined) {
       const stat = await this.#inodes.stat(parent, name)
       // Another host has moved it.
       if (stat === undefined || identityOf(stat.capability) !== folder.identity) throw new Refusal('ESTALE')
       if (mode !== (stat.mode ?? folderModeDefault))
-        await this.#inodes.change(parent, name, () => parent.files.setFolderMode(name, mode))
+        await change(parent, name, () => parent.files.setFolderMode(name, mode))
     }
     folder.mode = mode
   }
 
-  async remove(folder: FolderInode, name: string): Promise<void> {
+  async remove(caller: Caller, folder: FolderInode, name: string): Promise<void> {
     const child = folder.children.get(name)
     if (child === undefined && name === statusName) throw new Refusal('EROFS')
     const removed = this.#inodesAt(folder, name)
+    this.#writeBack.onRemoving(folder, name)
+    // Removing a file is the way to give up on changes that cannot be stored.
+    const isGivingUp = removed.some((inode) => this.#writeBack.hasFailed(inode))
+    const earlier = isGivingUp ? [] : this.#writeBack.filesOf(caller).filter((file) => !removed.includes(file))
+    const change = await this.admit(caller, earlier)
     await inTurns(removed, async () => {
       const remove = () => folder.files.remove(name)
       // A file with changes is still shown after another host has removed it.
-      await this.#inodes
-        .change(folder, name, remove)
-        .catch(isDirty(child) ? recoverWith(undefined, 'name-unknown') : undefined)
-      for (const inode of removed) this.#move(inode, undefined)
+      await change(folder, name, remove).catch(isDirty(child) ? recoverWith(undefined, 'name-unknown') : undefined)
+      // A file that has just become a conflict keeps that name.
+      for (const inode of removed) if (inode.name === name) this.#move(inode, undefined)
     })
   }
 
-  async rename(from: FolderInode, name: string, to: FolderInode, newName: string, overwrite: boolean): Promise<void> {
+  async rename(
+    caller: Caller,
+    from: FolderInode,
+    name: string,
+    to: FolderInode,
+    newName: string,
+    overwrite: boolean,
+  ): Promise<void> {
     const moved = from.children.get(name)
     const replaced = to.children.get(newName)
     if (moved === undefined && name === statusName) throw new Refusal('EROFS')
     if (moved !== undefined && moved === replaced) return
-    const { files } = from === to ? from : this.#inodes.root
-    const source = from === to ? '' : await this.#pathOf(from)
-    const target = from === to ? '' : await this.#pathOf(to)
-    if (replaced?.kind === 'folder') await this.remove(to, newName)
+    const change = await this.admit(caller, [
+      ...this.#writeBack.filesOf(caller),
+      ...(moved?.kind === 'file' ? [moved] : []),
+    ])
+    const top = from === to ? from : this.#inodes.root
+    const source = await this.#inodes.checkedPathOf(from, top)
+    const target = await this.#inodes.checkedPathOf(to, top)
+    if (source === undefined || target === undefined) throw new Refusal('EXDEV')
+    if (replaced?.kind === 'folder') await this.remove(caller, to, newName)
     const moveName = () =>
-      files.move(`${source}/${name}`, `${target}/${newName}`, { overwrite }).catch((error: unknown) => {
+      top.files.move(`${source}/${name}`, `${target}/${newName}`, { overwrite }).catch((error: unknown) => {
         // The folders belong to different servers, so the program must copy.
         throw isCardumenError(error, 'not-a-directory') ? new Refusal('EXDEV') : error
       })
     const sources = this.#inodesAt(from, name)
     const targets = this.#inodesAt(to, newName)
     await inTurns([...sources, ...targets], async () => {
-      if (moved?.kind === 'file') await this.#writeBack.store(moved)
       if (moved?.kind === 'file' && moved.hasClashed === true) throw new Refusal('EBUSY')
-      await this.#inodes.change(from, name, () => this.#inodes.change(to, newName, moveName))
+      await this.#inodes.change(from, name, () => change(to, newName, moveName))
       for (const inode of targets) this.#move(inode, undefined)
       for (const inode of sources) this.#move(inode, to, newName)
     })
+  }
+
+  /**
+   * Comes before each change of a folder, which must neither overtake the program's earlier writes nor outlive its
+   * locks. Returns the function that makes the change.
+   */
+  async admit(caller: Caller, earlier = this.#writeBack.filesOf(caller)): Promise<Inodes['change']> {
+    const fence = this.#open.locks.fenceOf(caller)
+    await this.#writeBack.store(earlier)
+    if (this.#writeBack.isHeldBack(caller.sessions)) throw new Refusal('ESTALE')
+    return (folder, name, work) => this.#inodes.change(folder, name, () => fence().then(work))
   }
 
   /** The inode that a name leads to, preceded by the inodes of its earlier versions that are still in use. */
@@ -174,16 +210,6 @@ export class Folders {
   #move(inode: Inode, parent: FolderInode | undefined, name?: string): void {
     move(inode, parent, name)
     if (inode.kind === 'file') this.#writeBack.onMoved(inode)
-  }
-
-  /** Checks each name, since another host may have moved a folder in which a program works. */
-  async #pathOf(folder: FolderInode): Promise<string> {
-    if (folder === this.#inodes.root) return ''
-    const { parent, name } = folder
-    const stat = parent && (await this.#inodes.stat(parent, name))
-    if (parent === undefined || stat === undefined || identityOf(stat.capability) !== folder.identity)
-      throw new Refusal('EXDEV')
-    return `${await this.#pathOf(parent)}/${name}`
   }
 
   async #statusAt(path: readonly string[]): Promise<Inode | undefined> {
@@ -200,10 +226,9 @@ export class Folders {
 }
 
 /** Returns the folder in which a name is about to change. */
-export function changing(inode: Inode, nowMs: number): FolderInode {
+export function changing(inode: Inode): FolderInode {
   if (inode.kind !== 'folder') throw new Refusal('EROFS')
   if (!isWritable(inode)) throw new Refusal('EACCES')
-  inode.modifiedMs = nowMs
   return inode
 }
 
@@ -225,8 +250,4 @@ export function modeOf(inode: Inode): number {
 function typeOf(stat: Stat): number {
   if (stat.kind === 'file') return stat.isSymbolicLink === true ? S_IFLNK : S_IFREG
   return stat.kind === 'folder' ? S_IFDIR : 0
-}
-
-function inTurns([first, ...others]: readonly Inode[], work: () => Promise<void>): Promise<void> {
-  return first === undefined ? work() : inTurn(first, () => inTurns(others, work))
 }

@@ -78,7 +78,7 @@ interface FileState {
   lockName?: string | undefined
   /** Resolves when the kernel has no pages of an earlier version. */
   dropping?: Promise<unknown>
-  /** The last operation in the file's queue; see `inTurn`. */
+  /** The last operation in the file's queue; see `inTurns`. */
   turn?: Promise<unknown> | undefined
 }
 
@@ -116,7 +116,7 @@ export class Inodes {
     const root = system.directory.capability
     this.#system = system
     this.#kernel = kernel
-    this.root = this.#folderOf(undefined, '', root, this.nowMs)
+    this.root = this.#folderOf(undefined, '', root, 0)
     this.root.lookups = Infinity
     this.#lease = new NameLease({ member: () => system.internals.member, root, drop: (recalls) => this.#drop(recalls) })
   }
@@ -227,7 +227,7 @@ export class Inodes {
 
   /** Finds or makes the inode of a folder whose name is not known. */
   folderWith(capability: Capability): FolderInode {
-    return this.#folders.get(identityOf(capability)) ?? this.#folderOf(undefined, '', capability, this.nowMs)
+    return this.#folders.get(identityOf(capability)) ?? this.#folderOf(undefined, '', capability, 0)
   }
 
   /** Puts a version under the file's changes. @param hasOtherBytes - true if the kernel's pages may differ from it. */
@@ -262,7 +262,7 @@ export class Inodes {
     }
   }
 
-  /** Every change of a name goes through here. The result of `work` is remembered if it is a file. */
+  /** Every change of a name goes through here or `onChanged`. The result of `work` is remembered if it is a file. */
   async change<Result extends FileStat | void>(
     folder: FolderInode,
     name: string,
@@ -280,6 +280,26 @@ export class Inodes {
     }
   }
 
+  onChanged(folder: FolderInode, name: string): void {
+    this.#known.delete(keyOf(folder, name))
+    folder.epoch++
+  }
+
+  /** True if changes from elsewhere will advance the folder's epoch. */
+  cover(folder: FolderInode): Promise<boolean> {
+    return this.#lease.cover(folder.capability)
+  }
+
+  /** The folder's path below `top`. Undefined if another host has moved a folder on the way. */
+  async checkedPathOf(folder: FolderInode, top: FolderInode): Promise<string | undefined> {
+    if (folder === top) return ''
+    const { parent, name } = folder
+    const stat = parent && (await this.stat(parent, name))
+    if (parent === undefined || stat === undefined || identityOf(stat.capability) !== folder.identity) return undefined
+    const above = await this.checkedPathOf(parent, top)
+    return above === undefined ? undefined : `${above}/${name}`
+  }
+
   /** Resolves when no program can reach the inode without a look-up. */
   async recall(inode: Inode | undefined): Promise<void> {
     if (inode === undefined) return
@@ -291,7 +311,7 @@ export class Inodes {
 
   async #keeper(folder: FolderInode): Promise<(name: string, stat: Stat | undefined) => void> {
     const { epoch } = folder
-    const isCovered = await this.#lease.cover(folder.capability)
+    const isCovered = await this.cover(folder)
     return (name, stat) => {
       // Another server's file can change under its name.
       if (isCovered && epoch === folder.epoch && (stat?.kind !== 'file' || stat.digest !== undefined))
@@ -309,7 +329,6 @@ export class Inodes {
     const onChange = (folder: FolderInode): void => {
       folder.epoch++
       folder.recalledAtMs = performance.now()
-      folder.modifiedMs = this.nowMs
       this.#kernel.dropAttributes(folder.id)
     }
     if (recalls === 'all') {
@@ -375,13 +394,14 @@ export function pathOf({ parent, name }: Inode): string {
   return parent === undefined ? '' : `${pathOf(parent)}/${name}`
 }
 
-/** Runs `work` after the earlier operations on a file. For anything else, it runs at once. */
-export function inTurn<Result>(inode: Inode | undefined, work: () => Promise<Result>): Promise<Result> {
-  if (inode?.kind !== 'file') return work()
-  const turn: Promise<Result> = (inode.turn?.then(work, work) ?? work()).finally(() => {
-    if (inode.turn === turn) inode.turn = undefined
+/** Runs `work` after the earlier operations on these files. It queues for all at once, so there is no deadlock. */
+export function inTurns(inodes: readonly Inode[], work: () => Promise<void>): Promise<void> {
+  const files = inodes.filter((inode) => inode.kind === 'file')
+  const earlier = files.flatMap((file) => file.turn ?? [])
+  const turn: Promise<void> = (earlier.length > 0 ? Promise.allSettled(earlier).then(work) : work()).finally(() => {
+    for (const file of files) if (file.turn === turn) file.turn = undefined
   })
-  inode.turn = turn
+  for (const file of files) file.turn = turn
   return turn
 }
 

@@ -2,7 +2,7 @@
 import { attempt } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { FileStat } from '../../services/files/interface.ts'
-import type { Stamp } from './changes.ts'
+import type { Attempt, Stamp } from './changes.ts'
 
 const stampsMax = 16
 
@@ -32,6 +32,12 @@ export function lineageAfter(version: FileStat, stamp: Stamp, keepsBytes: boolea
 
 export function includes(version: FileStat, [writer, number]: Stamp): boolean {
   return lineageOf(version).stamps.some((stamp) => stamp[0] === writer && stamp[1] >= number)
+}
+
+/** Whether the version still has a stamp of every writer that came after the attempt's base. */
+export function remembersSince(version: FileStat, { file, lastStamp }: Attempt): boolean {
+  const { file: own, stamps } = lineageOf(version)
+  return own === file && (stamps.length < stampsMax || stamps.some((stamp) => stamp.join() === lastStamp?.join()))
 }
 
 export function isSameLineage(one: FileStat, other: FileStat): boolean {

@@ -4,57 +4,44 @@
  *
  * A mount keeps its units until its last lock on the file ends. So programs that share memory through a file, and hold a shared
  * lock meanwhile, keep other mounts out. SQLite does that in WAL mode.
+ *
+ * The units end with the mount's lease. A lock may guard any file, so its holder can then change nothing until it lets go.
  */
 import { EventEmitter, once } from 'node:events'
 import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
-import type { Member } from '../../kernel/member.ts'
+import type { Waits } from '../../kernel/waits.ts'
 import type { Hold } from '../../services/coordination/locks/interface.ts'
 import type { System } from '../../services/system.ts'
+import type { Caller } from './callers.ts'
 import { Refusal } from './errno.ts'
 import { type FileInode, pathOf } from './inodes.ts'
 import { lineageOf } from './lineage.ts'
+import {
+  blockerOf,
+  emptyTable,
+  families,
+  isInherited,
+  type Lock,
+  type LockWait,
+  showWaits,
+  type Span,
+  type Table,
+  without,
+} from './lock-table.ts'
 import { shortHashOf } from './spool.ts'
 
 const allUnits = 65_536
 /** The kernel reports the end of a `flock` only after `close` has returned, so its release may still be on the way. */
 const lateReleaseMs = 250
-const families = ['flock', 'fcntl'] as const
 
 /** The last byte is included. */
 const wholeFile = { start: 0n, end: 2n ** 63n - 1n } as const
-
-export interface Lock {
-  /** As on a local disk, locks of different families do not exclude each other. */
-  readonly family: (typeof families)[number]
-  readonly owner: bigint
-  readonly handle: number
-  readonly pid: number
-  readonly start: bigint
-  readonly end: bigint
-  readonly isExclusive: boolean
-}
 
 export interface LockOptions {
   /** Stores what the holder has written. */
   readonly beforeRelease: () => Promise<void>
   /** Shows what the last holder has written. */
   readonly afterGrant: (file: FileInode) => Promise<void>
-}
-
-/** This mount's locks of one family on one file. */
-interface Table {
-  readonly id: string
-  readonly path: string
-  locks: Lock[]
-  holds: Hold[]
-  units: number
-  /** The member that has the holds. */
-  holder: Member | undefined
-  /** Set while a request asks for units. */
-  asking: 'try' | 'wait' | undefined
-  /** The requests and releases in progress. */
-  requests: number
-  releases: number
 }
 
 export class Locks {
@@ -65,6 +52,7 @@ export class Locks {
   readonly #changed = new EventEmitter().setMaxListeners(0)
   /** The `fcntl` requests that wait, by their owners. */
   readonly #waiting = new Map<bigint, { readonly table: Table; readonly lock: Lock }>()
+  readonly #waits = new Set<LockWait>()
 
   constructor(system: System, options: LockOptions) {
     this.#system = system
@@ -78,6 +66,26 @@ export class Locks {
     return tables.length > 0
   }
 
+  /** Whether the caller holds a lock that keeps all other mounts out. @throws Error if it holds a lost lock. */
+  isGuarded(caller: Caller): boolean {
+    const tables = this.#tablesHeldBy(caller)
+    tables.forEach(checkHeld)
+    return tables.some(({ units }) => units === allUnits)
+  }
+
+  /** Returns a check that the locks which the caller has now are not lost. It waits while the lease is in doubt. */
+  fenceOf(caller: Caller): () => Promise<void> {
+    const tables = this.#tablesHeldBy(caller).map(({ holder, path }) => ({ holder, path }))
+    tables.forEach(checkHeld)
+    return async () => {
+      await tables[0]?.holder?.ownership.whenHeld().finally(() => tables.forEach(checkHeld))
+    }
+  }
+
+  addWaits(to: Waits): void {
+    showWaits(to, this.#system.internals.member.address, [...this.#tables.values()], this.#waits)
+  }
+
   /** @throws Refusal `EAGAIN`, `EDEADLK`, `EINTR`. */
   async take(file: FileInode, lock: Lock, mayWait: boolean, signal: AbortSignal): Promise<void> {
     const isConverted = ({ owner, family, isExclusive }: Lock): boolean =>
@@ -86,10 +94,16 @@ export class Locks {
     await this.#request(file, lock, async (table) => {
       const isOwn = ({ owner }: Lock): boolean => owner === lock.owner
       const before = table.locks.filter(isOwn)
+      const broken = new AbortController()
+      const wait = { table, lock, sinceMs: this.#system.internals.member.clock.now(), reject: () => broken.abort() }
+      if (mayWait) this.#waits.add(wait)
       try {
-        await this.#enter(table, lock, mayWait, signal)
+        await this.#enter(table, lock, mayWait, AbortSignal.any([signal, broken.signal]))
       } catch (error) {
+        if (broken.signal.aborted) throw new Refusal('EDEADLK')
         throw signal.aborted ? new Refusal('EINTR') : error
+      } finally {
+        this.#waits.delete(wait)
       }
       try {
         await this.#options.afterGrant(file)
@@ -195,12 +209,14 @@ export class Locks {
   }
 
   #acquire(
-    { id, path }: Table,
+    table: Table,
     count: number,
     limit: { timeoutMs: number } | { signal: AbortSignal },
   ): Promise<Hold | undefined> {
-    const name = { id, path, kind: 'semaphore', units: allUnits } as const
-    return this.#system.internals.waiting.acquire(name, { ...limit, count }).catch(recoverWith(undefined, 'timed-out'))
+    const { waiting } = this.#system.internals
+    waiting.proxies.add(this)
+    const name = { id: table.id, path: table.path, kind: 'semaphore', units: allUnits } as const
+    return waiting.acquire(name, { ...limit, count, task: table }).catch(recoverWith(undefined, 'timed-out'))
   }
 
   /** Gives back units that no lock needs, also if requests wait here: other mounts may have waited longer. */
@@ -230,43 +246,25 @@ export class Locks {
     }
   }
 
+  /** The process group counts too, because a script may leave its lock with a helper, or outlive its parent. */
+  #tablesHeldBy(caller: Caller): Table[] {
+    const isHeld = (lock: Lock): boolean => isInherited(lock, caller) || lock.caller.group === caller.group
+    return [...this.#tables.values()].filter(({ locks }) => locks.some(isHeld))
+  }
+
   #tablesOf({ lockName }: FileInode): Table[] {
     return lockName === undefined ? [] : families.flatMap((family) => this.#tables.get(`${family}-${lockName}`) ?? [])
   }
 }
-
-type Span = Pick<Lock, 'start' | 'end'>
 
 /** Fixes the name of the file's locks until its last close, even if its lineage changes meanwhile. */
 export function pinLockName(file: FileInode): void {
   file.lockName ??= shortHashOf(lineageOf(file.stored).file)
 }
 
-function emptyTable(id: string, path: string): Table {
-  return { id, path, locks: [], holds: [], units: 0, holder: undefined, asking: undefined, requests: 0, releases: 0 }
-}
-
-function checkHeld({ holder, path }: Table): void {
+function checkHeld({ holder, path }: Pick<Table, 'holder' | 'path'>): void {
   if (holder?.endError === undefined) return
   throw new Error(
     `The locks on ${path} were lost while this mount was taken for dead. Their programs must release them.`,
   )
-}
-
-function blockerOf({ locks }: Table, wanted: Lock): Lock | undefined {
-  return locks.find(
-    (held) => held.owner !== wanted.owner && (held.isExclusive || wanted.isExclusive) && overlap(held, wanted),
-  )
-}
-
-function overlap(one: Span, other: Span): boolean {
-  return one.start <= other.end && other.start <= one.end
-}
-
-function without(lock: Lock, span: Span): Lock[] {
-  if (!overlap(lock, span)) return [lock]
-  return [
-    { ...lock, end: span.start - 1n },
-    { ...lock, start: span.end + 1n },
-  ].filter(({ start, end }) => start <= end)
 }

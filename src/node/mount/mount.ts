@@ -18,15 +18,19 @@ import { siblingModule } from '../../os/sibling-module.ts'
 import { engineAddressOf, stateFolderOf, type SystemLocation, variablesFor } from '../state-folder.ts'
 import { mountType, systemFolderOf } from './mount-table.ts'
 
+/** The exit code of a launcher or server that has met a lasting obstacle. It is EX_CONFIG of sysexits.h. */
+export const cannotMountCode = 78
+
 const toolMsMax = 10_000
 const startMsMax = 60_000
 const davHint = 'Without FUSE, "cardumen dav" serves the same files over WebDAV.'
 const userNamespace = ['--user', '--map-current-user', '--keep-caps']
 const mountNamespace = ['--mount', '--propagation', 'slave']
 
-/** Both launchers take the source, the folder and the server's command line. */
+/** Both launchers take the source, the folder and the server's command line. `mount` exits with 1 or 32 if it is refused. */
 const mountScript = `exec 3<>/dev/fuse &&
-mount -icn -t ${mountType} -o "fd=3,rootmode=40000,user_id=$(id -u),group_id=$(id -g),default_permissions,nosuid,nodev,noatime" "$1" "$2" &&
+mount -icn -t ${mountType} -o "fd=3,rootmode=40000,user_id=$(id -u),group_id=$(id -g),default_permissions,nosuid,nodev,noatime" "$1" "$2" ||
+case $? in 1|32|127) exit ${cannotMountCode};; *) exit 1;; esac
 shift 2 && exec "$@"`
 const fusermountScript = String.raw`import os, socket, subprocess, sys
 ours, theirs = socket.socketpair()
@@ -69,6 +73,8 @@ ${startScript}`
 export interface MountOptions extends SystemLocation {
   /** Added to the environment of the server. */
   readonly env?: Readonly<Record<string, string>>
+  /** Resolves to further variables, with the current password of the engine. */
+  readonly login?: () => Promise<Readonly<Record<string, string>>>
   /** A digest of the root capability in `env`. It goes into the table of mounts, which every user can read. */
   readonly rootDigest?: string
   /** Told why a program got an I/O error, and of each file that could not be stored. */
@@ -94,6 +100,15 @@ export interface Unstored {
   readonly isSettled?: true
   /** The path under which the changes were stored instead. */
   readonly conflict?: string | undefined
+  /** For each process that wrote the changes, its session and those of its ancestors. */
+  readonly authors?: readonly (readonly number[])[] | undefined
+}
+
+/** This host cannot mount until it is set up differently. Any other failure to mount may pass. */
+export class CannotMount extends CardumenError {
+  constructor(message: string, hint?: string) {
+    super('operation-unsupported', message, { hint })
+  }
 }
 
 export class Mount implements AsyncDisposable {
@@ -103,6 +118,9 @@ export class Mount implements AsyncDisposable {
   readonly #server: ChildProcessWithoutNullStreams
   readonly #ready: Promise<void>
   readonly #namespaces: readonly string[]
+  /** The calls of `finish` that wait, by the line that answers them. */
+  readonly #finishing = new Map<string, (isFinished: boolean) => void>()
+  #hasEnded = false
 
   /** Mounts for all programs of this user. @throws CardumenError `operation-unsupported`, `option-invalid`. */
   static async at(given: string, options: MountOptions): Promise<Mount> {
@@ -120,12 +138,13 @@ export class Mount implements AsyncDisposable {
     const namespaces = (await mayMount()) ? mountNamespace : [...userNamespace, ...mountNamespace]
     const failure = await failureOf('unshare', ...namespaces, 'true')
     if (failure !== undefined)
-      throw unsupported(
+      throw new CannotMount(
         `A private mount needs user namespaces, and "unshare" of util-linux 2.35 or later: ${failure}`,
         'Check the sysctls user.max_user_namespaces and kernel.apparmor_restrict_unprivileged_userns, or use "cardumen mount".',
       )
     const launcher = ['unshare', ...namespaces, 'sh', '-c', mountScript, 'sh']
-    return await new Mount(privateFolder(), namespaces, launcher, options).#started()
+    const env = { ...options.env, ...(await options.login?.()) }
+    return await new Mount(privateFolder(), namespaces, launcher, { ...options, env }).#started()
   }
 
   private constructor(
@@ -145,39 +164,46 @@ export class Mount implements AsyncDisposable {
       ...(namespaces.length === 0 ? [folder] : []),
     ]
     const source = stateFolderOf(options) + (options.rootDigest === undefined ? '' : `?root=${options.rootDigest}`)
+    const env = { ...process.env, ...options.env, ...variablesFor(stateFolderOf(options), engineAddressOf(options)) }
     // The server gets its own session, so that Ctrl-C and Ctrl-Z do not reach it.
     const server = spawn(file, [...args, source, folder, ...command], {
       cwd: '/',
       detached: true,
-      env: { ...process.env, ...options.env, ...variablesFor(stateFolderOf(options), engineAddressOf(options)) },
+      env,
     })
     this.#server = server
     const lines: string[] = []
     let onLine = (line: string): unknown => lines.push(line)
+    server.on('error', (error) => onLine(error.message))
     createInterface(server.stderr).on('line', (line) => onLine(line))
     const output = createInterface(server.stdout).on('line', (line) => {
+      this.#finishing.get(line)?.(true)
       const unstored = attempt(() => JSON.parse(line) as Unstored | null)
       if (unstored?.path === undefined) return
       options.onFailure?.(unstored.text)
       options.onUnstored?.(unstored)
     })
-    server.on('error', (error) => onLine(error.message))
     server.stdin.on('error', () => undefined)
     this.ended = new Promise((resolve) => server.on('close', (code) => resolve(code === 0)))
+    server.on('close', () => {
+      this.#hasEnded = true
+      for (const answer of this.#finishing.values()) answer(false)
+    })
     this.#ready = new Promise((resolve, reject) => {
       output.on('line', (text) => {
         if (text !== 'ready') return
         onLine = (line) => options.onFailure?.(line)
         resolve()
       })
-      void this.ended.then(() =>
+      void this.ended.then(() => {
+        const message = `${folder} could not be mounted: ${lines.join(' ') || 'its server has ended.'}`
+        const hint = '"cardumen doctor" checks the system.'
         reject(
-          unsupported(
-            `${folder} could not be mounted: ${lines.join(' ') || 'its server has ended.'}`,
-            '"cardumen doctor" checks the system.',
-          ),
-        ),
-      )
+          server.exitCode === cannotMountCode
+            ? new CannotMount(message, hint)
+            : new CardumenError('operation-unsupported', message, { hint }),
+        )
+      })
     })
   }
 
@@ -216,6 +242,16 @@ export class Mount implements AsyncDisposable {
     }
   }
 
+  /** Waits until no change of an ended program can become a version any more. False if the mount has ended first. */
+  async finish(sessionId: number): Promise<boolean> {
+    if (this.#hasEnded) return false
+    const line = `finished ${sessionId}`
+    this.#server.stdin.write(`${sessionId}\n`)
+    const isFinished = await new Promise<boolean>((resolve) => this.#finishing.set(line, resolve))
+    this.#finishing.delete(line)
+    return isFinished
+  }
+
   /** Programs that still use the mount get ENOTCONN. */
   async close(): Promise<void> {
     this.#server.stdin.end()
@@ -251,7 +287,8 @@ export class Mount implements AsyncDisposable {
 
 /** Detaches the folder, even if programs still use it. */
 export async function unmount(folder: string): Promise<void> {
-  if ((await failureOf('umount', '-icl', folder)) !== undefined) await failureOf('fusermount3', '-uz', folder)
+  const failure = await failureOf('umount', '-icl', folder).catch(messageOf)
+  if (failure !== undefined) await failureOf('fusermount3', '-uz', folder).catch(messageOf)
 }
 
 /** Whether it is a mount whose server has died. The kernel never answers `statfs` from a cache. */
@@ -261,14 +298,15 @@ export function isAbandoned(folder: string): boolean {
 
 function checkDevice(): void {
   if (process.platform !== 'linux' || endianness() !== 'LE')
-    throw unsupported(
+    throw new CannotMount(
       'A mount needs FUSE on little-endian Linux. Here, use WebDAV.',
       `Run "cardumen dav --port 8080", and then ${process.platform === 'win32' ? '"net use Z: http://127.0.0.1:8080/"' : 'connect to http://127.0.0.1:8080/ in your file manager (Finder: Go, Connect to Server)'} with the password that it prints.`,
     )
   try {
     closeSync(openSync('/dev/fuse', 'r+'))
   } catch (error) {
-    throw unsupported(
+    if (isShortage(error)) throw error
+    throw new CannotMount(
       `A mount needs the device /dev/fuse: ${messageOf(error)}.`,
       `Install the package fuse3, or start the container with "--device /dev/fuse --cap-add SYS_ADMIN". ${davHint}`,
     )
@@ -283,7 +321,7 @@ async function publicLauncher(): Promise<string[]> {
   if (await mayMount()) return ['sh', '-c', mountScript, 'sh']
   for (const tool of ['fusermount3', 'python3'])
     if ((await failureOf(tool, '-V')) !== undefined)
-      throw unsupported(
+      throw new CannotMount(
         `Without root, a mount for all programs needs ${tool}.`,
         'Install the packages fuse3 and python3, or use "cardumen shell", which needs neither.',
       )
@@ -312,22 +350,34 @@ function privateFolder(): string {
   const uid = process.getuid?.()
   const folder = `/tmp/cardumen-files-${uid}`
   for (const each of [folder, `${folder}-${hostname()}`]) {
-    attempt(() => mkdirSync(each, { mode: 0o700 }))
+    try {
+      mkdirSync(each, { mode: 0o700 })
+    } catch (error) {
+      if (isShortage(error)) throw error
+    }
     const found = attempt(() => lstatSync(each))
     if (systemFolderOf(each) !== undefined || (found?.isDirectory() === true && found.uid === uid)) return each
   }
-  throw unsupported(`A private mount needs ${folder} to be a folder of this user.`, 'Remove it, or make /tmp writable.')
+  throw new CannotMount(
+    `A private mount needs ${folder} to be a folder of this user.`,
+    'Remove it, or make /tmp writable.',
+  )
 }
 
-/** Resolves to undefined if the tool succeeds. */
+/** Resolves to undefined if the tool succeeds. Rejects if it gave no answer, because it was killed or could not start now. */
 function failureOf(file: string, ...args: string[]): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    execFile(file, args, { cwd: '/', timeout: toolMsMax }, (error, _, stderr) =>
-      resolve(error === null ? undefined : stderr.trim() || error.message),
-    )
+  return new Promise((resolve, reject) => {
+    execFile(file, args, { cwd: '/', timeout: toolMsMax }, (error, _, stderr) => {
+      if (error === null) resolve(undefined)
+      else if (error.signal || isShortage(error))
+        reject(new CardumenError('process-failed', `"${file}" gave no answer: ${error.signal ?? error.code}.`))
+      else resolve(stderr.trim() || error.message)
+    })
   })
 }
 
-function unsupported(message: string, hint: string): CardumenError {
-  return new CardumenError('operation-unsupported', message, { hint })
+/** Whether a system call has failed for lack of processes, descriptors, memory or space. */
+export function isShortage(error: unknown): boolean {
+  const { code = '' } = error as NodeJS.ErrnoException
+  return ['EAGAIN', 'EMFILE', 'ENFILE', 'ENOMEM', 'ENOSPC', 'EDQUOT'].includes(code)
 }

@@ -6,19 +6,12 @@ import { settlesWithin } from '../../kernel/sleep.ts'
 import type { FileStat } from '../../services/files/interface.ts'
 import type { System } from '../../services/system.ts'
 import { BlockCache } from './block-cache.ts'
+import type { Caller } from './callers.ts'
 import { type Changes, endOf, type Range } from './changes.ts'
 import { errnoOf, isDiskFull, Refusal } from './errno.ts'
-import {
-  type FileInode,
-  type FolderInode,
-  follows,
-  type Inodes,
-  inTurn,
-  isDirty,
-  isSameFile,
-  sizeOf,
-} from './inodes.ts'
+import { type FileInode, type FolderInode, follows, type Inodes, isDirty, isSameFile, sizeOf } from './inodes.ts'
 import { isSameLineage } from './lineage.ts'
+import type { Lock } from './lock-table.ts'
 import { Locks } from './locks.ts'
 import type { WriteBack } from './write-back.ts'
 
@@ -37,17 +30,26 @@ export interface FileChanges {
 
 export type Access = 'read' | 'append' | 'write'
 
+interface Handle {
+  readonly file: FileInode
+  readonly access: Access
+  /** The thread that opened it. */
+  readonly pid: number
+}
+
 export class OpenFiles {
   readonly locks: Locks
   readonly #system: System
   readonly #inodes: Inodes
   readonly #writeBack: WriteBack
   readonly #blocks: BlockCache
-  readonly #handles = new Map<number, { readonly file: FileInode; readonly access: Access }>()
+  readonly #handles = new Map<number, Handle>()
   /** The files for which `follow` is asking the system. */
   readonly #following = new Map<FileInode, Promise<unknown>>()
   /** The versions of files that have left their folders. `follow` lists a folder only once for each. */
   readonly #gone = new WeakSet<FileStat>()
+  /** The process that last changed each file under a lock, until it unlocks. */
+  readonly #guardedWriters = new WeakMap<FileInode, number>()
   #garbageBytes = 0
   /** The least memory in buffers since the last full collection. */
   #liveBytes = Infinity
@@ -63,10 +65,14 @@ export class OpenFiles {
     })
   }
 
-  open(file: FileInode, handle: number, access: Access): void {
-    this.#handles.set(handle, { file, access })
+  open(file: FileInode, handle: number, access: Access, pid: number): void {
+    this.#handles.set(handle, { file, access, pid })
     file.opens++
     if (access === 'write') file.writers++
+  }
+
+  openerOf(handle: number): number {
+    return this.#handles.get(handle)?.pid ?? 0
   }
 
   /** The files that are open or changed under a name. There are several if versions have come from elsewhere. */
@@ -83,49 +89,74 @@ export class OpenFiles {
   }
 
   /** Returns a promise only if the spool is full. Storing then makes room, so a file can be larger than the local disk. */
-  write(file: FileInode, offset: number, bytes: Uint8Array, isAppend: boolean): Promise<void> | undefined {
+  write(
+    caller: Caller,
+    file: FileInode,
+    offset: number,
+    bytes: Uint8Array,
+    isAppend: boolean,
+  ): Promise<void> | undefined {
     try {
-      this.#write(file, offset, bytes, isAppend)
+      this.#write(caller, file, offset, bytes, isAppend)
       return undefined
     } catch (error) {
       if (!isDiskFull(error)) throw error
       const copy = Buffer.from(bytes)
       return this.#writeBack.makeRoom().then((hasFreed) =>
         // Other writers may have taken the room again.
-        hasFreed ? this.write(file, offset, copy, isAppend) : this.#write(file, offset, copy, isAppend),
+        hasFreed ? this.write(caller, file, offset, copy, isAppend) : this.#write(caller, file, offset, copy, isAppend),
       )
     }
   }
 
   /** For an `open` with O_TRUNC. */
-  empty(file: FileInode): void {
-    this.#changesOf(file).note({ isEmptiedAtOpen: true })
-    this.#truncate(file, 0)
+  empty(caller: Caller, file: FileInode): void {
+    this.#changesOf(caller, file).note({ isEmptiedAtOpen: true })
+    this.#truncate(caller, file, 0)
   }
 
   /** @param isOpen - true if a `close` will follow, which stores the change. */
-  async change(file: FileInode, { sizeBytes, modifiedMs, mode }: FileChanges, isOpen: boolean): Promise<void> {
+  async change(
+    caller: Caller,
+    file: FileInode,
+    { sizeBytes, modifiedMs, mode }: FileChanges,
+    isOpen: boolean,
+  ): Promise<void> {
     const isStoredLater = isOpen || (isDirty(file) && file.opens > 0)
-    if (sizeBytes !== undefined) this.#truncate(file, sizeBytes)
+    if (sizeBytes !== undefined) this.#truncate(caller, file, sizeBytes)
     if (modifiedMs !== undefined && modifiedMs !== file.modifiedMs) {
-      this.#changesOf(file).note({ modifiedMs })
+      this.#changesOf(caller, file).note({ modifiedMs })
       file.modifiedMs = modifiedMs
     }
     if (mode !== undefined && mode !== file.mode) {
-      this.#changesOf(file).note({ mode })
+      this.#changesOf(caller, file).note({ mode })
       file.mode = mode
     }
     if (!isStoredLater) await this.sync(file)
   }
 
   async sync(file: FileInode): Promise<void> {
-    await inTurn(file, () => this.#writeBack.store(file))
+    await this.#writeBack.store([file])
     if (file.hasClashed === true) throw new Refusal('ESTALE')
   }
 
-  /** Stores a file that is about to be locked, since only a file without changes can be refreshed. */
-  async syncName({ parent, name }: FileInode): Promise<void> {
-    for (const file of this.inUseAt(parent, name)) await inTurn(file, () => this.#writeBack.store(file))
+  /**
+   * The file is stored first, since only a file without changes can be refreshed. So is what the program wrote before an
+   * exclusive lock, since that must survive the loss of the lock.
+   */
+  async lock(file: FileInode, lock: Lock, mayWait: boolean, signal: AbortSignal): Promise<void> {
+    const isFirst = lock.isExclusive && !this.locks.isGuarded(lock.caller)
+    const earlier = isFirst ? this.#writeBack.filesOf(lock.caller) : []
+    await this.#writeBack.store([...this.inUseAt(file.parent, file.name), ...earlier])
+    await this.locks.take(file, lock, mayWait, signal)
+  }
+
+  /** Always releases the lock, but fails if what was written under it has become a conflict. */
+  async unlock(file: FileInode, lock: Lock): Promise<void> {
+    await this.locks.release(file, ({ family, owner }) => family === lock.family && owner === lock.owner, lock)
+    const written = [...this.#openFiles()].filter((each) => this.#guardedWriters.get(each) === lock.caller.pid)
+    for (const each of written) this.#guardedWriters.delete(each)
+    if (written.some(({ hasClashed }) => hasClashed === true)) throw new Refusal('ESTALE')
   }
 
   /** Stores a file's pending changes if another host has changed the file, since they would hide the new version. */
@@ -133,10 +164,9 @@ export class OpenFiles {
     const { name, stored } = file
     const asking = this.#inodes.stat(folder, name).catch(() => stored)
     if (!(await this.#answersSoon(asking)) || isSameFile(stored, await asking)) return
-    await inTurn(file, async () => {
-      // The answer may be a version that this mount was just storing. `store` reports its own errors.
-      if (file.stored === stored) await this.#writeBack.store(file).catch(() => undefined)
-    })
+    // The answer may be a version that this mount was just storing. `store` reports its own errors.
+    await file.turn?.catch(() => undefined)
+    if (file.stored === stored) await this.#writeBack.store([file]).catch(() => undefined)
   }
 
   /** A process closes a descriptor. */
@@ -159,12 +189,13 @@ export class OpenFiles {
     if (file === undefined) return
     this.#handles.delete(handle)
     file.opens--
+    if (file.opens === 0) this.#writeBack.onClosed(file)
     if (access === 'write') file.writers--
     await this.locks.release(file, (lock) => lock.handle === handle)
     if (file.opens > 0) return
     file.lockName = undefined
     this.#writeBack.dropIfUnreachable(file)
-    if (file.changes.at(-1)?.isSealed === false) await inTurn(file, () => this.#writeBack.store(file))
+    if (file.changes.at(-1)?.isSealed === false) await this.#writeBack.store([file])
   }
 
   /** Shows in an open file what other hosts have appended, also after they have renamed it. */
@@ -194,28 +225,30 @@ export class OpenFiles {
     return settlesWithin(this.#system.internals.member.clock, followMsMax, asking)
   }
 
-  #write(file: FileInode, offset: number, bytes: Uint8Array, isAppend: boolean): void {
+  #write(caller: Caller, file: FileInode, offset: number, bytes: Uint8Array, isAppend: boolean): void {
     // After a clash, appends go on into the conflict file, as a log would go on after `rm` on a local disk.
     if (file.hasClashed === true && !isAppend) throw new Refusal('ESTALE')
     const isMisplaced = isAppend && offset !== sizeOf(file)
     const { nowMs } = this.#inodes
-    this.#changesOf(file).write(isAppend ? undefined : offset, bytes, nowMs)
+    this.#changesOf(caller, file).write(isAppend ? undefined : offset, bytes, nowMs)
     file.modifiedMs = nowMs
     if (isMisplaced) this.#inodes.dropPages(file)
   }
 
-  #truncate(file: FileInode, sizeBytes: number): void {
+  #truncate(caller: Caller, file: FileInode, sizeBytes: number): void {
     file.modifiedMs = this.#inodes.nowMs
-    this.#changesOf(file).truncate(sizeBytes, file.modifiedMs)
+    this.#changesOf(caller, file).truncate(sizeBytes, file.modifiedMs)
   }
 
   #openFiles(): Set<FileInode> {
     return new Set(this.#handles.values().map(({ file }) => file))
   }
 
-  #changesOf(file: FileInode): Changes {
+  #changesOf(caller: Caller, file: FileInode): Changes {
     const isLocked = this.locks.isLocked(file)
-    const changes = this.#writeBack.changesOf(file)
+    const isGuarded = this.locks.isGuarded(caller)
+    const changes = this.#writeBack.changesOf(file, caller, isGuarded)
+    if (isGuarded && file.hasClashed !== true) this.#guardedWriters.set(file, caller.pid)
     if (isLocked && changes.facts.isLocked !== true) changes.note({ isLocked })
     return changes
   }
@@ -231,7 +264,7 @@ export class OpenFiles {
       if (file.stored !== stored) return await refresh(file)
       const isOutdated = latest?.kind === 'file' && !isSameFile(stored, latest) && isSameLineage(stored, latest)
       if (isOutdated && isDirty(file)) {
-        await inTurn(file, () => this.#writeBack.store(file))
+        await this.#writeBack.store([file])
         // Storing brings a file up to date, unless it was emptied.
         if (file.stored.sizeBytes === 0) return await refresh(file)
       } else if (isOutdated) this.#inodes.show(file, latest, true)

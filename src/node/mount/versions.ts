@@ -3,20 +3,28 @@
  *
  * Appends go to the end of the latest version. Other writes are merged if the latest version still has the bytes that they
  * overwrite, or is empty. Emptying a file leaves what others have stored meanwhile, as if it had come first.
- * In any other case the changes become a file of their own, a *conflict*.
+ * In any other case the changes become a file of their own, a *conflict*. So do changes whose `holder` has ended,
+ * and those that are held back.
  */
-import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { chunksOf } from '../../base/chunks.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { Assembly, conflictNameOf, type Part, recordConflict } from '../../services/files/client.ts'
-import { type FileStat, permissionsOf, pieceBytesMax, type PutOptions } from '../../services/files/interface.ts'
+import { type FileStat, permissionsOf, pieceBytesMax } from '../../services/files/interface.ts'
 import type { System } from '../../services/system.ts'
+import { attemptOver, versionWith } from './attempts.ts'
 import { type Changes, endOf } from './changes.ts'
-import { Refusal } from './errno.ts'
+import { Commits, type Draft, filesAtOnce } from './commits.ts'
 import { detach, type FileInode, type FolderInode, type Inodes, isSameFile } from './inodes.ts'
-import { includes, isExtensionOf, isSameLineage, lineageAfter, lineageOf } from './lineage.ts'
-import { shortHashOf } from './spool.ts'
+import { isExtensionOf, isSameLineage, lineageAfter, lineageOf } from './lineage.ts'
+import { shortHashOf, type Spool } from './spool.ts'
 
-const attemptsMax = 256
+const reasons = {
+  clash: 'Another writer has changed or removed it.',
+  fenced: 'Its mount was killed or taken for dead, so another host may have taken over its lock or its program.',
+  heldBack: 'An earlier change of their program has become a conflict, and they may depend on it.',
+  unknown: 'An earlier attempt may have stored them, and the file has changed since.',
+}
 
 export interface Outcome {
   readonly stored: FileStat
@@ -24,53 +32,65 @@ export interface Outcome {
   readonly isMerged: boolean
   /** True if the version before it was empty, so it has no bytes of other writers. */
   readonly isOverEmpty?: boolean
-  /** The path of the conflict. */
-  readonly conflict?: string
+  readonly conflict?: { readonly path: string; readonly why: string }
 }
+
+type Plan = { readonly file: FileInode } & (
+  | { readonly kind: 'settled'; readonly outcome: Outcome }
+  | { readonly kind: 'conflict'; readonly reason: keyof typeof reasons; readonly holdsBack: boolean }
+  | (Draft & { readonly kind: 'draft'; outcomeOf(stored: FileStat): Outcome })
+)
 
 export class Versions {
   readonly #system: System
   readonly #inodes: Inodes
+  readonly #spool: Spool
+  readonly #commits: Commits
   readonly #onProgress: () => void
 
-  constructor(system: System, inodes: Inodes, onProgress: () => void) {
+  constructor(system: System, inodes: Inodes, spool: Spool, onProgress: () => void) {
     this.#system = system
     this.#inodes = inodes
+    this.#spool = spool
+    this.#commits = new Commits(system, inodes)
     this.#onProgress = onProgress
   }
 
-  /** After a failure it can be called again, and stores nothing twice. The inode gets the name of the version. */
-  async store(file: FileInode, folder: FolderInode, changes: Changes): Promise<Outcome> {
-    const base = file.stored
-    const { stamp, seen } = changes.facts
-    const known = seen === undefined ? base : versionFrom(seen)
-    const isEmpty = changes.sizeBytes === 0
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      const latest = await this.latestOf(file, folder)
-      if (latest !== undefined && includes(latest, stamp)) {
-        const isOwn = lineageOf(latest).stamps[0]?.[0] === stamp[0] && latest.sizeBytes === changes.sizeBytes
-        return isEmpty && !isOwn ? stillEmpty(known, latest) : { stored: latest, isMerged: !isOwn }
+  /**
+   * Tries once to store the oldest changes of these files, and returns the outcomes of those that are done. After a
+   * failure it can be called again, and stores nothing twice. Each inode gets the name of its version.
+   * @param holdBack - called before a file becomes a conflict that later changes must not overtake.
+   */
+  async store(
+    files: readonly FileInode[],
+    holdBack: (file: FileInode) => void,
+  ): Promise<(readonly [FileInode, Outcome])[]> {
+    const plans: Plan[] = []
+    for (const chunk of chunksOf(files, filesAtOnce))
+      plans.push(...(await Promise.all(chunk.map((file) => this.#plan(file)))))
+    const settled = plans.filter((plan) => plan.kind === 'settled')
+    if (settled.length > 0) return settled.map(({ file, outcome }) => [file, outcome])
+    const lost = plans.find((plan) => plan.kind === 'conflict')
+    if (lost?.holdsBack === true) holdBack(lost.file)
+    if (lost !== undefined) return [[lost.file, await this.#storeConflict(lost.file, lost.reason)]]
+    const drafts = plans.filter((plan) => plan.kind === 'draft')
+    const versions = await this.#commits.commit(drafts, () => {
+      for (const { file, changes, latest } of drafts) {
+        const mayAct = changes.facts.holder === undefined || this.#system.internals.member.ownership.mayAct()
+        if (!mayAct || this.isFenced(file))
+          throw new CardumenError('closed', 'This mount may have been taken for dead.')
+        this.#spool.note(changes, { attempt: attemptOver(latest) })
       }
-      const isGone = latest === undefined || !isSameLineage(latest, base)
-      // A change of attributes alone is dropped if the file is gone.
-      if (isGone && changes.isAppend && changes.writtenRanges().length === 0) return { stored: base, isMerged: false }
-      if (isGone && isEmpty && changes.facts.isEmptiedAtOpen === true) return stillEmpty(known, base)
-      if (latest === undefined) return await this.#storeConflict(file, folder, changes)
-      const isOverEmpty = latest.sizeBytes === 0
-      const isOverNothing = isOverEmpty && changes.keptBytes === 0
-      const isMerged = !isOverNothing && (seen !== undefined || !hasSameBytes(latest, base))
-      if (isMerged && !(await this.#canMerge(changes, known, latest)))
-        return await this.#storeConflict(file, folder, changes)
-      const rest = isEmpty && isMerged ? storedSince(known, latest) : undefined
-      const keepsBytes = rest === undefined ? changes.isAppend || (changes.keepsBase && !isMerged) : rest.offset === 0
-      const options = { lineage: lineageAfter(latest, stamp, keepsBytes), expected: latest }
-      const stored = await this.#put(folder, latest.name, changes, latest, options, rest && [rest]).catch(
-        recoverWith(undefined, 'name-clash'),
-      )
-      if (stored === undefined) continue
-      return rest === undefined ? { stored, isMerged, isOverEmpty } : stillEmpty(known, stored)
-    }
-    throw new Refusal('EBUSY')
+    })
+    if (versions === 'in-doubt') return []
+    for (const { changes } of drafts.slice(versions.length)) this.#spool.note(changes, { attempt: null })
+    return drafts.slice(0, versions.length).map((draft, at) => [draft.file, draft.outcomeOf(versions[at] as FileStat)])
+  }
+
+  /** Whether the file's oldest changes have outlived their `holder`. They can still go into its conflict. */
+  isFenced({ changes, hasClashed }: FileInode): boolean {
+    const holder = changes[0]?.facts.holder
+    return holder !== undefined && holder !== this.#system.internals.member.address && hasClashed !== true
   }
 
   /**
@@ -89,6 +109,50 @@ export class Versions {
     detach(file)
     file.name = renamed.name
     return renamed
+  }
+
+  async #plan(file: FileInode): Promise<Plan> {
+    const settled = (outcome: Outcome): Plan => ({ kind: 'settled', file, outcome })
+    const conflict = (reason: keyof typeof reasons, holdsBack = true): Plan => ({
+      kind: 'conflict',
+      file,
+      reason,
+      holdsBack,
+    })
+    const folder = file.parent as FolderInode
+    const changes = file.changes[0] as Changes
+    const base = file.stored
+    const { stamp, seen, holder } = changes.facts
+    const known = seen === undefined ? base : versionFrom(seen)
+    const isEmpty = changes.sizeBytes === 0
+    const latest = await this.latestOf(file, folder)
+    const done = await versionWith(this.#system, folder, changes.facts, latest)
+    if (typeof done === 'object') {
+      const isOwn = lineageOf(done).stamps[0]?.[0] === stamp[0] && done.sizeBytes === changes.sizeBytes
+      return settled(isEmpty && !isOwn ? stillEmpty(known, done) : { stored: done, isMerged: !isOwn })
+    }
+    const isGone = latest === undefined || !isSameLineage(latest, base)
+    // A change of attributes alone is dropped if the file is gone.
+    if (isGone && changes.isAppend && changes.writtenRanges().length === 0)
+      return settled({ stored: base, isMerged: false })
+    if (isGone && isEmpty && changes.facts.isEmptiedAtOpen === true) return settled(stillEmpty(known, base))
+    if (this.isFenced(file)) return conflict('fenced')
+    // On a local disk too, a program continues after its log was removed.
+    if (latest === undefined) return conflict('clash', !changes.keepsBase)
+    if (changes.facts.isHeldBack === true && !changes.keepsBase && file.hasClashed !== true) return conflict('heldBack')
+    if (done === 'unknown') return conflict('unknown')
+    const isOverEmpty = latest.sizeBytes === 0
+    const isOverNothing = isOverEmpty && changes.keptBytes === 0
+    const isMerged = !isOverNothing && (seen !== undefined || !hasSameBytes(latest, base))
+    if (isMerged && !(await this.#canMerge(changes, known, latest))) return conflict('clash')
+    const rest = isEmpty && isMerged ? storedSince(known, latest) : undefined
+    const keepsBytes = rest === undefined ? changes.isAppend || (changes.keepsBase && !isMerged) : rest.offset === 0
+    const { source, options: attributes } = this.#contentsOf(changes, latest, rest && [rest])
+    const options = { ...attributes, lineage: lineageAfter(latest, stamp, keepsBytes) }
+    const outcomeOf = (stored: FileStat): Outcome =>
+      rest === undefined ? { stored, isMerged, isOverEmpty } : stillEmpty(known, stored)
+    if (holder !== undefined) await this.#system.internals.member.ownership.whenHeld()
+    return { kind: 'draft', file, changes, folder, latest, source, options, outcomeOf }
   }
 
   async #search(folder: FolderInode, version: FileStat): Promise<FileStat | undefined> {
@@ -122,7 +186,12 @@ export class Versions {
   }
 
   /** The conflict lies beside the file, or in the root if its folder is gone. Only owners and this mount's column can read it. */
-  async #storeConflict(file: FileInode, folder: FolderInode, changes: Changes): Promise<Outcome> {
+  async #storeConflict(
+    file: FileInode,
+    reason: keyof typeof reasons,
+    folder = file.parent as FolderInode,
+  ): Promise<Outcome> {
+    const changes = file.changes[0] as Changes
     const { root } = this.#inodes
     const { stamp, path: original } = changes.facts
     const name = conflictNameOf(file.name, shortHashOf(stamp.join('.')))
@@ -130,36 +199,41 @@ export class Versions {
       .stat(file.stored.capability)
       .then(() => false, recoverWith(true, 'object-unknown'))
     const base = isCollected ? { ...file.stored, sizeBytes: 0 } : file.stored
+    const { source, options } = this.#contentsOf(changes, base)
     let stored: FileStat
     try {
-      stored = await this.#put(folder, name, changes, base, { masksMax: [] })
+      stored = await this.#inodes.change(folder, name, () =>
+        folder.files.put(name, source, { ...options, masksMax: [] }),
+      )
     } catch (error) {
       if (folder === root || !isCardumenError(error, 'object-unknown')) throw error
-      return await this.#storeConflict(file, root, changes)
+      return await this.#storeConflict(file, reason, root)
     }
     const path = `${folder === root ? '' : original.slice(0, original.lastIndexOf('/'))}/${name}`
-    await recordConflict(this.#system.internals.member, { original, path, folder: folder.capability })
+    const why = reasons[reason]
+    await recordConflict(this.#system.internals.member, {
+      original,
+      path,
+      folder: folder.capability,
+      ...(reason !== 'clash' && { why }),
+    })
     detach(file)
     file.parent = folder
     file.name = name
-    return { stored, isMerged: isCollected, conflict: path }
+    return { stored, isMerged: isCollected, conflict: { path, why } }
   }
 
-  #put(
-    folder: FolderInode,
-    name: string,
+  #contentsOf(
     changes: Changes,
     over: FileStat,
-    more: PutOptions,
     parts = changes.partsOver(over.sizeBytes),
-  ): Promise<FileStat> {
+  ): Pick<Draft, 'source' | 'options'> {
     const { capability, copies, isSymbolicLink } = over
     const { files } = this.#system
     const source = new Assembly({ capability, stream: (range) => files.stream(capability, range) }, parts)
     const mode = changes.facts.mode ?? permissionsOf(over)
     const modifiedMs = changes.modifiedMs ?? over.modifiedMs
-    const options = { mode, modifiedMs, copies, isSymbolicLink, onProgress: this.#onProgress, ...more }
-    return this.#inodes.change(folder, name, () => folder.files.put(name, source, options))
+    return { source, options: { mode, modifiedMs, copies, isSymbolicLink, onProgress: this.#onProgress } }
   }
 }
 

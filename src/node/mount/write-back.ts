@@ -2,7 +2,8 @@
  * Keeps the changes of a mount's files in the spool until they are stored, and tries again for as long as that fails.
  *
  * Storing seals a set of changes, and programs meanwhile write to the next set. It is serialised with the operations
- * on the file's name (`inTurn`), so a version is never stored under a name that the file has just lost.
+ * on the file's name (`inTurns`), so a version is never stored under a name that the file has just lost.
+ * A file is always stored with the other files of its program (`write-order.ts`).
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -11,23 +12,27 @@ import { messageOf } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import type { System } from '../../services/system.ts'
+import { type Caller, isSameProgram, type Sessions } from './callers.ts'
 import type { Changes, Facts } from './changes.ts'
-import { type FileInode, type FolderInode, type Inode, type Inodes, inTurn, pathOf, sizeOf } from './inodes.ts'
+import { Refusal } from './errno.ts'
+import { detach, type FileInode, type FolderInode, type Inode, type Inodes, inTurns, pathOf, sizeOf } from './inodes.ts'
 import { identityOf } from './lineage.ts'
 import { pinLockName } from './locks.ts'
 import { Spool } from './spool.ts'
 import { type Outcome, textOf, versionFrom, Versions } from './versions.ts'
+import { changesAfter, groupsOf, isChangedBy, nextBatch, withCompanions } from './write-order.ts'
 
+const lostRacesMax = 256
 const tickMs = 1_000
 const unstoredMsMax = 30_000
 /** At its start and its end, a mount waits for transfers until they have stood still for this long. */
 const stalledMs = 3_000
 
 export interface WriteBackOptions {
-  /** The folder that has the spool. Default: the state folder. */
-  readonly localFolder?: string | undefined
+  /** True if its programs start elsewhere once this member has ended. What it leaves then becomes conflicts. */
+  readonly isSupervised: boolean
   /** Called before the program gets the error, which most programs ignore. */
-  readonly onUnstored: (path: string, why: string, conflict?: string) => void
+  readonly onUnstored: (path: string, why: string, conflict?: string, authors?: Facts['authors']) => void
   /** Called when changes that had failed are stored, or their file is removed. */
   readonly onSettled: (path: string) => void
   /** Called every few seconds while the start or the end of the mount waits for a transfer. */
@@ -51,15 +56,18 @@ export class WriteBack {
   readonly #inodes: Inodes
   readonly #options: WriteBackOptions
   readonly #pending = new Map<FileInode, Pending>()
+  /** The conflicts that are still open, with their authors and the names that they had. */
+  readonly #holding = new Map<FileInode, { readonly authors: readonly Sessions[]; readonly name: string }>()
   readonly #ticking = setInterval(() => this.#storeDue(), tickMs)
+  #lastCut = 0
 
   constructor(system: System, inodes: Inodes, options: WriteBackOptions) {
     const root = inodes.root.capability
     this.#system = system
     this.#inodes = inodes
     this.#options = options
-    this.spool = new Spool(options.localFolder ?? system.stateFolder, `${identityOf(root)} ${root.rights}`)
-    this.versions = new Versions(system, inodes, () => (this.progressAtMs = performance.now()))
+    this.spool = new Spool(system.stateFolder, `${identityOf(root)} ${root.rights}`)
+    this.versions = new Versions(system, inodes, this.spool, () => (this.progressAtMs = performance.now()))
   }
 
   /** The named files whose changes are not stored yet. */
@@ -75,61 +83,92 @@ export class WriteBack {
       const file = this.#inodes.addFile(parent, { ...versionFrom(stored), name })
       file.changes.push(...sets)
       this.#track(file, parent)
+      if (this.versions.isFenced(file)) detach(file)
+      for (const { facts } of sets) this.#lastCut = Math.max(this.#lastCut, facts.cut ?? 0)
     }
     await this.#storeWhileAdvancing()
   }
 
-  /** The set that takes the file's next change. */
-  changesOf(file: FileInode): Changes {
-    const last = file.changes.at(-1)
-    if (last?.isSealed === false) return last
-    const facts = { ...placeOf(file), path: pathOf(file), baseBytes: sizeOf(file), sinceMs: this.#inodes.nowMs }
-    const changes = this.spool.begin(facts, last)
-    file.changes.push(changes)
-    if (file.parent === undefined) changes.unlink()
-    else if (last === undefined) this.#track(file, file.parent)
+  /** The set that takes the file's next change. @param isGuarded - true if the caller holds a lock that excludes other mounts. */
+  changesOf(file: FileInode, { sessions }: Caller, isGuarded: boolean): Changes {
+    const changes = this.#openSetOf(file)
+    const { authors = [], holder } = changes.facts
+    if (!authors.some(([session]) => session === sessions[0])) changes.note({ authors: [...authors, sessions] })
+    if (holder === undefined && (isGuarded || this.#options.isSupervised))
+      changes.note({ holder: this.#system.internals.member.address })
+    if (changes.facts.isHeldBack !== true && this.isHeldBack(sessions)) changes.note({ isHeldBack: true })
+    changes.changedAtMs = performance.now()
+    changes.beganAtMs ||= changes.changedAtMs
     return changes
   }
 
-  /** Stores the changes that were made so far. Call it inside `inTurn`. */
-  async store(file: FileInode): Promise<void> {
-    const pending = this.#pending.get(file)
-    if (pending === undefined) return
-    pending.dueAtMs = performance.now() + unstoredMsMax - tickMs
-    try {
-      for (const changes of file.changes.slice()) {
-        changes.isSealed = true
-        await this.#onStored(file, await this.versions.store(file, file.parent as FolderInode, changes))
-      }
-      this.#settle(pending)
-    } catch (error) {
-      if (isOutage(error)) pending.dueAtMs = performance.now() + tickMs
-      else if (isCardumenError(error)) this.#system.internals.member.background.report('store a mounted file', error)
-      this.#keep(file, pending, messageOf(error))
-      throw error
+  /** Whether the program may not know yet of a conflict. It learns of it at the latest when it closes that file. */
+  isHeldBack(program: Sessions): boolean {
+    return this.#holding.values().some(({ authors }) => authors.some((author) => isSameProgram(author, program)))
+  }
+
+  /** Call this at the file's last close. */
+  onClosed(file: FileInode): void {
+    this.#holding.delete(file)
+  }
+
+  /** Removing a conflict or its original gives up on it, so it holds nothing back any more. */
+  onRemoving(folder: FolderInode, name: string): void {
+    for (const [file, original] of this.#holding)
+      if (file.parent === folder && (file.name === name || original.name === name)) this.#holding.delete(file)
+  }
+
+  /** The files in which the caller's program has changes. */
+  filesOf({ sessions }: Caller): FileInode[] {
+    return this.files.filter((file) => isChangedBy(file, sessions))
+  }
+
+  hasFailed(inode: Inode): boolean {
+    return inode.kind === 'file' && this.#pending.get(inode)?.failedPath !== undefined
+  }
+
+  /** Stores the changes that were made so far to these files. Calls that wait for the same turn share the next cut. */
+  async store(files: readonly FileInode[]): Promise<void> {
+    const due = new Set(files.flatMap(({ changes }) => changes))
+    for (;;) {
+      const left = files.filter((file) => this.#pending.has(file) && due.has(file.changes[0] as Changes))
+      const group = withCompanions(left, this.files)
+      const turns = [...files, ...group].flatMap(({ turn }) => turn ?? [])
+      if (turns.length > 0) await Promise.allSettled(turns)
+      else if (left.length > 0) return await inTurns(group, () => this.#storeGroup(group))
+      if (left.length === 0) return
     }
   }
 
-  /** Stores the changes that were made so far to any file. It outlasts an outage, but gives up on a file that is refused. */
+  /** Stores the changes that were made so far to any file. It outlasts an outage, but gives up on a program that is refused. */
   async storeAll(): Promise<void> {
-    const storing = this.files.map(async (file) => {
-      while (await inTurn(file, () => this.store(file)).then(() => false, isOutage)) await delay(tickMs)
+    const storing = groupsOf(this.files).map(async (group) => {
+      while (await this.store(group).then(() => false, isOutage)) await delay(tickMs)
     })
     await Promise.all(storing)
   }
 
+  /** Stores what an ended program has left, and outlasts an outage. What is refused can only become a conflict later. */
+  async finish(session: number): Promise<void> {
+    const isOwn = ({ facts }: Changes): boolean => facts.authors?.some((author) => author.includes(session)) === true
+    const files = this.files.filter(({ changes }) => changes.some(isOwn))
+    while (await this.store(files).then(() => false, isOutage)) await delay(tickMs)
+    for (const changes of files.flatMap((file) => file.changes.filter(isOwn)))
+      this.spool.note(changes, { holder: `ended session ${session}` })
+  }
+
   /** Tries once to store each file, and waits until its journals are freed. False if no written bytes were freed. */
   async makeRoom(): Promise<boolean> {
-    const freeing = this.files.map(async (file) => {
-      const sets = file.changes.slice()
-      await inTurn(file, () => this.store(file))
-      for (const changes of sets) if (!file.changes.includes(changes)) await changes.closed
+    const freeing = groupsOf(this.files).map(async (group) => {
+      const sets = group.flatMap(({ changes }) => changes)
+      await this.store(group)
+      for (const changes of sets) if (!group.some((file) => file.changes.includes(changes))) await changes.closed
       return sets.some((changes) => changes.writtenRanges().length > 0)
     })
     return (await Promise.allSettled(freeing)).some((result) => result.status === 'fulfilled' && result.value)
   }
 
-  /** Call this inside `inTurn`, after the file was renamed or removed. */
+  /** Call this inside `inTurns`, after the file was renamed or removed. */
   onMoved(file: FileInode): void {
     if (file.parent !== undefined) {
       for (const changes of file.changes) this.spool.note(changes, { ...placeOf(file), path: pathOf(file) })
@@ -156,6 +195,57 @@ export class WriteBack {
     this.spool.close()
   }
 
+  #openSetOf(file: FileInode): Changes {
+    const last = file.changes.at(-1)
+    if (last?.isSealed === false) return last
+    const facts = { ...placeOf(file), path: pathOf(file), baseBytes: sizeOf(file), sinceMs: this.#inodes.nowMs }
+    const changes = this.spool.begin(facts, last)
+    file.changes.push(changes)
+    if (file.parent === undefined) changes.unlink()
+    else if (last === undefined) this.#track(file, file.parent)
+    return changes
+  }
+
+  async #storeGroup(group: readonly FileInode[]): Promise<void> {
+    const pendings = group.map((file) => [file, this.#pending.get(file) as Pending] as const)
+    for (const [, pending] of pendings) pending.dueAtMs = performance.now() + unstoredMsMax - tickMs
+    try {
+      this.#cut(group)
+      let lostRaces = 0
+      for (let batch = nextBatch(group); batch.length > 0; batch = nextBatch(group)) {
+        const outcomes = await this.versions.store(batch, (file) => this.#holdBack(file))
+        if (outcomes.length === 0 && ++lostRaces === lostRacesMax) throw new Refusal('EBUSY')
+        await Promise.all(outcomes.map(([file, outcome]) => this.#onStored(file, outcome)))
+      }
+    } catch (error) {
+      if (isCardumenError(error) && !isOutage(error))
+        this.#system.internals.member.background.report('store a mounted file', error)
+      for (const [file, pending] of pendings.filter(([each]) => hasSealed(each))) {
+        if (isOutage(error)) pending.dueAtMs = performance.now() + tickMs
+        this.#keep(file, pending, messageOf(error))
+      }
+      throw error
+    } finally {
+      for (const [file, pending] of pendings) if (!hasSealed(file)) this.#settle(pending)
+    }
+  }
+
+  #holdBack(file: FileInode): void {
+    for (const changes of changesAfter(file, this.files))
+      if (changes.facts.isHeldBack !== true) this.spool.note(changes, { isHeldBack: true })
+    // A lost lock refuses its holder's changes by itself, until it is released.
+    if (file.opens > 0 && !this.versions.isFenced(file))
+      this.#holding.set(file, { authors: file.changes[0]?.facts.authors ?? [], name: file.name })
+  }
+
+  #cut(group: readonly FileInode[]): void {
+    const cut = ++this.#lastCut
+    for (const changes of group.flatMap((file) => file.changes)) {
+      changes.isSealed = true
+      if (changes.facts.cut === undefined) this.spool.note(changes, { cut })
+    }
+  }
+
   async #onStored(file: FileInode, { stored, isMerged, isOverEmpty, conflict }: Outcome): Promise<void> {
     const [done, next] = file.changes as [Changes, Changes?]
     const place = placeOf({ ...file, stored })
@@ -171,8 +261,12 @@ export class WriteBack {
     if (next === undefined) this.#untrack(file)
     if (conflict !== undefined) {
       file.hasClashed = true
-      const why = `Another writer has changed or removed it. This version is now ${conflict}.`
-      this.#options.onUnstored(done.facts.path, why, conflict)
+      this.#options.onUnstored(
+        done.facts.path,
+        `${conflict.why} This version is now ${conflict.path}.`,
+        conflict.path,
+        done.facts.authors,
+      )
     }
     // The name may lead to another inode, for a version that came from elsewhere while this one was open.
     const named = file.parent?.children.get(file.name)
@@ -182,7 +276,9 @@ export class WriteBack {
   #keep(file: FileInode, pending: Pending, why: string): void {
     for (const changes of file.changes) this.spool.keep(changes, why)
     const path = file.changes[0]?.facts.path ?? pathOf(file)
-    if (pending.failedPath === undefined) this.#options.onUnstored(path, `${why} They wait in ${this.spool.folder}.`)
+    const authors = file.changes.flatMap(({ facts }) => facts.authors ?? [])
+    if (pending.failedPath === undefined)
+      this.#options.onUnstored(path, `${why} They wait in ${this.spool.folder}.`, undefined, authors)
     pending.failedPath ??= path
   }
 
@@ -194,9 +290,14 @@ export class WriteBack {
 
   #storeDue(): void {
     const nowMs = performance.now()
-    // `store` has reported the error.
-    for (const [file, { dueAtMs }] of this.#pending)
-      if (dueAtMs <= nowMs && file.turn === undefined) inTurn(file, () => this.store(file)).catch(() => undefined)
+    for (const [file, pending] of this.#pending) {
+      // Fenced changes go at once, because they hide the latest version from other programs.
+      const isDue = pending.dueAtMs <= nowMs || (this.versions.isFenced(file) && !hasSealed(file))
+      if (!isDue || file.turn !== undefined) continue
+      pending.dueAtMs = nowMs + unstoredMsMax
+      // `store` has reported the error.
+      this.store([file]).catch(() => undefined)
+    }
   }
 
   async #storeWhileAdvancing(): Promise<void> {
@@ -227,6 +328,12 @@ function placeOf({ parent, name, stored }: FileInode): Pick<Facts, 'folder' | 'n
   }
 }
 
+function hasSealed({ changes }: FileInode): boolean {
+  return changes[0]?.isSealed === true
+}
+
 function isOutage(error: unknown): boolean {
-  return isCardumenError(error) && (error.code === 'closed' || isTemporaryFor('file', error))
+  return (
+    isCardumenError(error) && (error.code === 'closed' || error.code === 'lease-lost' || isTemporaryFor('file', error))
+  )
 }

@@ -2,7 +2,7 @@
  * When two writers change a file at once, the loser's version is kept in a separate file, a *conflict*. Programs
  * ignore an error at `close`, so each conflict has a row, and is reported until someone removes or renames it.
  *
- *     file-conflict/<end of its name>    the two paths, the folder, the time
+ *     file-conflict/<end of its name>    the two paths, the folder, the time, the reason
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
@@ -23,6 +23,8 @@ export interface Conflict {
   readonly path: string
   readonly folder: Capability
   readonly atMs: number
+  /** Set if the reason is not a race between two writers. */
+  readonly why?: string
 }
 
 /** @param id - hexadecimal digits that differ for each conflict. */

@@ -5,6 +5,7 @@ import { isTemporaryFor } from '../../base/temporary-errors.ts'
 import { fromUtf8Lenient } from '../../base/text.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
+import { whileMember } from '../../kernel/membership.ts'
 import { Standard } from '../../kernel/standard/standard-service.ts'
 import {
   commonMasks,
@@ -525,7 +526,13 @@ export class FileTree implements BasicFiles {
   /** Stores the mode, then rewrites the folder's row unchanged, so that mounts drop the name from their caches. */
   async #storeMode(rowPath: string, folder: Capability, mode: number): Promise<void> {
     const { root } = this.#slots
-    await this.#store.member.engine.transact({ then: [putFolderMode({ folder: objectIn(folder), mode })] })
+    const { engine, address } = this.#store.member
+    const then = [putFolderMode({ folder: objectIn(folder), mode })]
+    for (;;) {
+      // A mount that has lost its locks must change nothing.
+      const { succeeded } = await engine.transact({ conditions: [await whileMember(engine, address)], then })
+      if (succeeded) break
+    }
     try {
       const { version } = await root.lookup(rowPath)
       await root.chmod(rowPath, await root.getMasks(rowPath), { expected: version })

@@ -42,7 +42,16 @@ import { namesIn, namesToRow } from './paths.ts'
 export { absent, asFoundIn, commonMasks, copyLimitIn, masksIn, mayNotCreate, needColumn } from './access.ts'
 export { columnNames } from '../column-names.ts'
 export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './rows.ts'
-export { decodeHead, decodeRow, headKeyOf, headsPrefix, rowsPrefix, rowsPrefixOf, soleKeyOf } from './rows.ts'
+export {
+  decodeHead,
+  decodeRow,
+  encodeHead,
+  headKeyOf,
+  headsPrefix,
+  rowsPrefix,
+  rowsPrefixOf,
+  soleKeyOf,
+} from './rows.ts'
 export type { Row } from './changes.ts'
 export { NameLease, type Recall } from './leases.ts'
 export { escapedLengthMax } from './names.ts'

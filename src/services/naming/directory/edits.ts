@@ -26,6 +26,9 @@ import { type DirectoryRow, encodeRow, type Head, type HeadChange, type RemovedR
 import type { Read } from './store.ts'
 import type { RowLocation } from './walk.ts'
 
+/** A directory's time advances by at least this much, even if the clock stands still or goes back. */
+const timeStepMs = 1 / 512
+
 /** A change as the caller sent it. */
 export interface Edit {
   readonly kind: 'enter' | 'replace' | 'remove' | 'masks' | 'check'
@@ -225,11 +228,14 @@ export class Plan {
   }
 
   /** The heads as this transaction leaves them, by their directories. */
-  get heads(): readonly (readonly [directory: number, head: Head])[] {
-    return [...this.#touched].map(([directory, { head, changes, count }]) => [
-      directory,
-      { columns: head.value.columns, count, changes },
-    ])
+  headsAt(nowMs: number): readonly (readonly [directory: number, head: Head])[] {
+    // A new version of a file leaves the time alone, as a write does on a local disk. A move over a file does not.
+    const changesNames = this.changes.some(({ kind }) => kind === 'entered' || kind === 'removed')
+    return [...this.#touched].map(([directory, { head, changes, count }]) => {
+      const { modifiedMs: beforeMs } = head.value
+      const modifiedMs = changesNames ? Math.max(nowMs, (beforeMs ?? 0) + timeStepMs) : beforeMs
+      return [directory, { ...head.value, count, changes, modifiedMs }]
+    })
   }
 
   #change({ location, row, head }: Target, kind: HeadChange['kind'], after: readonly number[], more: number): void {

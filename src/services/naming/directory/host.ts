@@ -21,6 +21,7 @@ import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
 import { askSubstitute, askToServe } from '../../members/status/client.ts'
 import { readRoot } from './root.ts'
 import { DirectoryConnection, type Ensure } from './connection.ts'
+import { LeasingDirectoryService, type Replacement } from './interface.ts'
 import { Directory } from './client.ts'
 import { DirectoryServer } from './server.ts'
 
@@ -72,6 +73,13 @@ export class DirectoryHost implements AsyncDisposable {
 
   directory(capability: Capability): Directory {
     return new Directory(this.connection, capability)
+  }
+
+  /** For at least one row, in the system's own directories. @throws CardumenError as `Directory.install`. */
+  replaceAll(rows: readonly Replacement[]): Promise<readonly number[]> {
+    const { folder } = rows[0] as Replacement
+    const client = this.connection.member.open(LeasingDirectoryService, folder)
+    return this.connection.change(folder, {}, (_, call) => client.replaceAll(rows, call))
   }
 
   /** Resolves when this member or another serves the directory. @throws CardumenError what the engine throws. */

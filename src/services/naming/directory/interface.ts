@@ -132,6 +132,15 @@ const change = objectOf({
   expectedObject: optional(wholeNumber()),
 })
 
+/** One row of `replaceAll`. */
+export interface Replacement {
+  readonly folder: Capability
+  readonly name: string
+  readonly capability: Capability
+  readonly expected: number
+  readonly expectedObject: number
+}
+
 export const DirectoryService = defineService('directory', {
   lookup: { input: objectOf({ path }), output: objectOf({ on, found: optional(found) }), idempotent: true },
   /**
@@ -205,6 +214,14 @@ export const LeasingDirectoryService = defineService('directory', {
       recalls: listOf(objectOf({ directory: wholeNumber(), name }), rowsPerPageMax),
     }),
     endless: true,
+  },
+  /** Replaces all of these rows or none, in any directories of this server. Resolves to their new versions. */
+  replaceAll: {
+    input: listOf(
+      objectOf({ folder: capability, name, capability, expected: version, expectedObject: wholeNumber() }),
+      rowsPerDirectoryMax,
+    ),
+    output: listOf(version, rowsPerDirectoryMax),
   },
   /** Adds the called directory to the caller's lease. */
   lease: { input: objectOf({ lease: wholeNumber() }) },

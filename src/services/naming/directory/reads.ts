@@ -16,6 +16,7 @@ import type { Masks } from './changes.ts'
 import { type PackedRow, packedRow, rowsPerPageMax } from './interface.ts'
 import { nameOf } from './names.ts'
 import type { Positions } from './positions.ts'
+import type { Replacements } from './replacements.ts'
 import type { DirectoryRow } from './rows.ts'
 import type { DirectoryStore, Read, StoredRow } from './store.ts'
 import { type Onward, type RowLocation, RefusedOnTheWay, type Start, type Walks } from './walk.ts'
@@ -54,6 +55,7 @@ export interface ReadsOptions {
   readonly port: Port
   readonly clock: Clock
   readonly positions: Positions
+  readonly replacements: Replacements
 }
 
 export class Reads {
@@ -80,12 +82,14 @@ export class Reads {
     start: Start,
     paths: readonly (readonly string[])[],
   ): Promise<readonly { readonly found: FoundRow | undefined }[]> {
+    const { replacements } = this.#options
     return await again(async () => {
       const conditions: Condition[] = []
       const locations = await this.#locationsOf(start, paths, conditions)
       const reached = locations.filter((location) => location !== undefined)
       const rows = await this.#options.store.rowsWhile(reached, conditions)
       if (rows === undefined) return undefined
+      if (replacements.hasUnfinished) await replacements.untilFinished(reached)
       const rowAt = new Map(reached.map((location, at) => [location, rows[at]]))
       return locations.map((location) => {
         const row = location && rowAt.get(location)
@@ -101,6 +105,7 @@ export class Reads {
    */
   async page(context: CallContext, options: PageOptions): Promise<Page> {
     const { object: directory, rights: held, signal } = context
+    const { replacements } = this.#options
     needColumn(held)
     if (options.after === undefined) await this.#options.store.knownHead(directory)
     const rowsMax = Math.max(
@@ -112,6 +117,7 @@ export class Reads {
     for (let scanned = 0; ; ) {
       const chunk = scanned === 0 ? rowsMax + 1 : rowsPerPageMax
       const { rows, more } = await this.#options.store.rows(directory, { start: options.prefix, after, rowsMax: chunk })
+      if (replacements.hasUnfinished) await replacements.untilFinished(rows.map(({ name }) => ({ directory, name })))
       for (const row of rows) if (mayKnowOf(row.row.masks, held)) known.push(row)
       const isFull = known.length > rowsMax
       const shown = known.slice(0, rowsMax).map((row) => this.#pageRow(row, held, options))
@@ -140,10 +146,13 @@ export class Reads {
     path: readonly string[],
     answer: (location: RowLocation, row: Read<DirectoryRow>) => Answer,
   ): Promise<Onward | Answer> {
-    const { store, walks } = this.#options
+    const { store, walks, replacements } = this.#options
     const recalled = path.length > 1 ? walks.recall(start, path) : undefined
     const found = recalled && (await store.rowAtOnce(recalled.directory, recalled.name, recalled.conditions))
-    if (recalled !== undefined && found !== undefined) return answer(recalled, found)
+    if (recalled !== undefined && found !== undefined) {
+      if (replacements.hasUnfinished) await replacements.untilFinished([recalled])
+      return answer(recalled, found)
+    }
     return await again(() =>
       settled(this.#options.store, async () => {
         const location = await this.#options.walks.walk(start, path)
@@ -151,6 +160,7 @@ export class Reads {
         needColumn(location.rights)
         const row = await this.#options.store.rowWhile(location.directory, location.name, location.conditions)
         if (row === undefined) return undefined
+        if (replacements.hasUnfinished) await replacements.untilFinished([location])
         // Also read for a hidden row, so that timing does not tell it from an absent one.
         const isSeen = row.value !== undefined && mayKnowOf(row.value.masks, location.rights)
         if (!isSeen) await this.#options.store.knownHead(location.directory)

@@ -1,7 +1,7 @@
 /**
  * The directory's data in the engine: a head for each directory, and a row for each name in it.
  *
- *     directory/<number, 14 hex>            version, columns, count of rows, what the last transaction changed here
+ *     directory/<number, 14 hex>            version, columns, count of rows, what the last transaction changed here, its time
  *     row/<number, 14 hex>/<name>           version, masks, capabilities, when and by whom it was entered
  *     sole/<number, 14 hex>                 empty; present from the directory's creation until it is entered under a second name
  *
@@ -27,6 +27,10 @@ export interface Head {
   readonly count: number
   /** The changes made by the transaction that wrote this head. */
   readonly changes: readonly HeadChange[]
+  /** When a name last came, went or moved. Undefined until then. */
+  readonly modifiedMs?: number | undefined
+  /** Set in the root before the first replacement in parts. Only then does a new server look for unfinished ones. */
+  readonly hasReplacements?: true
 }
 
 export interface HeadChange {
@@ -61,18 +65,26 @@ export function rowKeyOf(directory: number, name: string): string {
   return rowsPrefixOf(directory) + name
 }
 
-export function encodeHead({ columns, count, changes }: Head): Uint8Array {
+export function encodeHead({ columns, count, changes, modifiedMs, hasReplacements }: Head): Uint8Array {
   const packed = changes.map(({ kind, name, before, after }) => [changeKinds.indexOf(kind), name, before, after])
-  return encodeFields([columns, count, packed])
+  if (hasReplacements) return encodeFields([columns, count, packed, modifiedMs ?? null, true])
+  return encodeFields([columns, count, packed, ...(modifiedMs === undefined ? [] : [modifiedMs])])
 }
 
 /** @throws CardumenError `state-newer`, `state-damaged`. */
 export function decodeHead(row: Row): Head {
-  const [, columns, count, packed] = decodeFields(row)
+  const [, columns, count, packed, modifiedMs, hasReplacements] = decodeFields(row)
   const changes = (packed as readonly (readonly [number, string, Masks, Masks])[]).map(
     ([kind, name, before, after]): HeadChange => ({ kind: changeKinds[kind] ?? unreadable(row), name, before, after }),
   )
-  return { columns: columns as readonly string[], count: count as number, changes }
+  const time = typeof modifiedMs === 'number' && { modifiedMs }
+  return {
+    columns: columns as readonly string[],
+    count: count as number,
+    changes,
+    ...time,
+    ...(hasReplacements === true && { hasReplacements }),
+  }
 }
 
 export function encodeRow({ masks, capabilities, enteredMs, enteredBy }: DirectoryRow): Uint8Array {

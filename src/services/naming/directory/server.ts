@@ -6,10 +6,11 @@
  * the directory is served for the first time.
  */
 import { reportAs } from '../../../base/background-errors.ts'
-import { signalSource } from '../../../base/signal.ts'
+import { type Signal, signalSource } from '../../../base/signal.ts'
 import { untilDeleted } from '../../../kernel/follow.ts'
-import { retryInBackground } from '../../../store/retry.ts'
+import { backgroundRetry, retryInBackground } from '../../../store/retry.ts'
 import type { Member } from '../../../kernel/member.ts'
+import { whileMember } from '../../../kernel/membership.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { keyedHashBytes } from '../../../kernel/capabilities/keyed-hash.ts'
 import { hasRights } from '../../../kernel/capabilities/rights.ts'
@@ -27,14 +28,16 @@ import { type Asking, type Edit, planEdit, planMove, type PlannedChange } from '
 import { Feeds } from './feeds.ts'
 import { directoryIdentity, type LeasingOperations, LeasingDirectoryService, rootObject } from './interface.ts'
 import { Leases } from './leases.ts'
+import { MountFences } from './mount-fences.ts'
 import { nameOf } from './names.ts'
 import { ObjectNumbers } from './object-numbers.ts'
 import { Positions } from './positions.ts'
 import { Reads } from './reads.ts'
-import { encodeHead, type HeadChange, headKeyOf, soleKeyOf } from './rows.ts'
+import { Replacements } from './replacements.ts'
+import { encodeHead, type Head, type HeadChange, headKeyOf, soleKeyOf } from './rows.ts'
 import { DirectoryStore, sequenceOf } from './store.ts'
 import { type Onward, type Start, Walks } from './walk.ts'
-import { type Decide, Writes } from './writes.ts'
+import { type Author, type Decide, Writes } from './writes.ts'
 
 /** Calls that run at once. A watch counts as one call as long as it lasts. */
 export const directoryCallsRunningMax = 16_384
@@ -47,6 +50,8 @@ interface Parts {
   readonly store: DirectoryStore
   readonly reads: Reads
   readonly writes: Writes
+  readonly replacements: Replacements
+  readonly fences: MountFences
   readonly feeds: Feeds
   readonly leases: Leases
   readonly numbers: ObjectNumbers
@@ -76,8 +81,8 @@ export class DirectoryServer {
       onBlocked,
     })
     try {
-      const parts = partsOf(member, served)
-      await makeRoot(parts.store)
+      const parts = partsOf(member, served, server.#closed.signal)
+      if ((await makeRoot(parts.store))?.hasReplacements) await parts.replacements.recover()
       server.#started = parts
       // The last server may have been cut off between revoking the root and storing its new capability.
       if (member.engine.isRemote === true) await server.#storeRoot()
@@ -189,6 +194,11 @@ export class DirectoryServer {
         needColumn(held)
         this.#parts.leases.extend(caller, lease, object, held)
       },
+      replaceAll: async (rows, context) => {
+        const edits = rows.map(({ capability }): Edit => ({ kind: 'replace', capabilities: [capability] }))
+        for (const directory of this.#directoriesIn(edits)) await this.#noteLink(directory)
+        return await this.#parts.replacements.run(context, rows)
+      },
       enter: (input, context) => this.#edit('enter', input.path, { ...input, kind: 'enter' }, context),
       replace: (input, context) => this.#edit('replace', input.path, { ...input, kind: 'replace' }, context),
       remove: (input, context) => this.#edit('remove', input.path, { ...input, kind: 'remove' }, context),
@@ -257,15 +267,16 @@ export class DirectoryServer {
         return { ...ofServer, rows: (await store.knownHead(object)).value.count }
       },
       /** Refuses a directory with rows, so that no row is lost that was entered in the meantime. */
-      destroy: async (object) => {
+      destroy: async (object, { caller }) => {
         if (object <= rootObject)
           throw new CardumenError('operation-unsupported', 'The root directory cannot be destroyed.')
-        const { store } = this.#parts
+        const { store, fences } = this.#parts
+        const required = fences.of(caller) === undefined ? [] : [await whileMember(this.#member.engine, caller)]
         const { key, value, condition } = await store.knownHead(object)
         if (value.count > 0)
           throw new CardumenError('directory-not-empty', 'The directory is not empty; remove its rows first.')
         const deletions = [key, soleKeyOf(object)].map((each) => ({ kind: 'delete', key: each }) as const)
-        if ((await store.write([condition], deletions)) === undefined)
+        if ((await store.write([condition, ...required], deletions)) === undefined)
           throw new CardumenError('try-again', 'The directory changed meanwhile and was not destroyed.')
       },
       revoked: async (object) => {
@@ -341,34 +352,48 @@ export class DirectoryServer {
 
 type Written = Awaited<ReturnType<Handlers<LeasingOperations>['enter']>>
 
-function partsOf(member: Member, served: Served): Parts {
+function partsOf(member: Member, served: Served, closed: Signal): Parts {
   const { engine, clock, audit } = member
   const { capability, fence } = served
   const store = new DirectoryStore(engine, fence)
   const walks = new Walks(store, (given, use) => served.opens(given, use))
   const positions = new Positions(Capability.toBytes(capability).subarray(-keyedHashBytes))
   const port = Capability.portOf(capability)
-  const reads = new Reads({ store, walks, port, clock, positions })
   let hasFiles = false
   member.onceInUse(filesFeature, () => {
     hasFiles = true
   })
   const leases = new Leases(member)
+  const fences = new MountFences(member)
+  const shared = { store, leases, fences, nowMs: () => Math.floor(clock.wallMs()) }
   const writes = new Writes({
-    store,
+    ...shared,
     walks,
-    leases,
-    audited: ({ context }, changes) => auditRowsOf(audit, context, changes),
+    audited: (author, changes) => auditRowsOf(audit, author, changes),
     isKept: (row) => row.capabilities.some((each) => mayBeFile(each) || (hasFiles && Capability.portOf(each) === port)),
   })
-  return { served, store, reads, writes, leases, feeds: new Feeds(engine, clock), numbers: new ObjectNumbers(fence) }
+  const replacements = new Replacements({ ...shared, member, served, writes, retry: backgroundRetry(clock, closed) })
+  const reads = new Reads({ store, walks, port, clock, positions, replacements })
+  return {
+    served,
+    store,
+    reads,
+    writes,
+    replacements,
+    fences,
+    leases,
+    feeds: new Feeds(engine, clock),
+    numbers: new ObjectNumbers(fence),
+  }
 }
 
-async function makeRoot(store: DirectoryStore): Promise<void> {
+/** Returns the root's head if it existed already. */
+async function makeRoot(store: DirectoryStore): Promise<Head | undefined> {
   const root = await store.head(rootObject)
-  if (root.value !== undefined) return
+  if (root.value !== undefined) return root.value
   const value = encodeHead({ columns: columnNames.slice(0, 3), count: 0, changes: [] })
   await store.write([root.condition], [{ kind: 'put', key: root.key, value }])
+  return undefined
 }
 
 function onOf({ capability, left }: Onward): { readonly capability: Capability; readonly left: number } {
@@ -396,7 +421,7 @@ function changeFor(
  */
 function auditRowsOf(
   audit: Audit,
-  { caller: who, capability }: CallContext,
+  { caller: who, capability }: Author,
   changes: readonly PlannedChange[],
 ): readonly Operation[] {
   const { branch } = capability

@@ -8,11 +8,13 @@
  * New names are sent without waiting for the commit of the change before them, so that many share one. Their condition
  * is the value that this change gives the head. That value is remembered, so a new name needs no read either.
  */
-import type { Operation } from '../../../platform/engine.ts'
+import type { Condition, Operation } from '../../../platform/engine.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { CallContext } from '../../../kernel/service.ts'
 import { Plan, type PlannedChange, type Target } from './edits.ts'
 import type { Leases } from './leases.ts'
+import type { MountFences } from './mount-fences.ts'
 import { type DirectoryRow, type Head, putRemovedRow } from './rows.ts'
 import { absentRow, type DirectoryStore, expectedHead, type Read, unknownDirectory } from './store.ts'
 import { type Onward, type RowLocation, RefusedOnTheWay, refusedWith, type Start, type Walks } from './walk.ts'
@@ -20,14 +22,18 @@ import { type Onward, type RowLocation, RefusedOnTheWay, refusedWith, type Start
 export const attemptsMax = 16
 const headsRememberedMax = 1_024
 
+export type Author = Pick<CallContext, 'caller' | 'capability'>
+
 export interface WritesOptions {
+  readonly fences: MountFences
   readonly store: DirectoryStore
   readonly walks: Walks
   /** Returns the audit's operations for the transaction. */
-  readonly audited: (start: Start, changes: readonly PlannedChange[]) => readonly Operation[]
+  readonly audited: (author: Author, changes: readonly PlannedChange[]) => readonly Operation[]
   /** Whether `undelete` should be able to bring this row back. */
   readonly isKept: (row: DirectoryRow) => boolean
   readonly leases: Pick<Leases, 'recall'>
+  readonly nowMs: () => number
 }
 
 /** Plans a change of the rows that the paths lead to, in the order of the paths. */
@@ -61,13 +67,23 @@ export class Writes {
     decide: Decide,
     areNew = false,
   ): Promise<Onward | number> {
+    const fence = this.#options.fences.of(start.context.caller)
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const skipsRows = areNew && attempt === 0
-      const outcome = await settled(this.#options.store, () => this.#attempt(start, paths, decide, skipsRows))
+      const required = fence === undefined ? [] : await fence()
+      const outcome = await settled(this.#options.store, () => this.#attempt(start, paths, decide, skipsRows, required))
       if (outcome !== undefined) return outcome
       if (!skipsRows) this.clashes++
     }
-    throw new CardumenError('try-again', 'Other changes to the same rows kept interfering; nothing was changed.')
+    throw keptInterfering()
+  }
+
+  /** Runs `work` while no other change of these directories is planned or on its way. */
+  alone<Result>(directories: readonly number[], work: () => Promise<Result>): Promise<Result> {
+    return this.#mutex.run(directories, async () => {
+      for (const directory of directories) await this.#sent.get(directory)?.answered
+      return await work()
+    })
   }
 
   async #attempt(
@@ -75,6 +91,7 @@ export class Writes {
     paths: readonly (readonly string[])[],
     decide: Decide,
     skipsRows: boolean,
+    required: readonly Condition[],
   ): Promise<Onward | number | undefined> {
     const locations: RowLocation[] = []
     for (const path of paths) {
@@ -85,7 +102,7 @@ export class Writes {
     }
     const directories = [...new Set(locations.map(({ directory }) => directory))]
     const { version, plan } = await this.#mutex.run(directories, () =>
-      this.#send(start, locations, directories, decide, skipsRows),
+      this.#send(start, locations, directories, decide, skipsRows, required),
     )
     try {
       return await version
@@ -103,8 +120,9 @@ export class Writes {
     directories: readonly number[],
     decide: Decide,
     skipsRows: boolean,
+    required: readonly Condition[],
   ): Promise<{ readonly version: Promise<number | undefined>; readonly plan: Plan }> {
-    const { store, audited, isKept } = this.#options
+    const { store } = this.#options
     if (!skipsRows) for (const directory of directories) await this.#sent.get(directory)?.answered
     const [heads, rows] = await Promise.all([
       Promise.all(
@@ -131,10 +149,17 @@ export class Writes {
     })
     if (start.context.signal.aborted)
       throw new CardumenError('cancelled', 'The caller gave up before anything was written.')
-    const conditions = [...locations.flatMap((location) => location.conditions), ...plan.conditions]
+    const ways = locations.flatMap((location) => location.conditions)
+    return { version: this.commit(start.context, plan, [...required, ...ways]), plan }
+  }
+
+  /** Resolves to the version written; undefined if a condition did not hold. */
+  commit(author: Author, plan: Plan, required: readonly Condition[]): Promise<number | undefined> {
+    const { store, audited, isKept, nowMs } = this.#options
+    const conditions = [...required, ...plan.conditions]
     const kept = plan.removed.filter(({ row }) => isKept(row)).map(putRemovedRow)
-    const after = plan.heads.map(([directory, head]) => ({ directory, ...expectedHead(directory, head) }))
-    const all = [...plan.operations, ...after.map(({ put }) => put), ...kept, ...audited(start, plan.changes)]
+    const after = plan.headsAt(nowMs()).map(([directory, head]) => ({ directory, ...expectedHead(directory, head) }))
+    const all = [...plan.operations, ...after.map(({ put }) => put), ...kept, ...audited(author, plan.changes)]
     const version = store.write(conditions, all)
     for (const { directory, head } of after) {
       const forget = (): void => void (this.#sent.get(directory)?.head === head && this.#sent.delete(directory))
@@ -143,7 +168,7 @@ export class Writes {
         answered: version.then((written) => (written === undefined ? forget() : undefined), forget),
       })
     }
-    return { version, plan }
+    return version
   }
 }
 
@@ -171,7 +196,15 @@ export function leadsElsewhere(): CardumenError {
   )
 }
 
-function targetOf(location: RowLocation, row: Read<DirectoryRow> | undefined, head: Read<Head> | undefined): Target {
+export function keptInterfering(): CardumenError {
+  return new CardumenError('try-again', 'Other changes to the same rows kept interfering; nothing was changed.')
+}
+
+export function targetOf(
+  location: RowLocation,
+  row: Read<DirectoryRow> | undefined,
+  head: Read<Head> | undefined,
+): Target {
   if (row === undefined || head?.value === undefined) throw unknownDirectory()
   return { location, row, head: { ...head, value: head.value } }
 }
@@ -181,8 +214,8 @@ const free: Promise<void> = Promise.resolve()
 /**
  * Lets changes of one directory be planned one at a time, so that they do not clash in the engine.
  *
- * A change of several directories queues for all of them at once, so there is no deadlock. This only improves speed:
- * the conditions of its transaction make a change safe. The queues are bounded by the calls that the server runs at
+ * A change of several directories queues for all of them at once, so there is no deadlock. A change that is one transaction
+ * needs this only for speed, since its conditions make it safe. The queues are bounded by the calls that the server runs at
  * once.
  */
 class KeyedMutex {
