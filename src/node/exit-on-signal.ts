@@ -3,11 +3,13 @@ import { constants } from 'node:os'
 import process from 'node:process'
 import { invalidOption } from '../base/cardumen-error.ts'
 import { settlesWithin } from '../kernel/sleep.ts'
+import { StopRequests } from '../os/stop-requests.ts'
 import type { System } from '../services/system.ts'
 import { drainMs } from './settings.ts'
 
 /**
- * On SIGTERM or Ctrl-C, lets running steps finish, closes the system and exits. Only a second Ctrl-C cuts that short.
+ * On SIGTERM or Ctrl-C, claims no more runs, lets running steps finish, closes the system and exits. Only a second
+ * Ctrl-C, at least half a second later, cuts that short.
  * Set `CARDUMEN_GRACE_MS` to the time that the platform gives. If the system ends by itself and does not join again,
  * the process exits with 1.
  * @param server - is closed first, and its requests get up to half of the time.
@@ -21,13 +23,13 @@ export function exitOnSignal(system: System, server?: { close(onClosed: () => vo
       'a server, with close(callback)',
     )
   const timeoutMs = drainMs()
-  let isStopping = false
+  const requests = new StopRequests()
   const stop = async (signal: NodeJS.Signals): Promise<void> => {
-    if (isStopping) {
-      if (signal === 'SIGINT') process.exit(128 + constants.signals.SIGINT)
-      return
-    }
-    isStopping = true
+    const request = requests.count(signal)
+    if (request === 'second') process.exit(128 + constants.signals.SIGINT)
+    if (request === 'copy') return
+    system.internals.pauseClaims()
+    system.memberships.rejoined.add(() => system.internals.pauseClaims())
     const { clock } = system
     const endMs = clock.now() + timeoutMs
     if (server !== undefined)

@@ -3,7 +3,7 @@
  * `System`, the same class that programs under simulation get. PostgreSQL, etcd and TLS are loaded only where they are used.
  */
 import * as nodeModule from 'node:module'
-import { freemem, hostname, userInfo } from 'node:os'
+import { freemem, hostname } from 'node:os'
 import { checkRelease } from '../base/name.ts'
 import { checkFlag, warnOfUnknownOptions } from '../base/options.ts'
 import { isPostgresAddress } from '../engines/engine-address.ts'
@@ -26,7 +26,7 @@ import { guardedCalls } from '../os/guarded-calls.ts'
 import { sharedByCopies, systemScopeKey } from '../services/durable/replay/step.ts'
 import { borrowed, lent } from '../services/lent-system.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
-import { Member, type MemberPlatform } from '../kernel/member.ts'
+import { Member, type MemberOptions, type MemberPlatform } from '../kernel/member.ts'
 import type { Tags } from '../kernel/membership.ts'
 import type { Engine } from '../platform/engine.ts'
 import type { Network } from '../platform/network.ts'
@@ -47,6 +47,7 @@ import type { HostFile } from './hosts/host-file.ts'
 import type { NetworkHost } from './hosts/host-network.ts'
 import { childProcesses } from './programs/processes.ts'
 import { openSocketFolder } from '../os/socket-folder.ts'
+import { ContainerNetwork, ownContainer } from './platform/container-network.ts'
 import { UnixTcpNetwork } from './platform/unix-tcp-network.ts'
 import {
   engineAddressOf,
@@ -74,6 +75,7 @@ import { withSystemTime } from '../platform/system-time.ts'
 import { ownLevel } from '../base/version.ts'
 import type { PostgresEngine } from '../engines/postgres/postgres-engine.ts'
 import { usableThreads } from '../os/container.ts'
+import { userName } from '../os/user-name.ts'
 
 /** Late enough not to delay the first calls. */
 const cacheFlushDelayMs = 500
@@ -161,7 +163,7 @@ export interface JoinOptions extends SystemLocation {
  * Makes this process a member of the system, and creates the system if there is none yet. In a step or a job, it borrows
  * the member that is there already, unless the options ask for a different one. A call that a dev server evaluates again
  * gets the member that it got before.
- * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
+ * @throws CardumenError `name-taken`, `name-invalid`, `state-unwritable`, `state-in-use`, `state-newer`, `state-damaged`, `disk-full`, `cancelled`,
  * `system-absent`, `release-mismatch`, `capability-invalid` (in the capabilities that the process was started with); with PostgreSQL or etcd also `engine-failed`,
  * `engine-refused` and `option-invalid`; in a user process, `right-missing`.
  */
@@ -269,7 +271,7 @@ async function borrow(lender: () => System | Promise<System>, signal: Signal | u
 }
 
 /** @param thread - set for the member that the jobs of this thread share. */
-async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread, site?: JoinSite): Promise<System> {
+async function joinNow(options: JoinOptions, thread?: JobThread, site?: JoinSite): Promise<System> {
   if (isUserProcess())
     throw new CardumenError('right-missing', 'A user process cannot join, because it cannot open the engine.', {
       hint: "Use userSystem(), or start this program with kind: 'system'.",
@@ -299,9 +301,16 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
     warnOfImplicitSqlite(options, folder, log)
   const create = thread?.owner === undefined && options.create
   const raisesFormat = !lookingCommands.includes(options.tags?.['command'])
-  const engineOptions = { ...options, create, raisesFormat, password, warn: isQuiet ? undefined : log.warn }
+  const engineOptions = {
+    ...options,
+    create,
+    raisesFormat,
+    servesPrograms: isStarted && options.tags?.['command'] === 'mount',
+    password,
+    warn: isQuiet ? undefined : log.warn,
+  }
   const openOwn = (): Promise<Engine> => openEngine(folder, enrolment, engineOptions)
-  const opening = url === undefined || thread?.owner === undefined ? openOwn() : engineOfThread(thread, url, openOwn)
+  const opening = url === undefined ? openOwn() : borrowOrOpen(url, thread, openOwn)
   const loading = import('../services/wiring.ts')
   loading.catch(() => undefined)
   const engine = await opening
@@ -320,7 +329,7 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
     const metrics = isMetered ? await import('./telemetry/open-telemetry-metrics.ts') : undefined
     const { name = await drawMemberName(engine, copy, options.tags) } = options
     const memberOptions = { ...options, name, isCaller: copy === undefined && options.tags?.['daemon'] === undefined }
-    const member = await Member.join(platform, memberOptions)
+    const member = await joinMember(platform, memberOptions)
     member.reach.delegate = thread?.owner?.name
     const workers = workerThreadsOf(ownerOf(() => system, { ...options, engine: address ?? '' }, password))
     const onImported = thread?.owner && ((url: string): void => thread.onImported(url))
@@ -349,19 +358,23 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
                 create: false,
                 warn: (text) => (hasJoined() ? engineOptions.warn?.(text) : undefined),
               }),
-            enter: async (next) => await Member.join((await platformOf(next, location)).platform, memberOptions),
+            enter: async (next) => await joinMember((await platformOf(next, location)).platform, memberOptions),
           })
     const mounting = {
       ...locationAt(folder),
       engine: address ?? '',
       env: url === undefined ? {} : hostVariables(host?.name),
+      login: async () =>
+        url === undefined
+          ? {}
+          : (await (await import('./hosts/postgres-login.ts')).loginOfProgram(url, password)).variables,
       onFailure: log.warn,
     }
     const system: System = await System.start(
       member,
       {
         ...hostEnvironment(folder, engine, mounting, host?.name),
-        processes: processesOf(folder, address, host?.name, password),
+        processes: processesOf(folder, engine, address, host?.name, password),
         warn: log.warn,
         logFailure: options.tags?.['command'] === undefined ? log.error : undefined,
         joinsAnyRelease: options.tags?.['command'] !== undefined,
@@ -401,8 +414,12 @@ async function joinNow(options: JoinOptions & EngineOptions, thread?: JobThread,
 }
 
 /** A job thread borrows its owner's engine. It opens its own only while the owner joins again, or is of another release. */
-async function engineOfThread(thread: JobThread, url: string, openOwn: () => Promise<Engine>): Promise<Engine> {
-  const port = thread.connectToEngine?.(ownLevel)
+async function borrowOrOpen(
+  url: string,
+  thread: JobThread | undefined,
+  openOwn: () => Promise<Engine>,
+): Promise<Engine> {
+  const port = thread?.owner && thread.connectToEngine?.(ownLevel)
   if (port === undefined) return await openOwn()
   const { borrowEngine } = await import('../engines/postgres/borrowed-engine.ts')
   return (await borrowEngine(port, url).catch(recoverWith(undefined, 'closed'))) ?? (await openOwn())
@@ -426,9 +443,11 @@ async function platformOf(
       ? enrolment && { ...enrolment, stateFolder: folder }
       : await (await import('./hosts/postgres-host.ts')).postgresHost(engine, url, folder)
   const network = await localNetwork(folder, kind ?? (url === undefined ? 'unix' : 'tcp'))
+  const container = engine.isRemote === true ? undefined : ownContainer()
   const platform = {
     engine,
-    network,
+    container,
+    network: container === undefined ? network : new ContainerNetwork(network, folder),
     ...(host && (await import('./hosts/host-network.ts')).openHostNetwork(host, network)),
     clock: withSystemTime(hostClock, engine.time),
     crypto: hostCrypto,
@@ -438,6 +457,17 @@ async function platformOf(
     process: { pid: process.pid, host: host?.name ?? hostname(), site: host?.site, user: userName() },
   }
   return { platform, host }
+}
+
+async function joinMember(platform: MemberPlatform, options: MemberOptions): Promise<Member> {
+  const member = await Member.join(platform, options)
+  try {
+    if (platform.network instanceof ContainerNetwork) await platform.network.follow(member)
+    return member
+  } catch (error) {
+    await member.close()
+    throw error
+  }
 }
 
 async function localNetwork(stateFolder: string, kind: 'unix' | 'tcp'): Promise<Network> {
@@ -489,6 +519,8 @@ interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'
   readonly password?: Password | SharedPassword | undefined
   /** With false, a system of a release before 0.4.0 fails with `state-older` instead of being converted. */
   readonly raisesFormat?: boolean
+  /** See `poolerLocationOf`. */
+  readonly servesPrograms?: boolean
 }
 
 /** @param folder - the one that `stateFolderOf` gives for the same options. */
@@ -510,7 +542,17 @@ async function openAsStored(folder: string, host: HostFile | undefined, options:
   const address = engineAddressOf(location) ?? host?.engine.address
   if (isPostgresAddress(address)) {
     const { openPostgresEngine } = await import('../engines/postgres/postgres-engine.ts')
-    return await openPostgresEngine({ address, signal, creates, password, warn: options.warn })
+    const { poolerLocationOf } = await import('./hosts/pooler-location.ts')
+    // Another process cannot call a password function.
+    const canShare = password === undefined || typeof password === 'string'
+    return await openPostgresEngine({
+      address,
+      signal,
+      creates,
+      password,
+      warn: options.warn,
+      pooler: canShare ? await poolerLocationOf(folder, { url: address, password }, options.servesPrograms) : undefined,
+    })
   }
   if (isPostgresFolder(folder))
     throw new CardumenError('option-invalid', `${folder} belongs to a system in PostgreSQL, but there is no URL.`, {
@@ -525,15 +567,6 @@ async function openAsStored(folder: string, host: HostFile | undefined, options:
   const { openHostEngine, openUnenrolledEngine } = await import('./hosts/host-engine.ts')
   if (host === undefined) return await openUnenrolledEngine(folder, address, signal, creates)
   return await openHostEngine(folder, { ...host, engine: { ...host.engine, address } }, signal)
-}
-
-/** The user's name, or the user id if the user database has no entry for it. */
-function userName(): string {
-  try {
-    return userInfo().username
-  } catch {
-    return String(process.getuid?.() ?? 'unknown')
-  }
 }
 
 /** @param host - the name of this host, in a system on several machines. */
@@ -586,6 +619,7 @@ function hostEnvironment(
  */
 function processesOf(
   stateFolder: string,
+  engine: Engine,
   address: string | undefined,
   host: string | undefined,
   password: string | SharedPassword | undefined,
@@ -606,12 +640,18 @@ function processesOf(
         isPostgres && (isConfinedProgram || password !== undefined)
           ? await (await import('./hosts/postgres-login.ts')).loginOfProgram(address, password)
           : undefined
+      const pooler =
+        isPostgres &&
+        isConfinedProgram &&
+        (await (
+          await import('./hosts/pooler-location.ts')
+        ).poolerVariablesOf((engine as PostgresEngine).database.address))
       if (isConfinedProgram) nodeArguments.push(...(login?.files ?? []).map((path) => `--allow-fs-read=${path}`))
       return await childProcesses.start(
         {
           ...spec,
           nodeArguments,
-          env: { ...login?.variables, ...spec.env, ...(!isChosen && own) },
+          env: { ...login?.variables, ...spec.env, ...(!isChosen && own), ...pooler },
           isKilledAtOnce: isCopy,
         },
         events,

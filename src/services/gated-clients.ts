@@ -1,11 +1,14 @@
 /** The methods of a system's clients that wait while it joins again. Runs, jobs and segments use the gate themselves. */
 import { type MemberGate, openGate } from '../store/member-gate.ts'
 import type { RequestOptions } from '../store/request.ts'
+import { noteWrite } from './durable/replay/step.ts'
 
 /** Maps each method to the index of its options argument. */
 interface Methods<Name extends PropertyKey> {
   readonly calls: { readonly [Key in Name]?: number }
   readonly streams?: { readonly [Key in Name]?: number }
+  /** The methods that a durable function must call in a step, under the name that reports give the client. */
+  readonly writes?: Readonly<Record<string, readonly Name[]>>
   /** Getters that return a promise. */
   readonly getters?: readonly Name[]
 }
@@ -15,6 +18,7 @@ const none = -1
 
 export const methodsOf = {
   directory: {
+    writes: { directory: ['enter', 'replace', 'remove', 'chmod', 'move', 'create', 'install'] },
     calls: {
       lookup: 1,
       open: 1,
@@ -34,6 +38,25 @@ export const methodsOf = {
     streams: { list: 1 },
   },
   files: {
+    writes: {
+      files: [
+        'put',
+        'create',
+        'mkdir',
+        'remove',
+        'move',
+        'copy',
+        'link',
+        'install',
+        'setFolderMode',
+        'setModified',
+        'setCopies',
+        'touch',
+        'edit',
+        'undelete',
+        'transaction',
+      ],
+    },
     calls: {
       read: 1,
       text: 1,
@@ -58,10 +81,12 @@ export const methodsOf = {
     streams: { deleted: 1, stream: 1, list: 1, walk: 1 },
   },
   services: {
+    writes: { services: ['upgrade', 'rollback', 'restart', 'remove'] },
     calls: { list: 0, describe: 1, whenRunning: 1, upgrade: 2, rollback: 1, restart: 1, remove: 1, output: 1 },
     streams: { logs: 1 },
   },
   queue: {
+    writes: { queue: ['pause', 'resume', 'setGroupLimits', 'retryFailed', 'empty', 'remove', 'clean'] },
     calls: {
       pause: 0,
       resume: 0,
@@ -76,28 +101,49 @@ export const methodsOf = {
     streams: { failed: 0 },
   },
   subscription: {
+    writes: { subscription: ['pause', 'resume', 'replay', 'retry', 'cancel', 'remove'] },
     calls: { describe: 0, pause: 0, resume: 0, replay: 1, retry: 1, cancel: 1, remove: 0 },
     streams: { failed: 0 },
   },
   tuples: {
+    writes: { tuples: ['out', 'in', 'tryIn', 'retry', 'cancel'] },
     calls: { out: 1, in: 1, rd: 1, tryIn: 1, tryRd: 1, describe: 0, retry: 1, cancel: 1 },
     streams: { failed: 0 },
   },
   runs: { calls: { delete: 1, completeToken: 2 }, streams: { list: 0, search: 0 } },
-  schedule: { calls: { pause: 0, resume: 0, runNow: 0, remove: 0, describe: 0 } },
-  segments: { calls: { create: 1, open: 1, restore: 2 } },
-  group: { calls: { join: 0, members: 0, send: 1, sendToOne: 1 } },
+  schedule: {
+    writes: { schedule: ['pause', 'resume', 'runNow', 'remove'] },
+    calls: { pause: 0, resume: 0, runNow: 0, remove: 0, describe: 0 },
+  },
+  segments: {
+    writes: { segments: ['create', 'restore'] },
+    calls: { create: 1, open: 1, restore: 2 },
+  },
+  group: {
+    writes: { group: ['send', 'sendToOne'] },
+    calls: { join: 0, members: 0, send: 1, sendToOne: 1 },
+  },
   lock: { calls: { holdAsync: 0, acquireAsync: 0 } },
-  signallingSemaphore: { calls: { acquireAsync: 0, tryAcquire: 1, release: 1 }, getters: ['value'] },
-  event: { calls: { set: 0, clear: 0, waitAsync: 0 }, getters: ['isSet'] },
+  signallingSemaphore: {
+    writes: { semaphore: ['acquireAsync', 'tryAcquire', 'release'] },
+    calls: { acquireAsync: 0, tryAcquire: 1, release: 1 },
+    getters: ['value'],
+  },
+  event: {
+    writes: { event: ['set', 'clear'] },
+    calls: { set: 0, clear: 0, waitAsync: 0 },
+    getters: ['isSet'],
+  },
 } as const
 
 /** Replaces the methods in place. They must reach the member that is current when they are called. */
 export function gated<Client extends object>(
   gate: MemberGate,
   client: Client,
-  { calls, streams = {}, getters = [] }: Methods<keyof NoInfer<Client>>,
+  { calls, streams = {}, getters = [], writes = {} }: Methods<keyof NoInfer<Client>>,
 ): Client {
+  for (const [subject, names] of Object.entries(writes))
+    for (const name of names) noteCalls(client, subject, String(name))
   if (gate === openGate) return client
   for (const [name, position] of Object.entries({ ...calls, ...streams }) as [string, number][]) {
     const method = Reflect.get(client, name) as (...args: unknown[]) => never
@@ -114,4 +160,13 @@ export function gated<Client extends object>(
     Object.defineProperty(client, name, { get: () => gate.call(undefined, read), configurable: true })
   }
   return client
+}
+
+function noteCalls(client: object, subject: string, name: string): void {
+  const method = Reflect.get(client, name) as (...args: unknown[]) => unknown
+  const value = (...args: unknown[]): unknown => {
+    noteWrite(subject, name)
+    return method.apply(client, args)
+  }
+  Object.defineProperty(client, name, { value, writable: true, configurable: true })
 }

@@ -91,6 +91,7 @@ import type {
   Topic,
   TopicMessage,
 } from './coordination/topics/interface.ts'
+import { noteWrite } from './durable/replay/step.ts'
 
 /** Reads what was done to names and capabilities. */
 export interface AuditReader {
@@ -336,6 +337,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `option-invalid`, also for dependencies in a circle; `right-missing`, `module-failed`.
    */
   async keep(path: string, module: ModuleUrl, options?: KeepOptions): Promise<ServiceDescription> {
+    noteWrite('system', 'keep')
     return await this.#gate.call(options, async (rest) =>
       (await this.#wiring.kept.client()).keep(path, module, rest, this.environment),
     )
@@ -380,6 +382,7 @@ export class System implements AsyncDisposable {
     path: string,
     options?: { readonly signal?: Signal; readonly timeoutMs?: number },
   ): Promise<Capability> {
+    noteWrite('system', 'createObject')
     return this.#gate.call(options, (rest) => this.#wiring.objects.create(service, path, rest))
   }
 
@@ -392,6 +395,7 @@ export class System implements AsyncDisposable {
     work: (transaction: ObjectTransaction) => Result | Promise<Result>,
     options?: TransactionOptions,
   ): Promise<Result> {
+    if (options?.key === undefined) noteWrite('system', 'transaction')
     return this.#gate.call(options, (rest) => this.#wiring.objects.transactions.run(work, rest))
   }
 
@@ -448,6 +452,7 @@ export class System implements AsyncDisposable {
    * capability that opens the object afterwards. By then the revocation is durable if the server's identity is kept.
    */
   async revoke(capability: Capability, options: RevokeOptions = {}): Promise<Capability> {
+    noteWrite('system', 'revoke')
     checkRevokeOptions(options)
     const { branch } = options
     const standard = this.standard(capability)
@@ -587,6 +592,7 @@ export class System implements AsyncDisposable {
     remote: ScheduledFunction<Params>,
     ...[options]: OptionsFor<Params>
   ): Promise<Schedule> {
+    noteWrite('system', 'schedule')
     const declared = this.#gate.call(options, (rest) =>
       this.#wiring.schedules.declare(target, pattern, remote, rest ?? {}),
     )
@@ -615,6 +621,7 @@ export class System implements AsyncDisposable {
    * It is not durable: `open` starts a durable run, and `runs` finds it. For another executable than Node, use `exec`.
    */
   run(module: string | { readonly href: string }, options?: ProgramOptions): Promise<RemoteProgram> {
+    noteWrite('system', 'run')
     warnOfUnknownOptions('run', options, [
       ...programOptionNames,
       'kind',
@@ -655,6 +662,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `executable-unavailable`, `name-unknown`, `option-invalid`, `cancelled`.
    */
   async exec(file: string, options: ExecOptions = {}): Promise<RemoteProgram> {
+    noteWrite('system', 'exec')
     warnOfUnknownOptions('exec', options, [
       ...programOptionNames,
       'arch',
@@ -770,6 +778,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `input-refused`, `too-large`, `right-missing`, `timed-out`, `cancelled`, `disk-full`.
    */
   publish<Input>(topic: Topic<Input, unknown>, message: NoInfer<Input>, options?: PublishOptions): Promise<void> {
+    if (options?.id === undefined) noteWrite('system', 'publish')
     return this.#gate.call(options, (rest) => this.#wiring.topics.publish(topic, message, rest))
   }
 

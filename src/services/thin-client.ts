@@ -25,6 +25,7 @@ import { namesToRow } from './naming/directory/client.ts'
 import { readRoot } from './naming/directory/root.ts'
 import { resourceAt } from './naming/resources/creation.ts'
 import { checkTarget } from './naming/resources/interface.ts'
+import { noteWrite } from './durable/replay/step.ts'
 
 /** How long a queue's id is cached. Members cache their look-ups for the same time. */
 const trustedMs = 1_000
@@ -93,6 +94,7 @@ export class ThinClient {
 
   async publish(topic: Topic, message: unknown, options: PublishOptions = {}): Promise<void> {
     checkTopic('publish', topic)
+    if (options.id === undefined) noteWrite('client', 'publish')
     const path = pathOf('topic', topic.target)
     const prepare = stagedPublishOf(outgoingOf(topic, message, options), () => path)
     if (options.transaction !== undefined) {

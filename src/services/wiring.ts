@@ -50,10 +50,10 @@ import { waitHandlers } from './members/waits/server.ts'
 import type { Directory } from './naming/directory/client.ts'
 import { DurableClient } from './durable/runs/client.ts'
 import { KnownWorkers } from './durable/runs/code/workers.ts'
-import { DurableServer } from './durable/runs/owner/server.ts'
+import { DurableServer } from './durable/runs/claim/server.ts'
 import { readQueue } from './durable/queues/inspect.ts'
-import { FailureReports, type LogFailure } from './durable/runs/owner/failure-reports.ts'
-import { StuckWarnings } from './durable/runs/owner/stuck-warnings.ts'
+import { FailureReports, type LogFailure } from './durable/runs/end/failure-reports.ts'
+import { StuckWarnings } from './durable/runs/wait/stuck-warnings.ts'
 import { Versions } from './durable/runs/code/versions.ts'
 import { KeptServices } from './compute/keeper/kept-services.ts'
 import type { CallRelay } from './compute/user-processes/server.ts'
@@ -600,6 +600,11 @@ export class Wiring {
     const { Executables: Loaded } = await import('./compute/programs/exec.ts')
     const caller = { client: this.jobs, member: this.member, build }
     return await new Loaded(caller).start('/bin/sh', { ...options, capabilities: this.#system.environment })
+  }
+
+  /** Prepares for a close that must wait for something else, such as the requests of a server. */
+  pauseClaims(): void {
+    this.durableServer.table.pauseClaims(this.runs.awaitedKeys)
   }
 
   /** Drains the member, then closes everything. A later call can shorten the time to drain. */

@@ -5,7 +5,7 @@ import { existsSync, renameSync } from 'node:fs'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { join, type System } from '../../src/cardumen.ts'
-import { findDetached } from '../../src/node/detached/client.ts'
+import { findDetached } from '../../src/node/detached/listing.ts'
 import { ended } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
 import { eventually } from '../support/eventually.ts'
@@ -104,6 +104,22 @@ describe('a detached program', slowWithEtcd.skip === false ? slowWithFuse : slow
     await a.output(['kill', 'moved'])
     assert.equal(await notesOf('moved'), `+b -b +c -c +b -b +${host} -${host}`)
     await b.output(['drain', '--undo'])
+  })
+
+  it('runs as a gang on several hosts, which starts again as a whole when one leaves', async () => {
+    const script = 'echo "$HOST of $CARDUMEN_GANG_HOSTS at $CARDUMEN_GANG_ADDRESSES"; exec sleep 600'
+    await a.output(['exec', '-d', '--name', 'gang', '--gang', '3', '--per-host', '1', 'sh', '-c', script])
+    const { ranks = [] } = (await findDetached(system, 'gang')) ?? {}
+    const hosts = ranks.map(({ host }) => host)
+    assert.deepEqual(hosts.toSorted(), ['a', 'b', 'c'])
+    const line = `[2] ${hosts[2]} of ${hosts.join()} at 127.0.0.1,127.0.0.1,127.0.0.1`
+    await eventually(async () => assert.ok((await a.output(['logs', 'gang'])).includes(line)))
+    await a.output(['drain', 'b'])
+    await Promise.all(ranks.map(({ pid = 0 }) => untilGone(pid)))
+    await eventually(async () => assert.match((await findDetached(system, 'gang'))?.reason ?? '', /each of 3 ranks/))
+    await b.output(['drain', '--undo'])
+    await eventually(async () => assert.equal((await findDetached(system, 'gang'))?.ranks?.length, 3))
+    await a.output(['kill', 'gang'])
   })
 
   it('is not disturbed when the owner of its run leaves, and ends if that run is cancelled by force', async () => {

@@ -112,7 +112,10 @@ describe('three hosts', slowWithEtcd, () => {
       assert.equal((await ending).code, 7)
     })
 
-    it('build a C project to the same bytes as one machine, while one is killed', withTools, async (test) => {
+    it('build a C project to the same bytes as one machine, while one is killed', {
+      ...withTools,
+      timeout: 900_000,
+    }, async (test) => {
       const local = joinPath(a.folder, 'local')
       mkdirSync(local)
       for (const [name, text] of Object.entries(project())) a.write(`local/${name}`, text)

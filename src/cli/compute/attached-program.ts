@@ -1,6 +1,7 @@
 /** What `run` and `exec` share: they pass on the variables, outputs, signals and exit code of a program on a member. */
 import process from 'node:process'
 import { InvalidArgumentError } from 'commander'
+import { shellCodeOf } from '../../os/child-exit.ts'
 import type { ExitStatus, SignalName } from '../../platform/processes.ts'
 import type { RemoteProgram } from '../../services/compute/client.ts'
 import { option } from '../shell/command.ts'
@@ -9,8 +10,8 @@ import { flushOutput, note, styledError } from '../shell/terminal.ts'
 
 /** If a member has not passed on a signal within this time, it is stopped or gone, and the command exits without it. */
 const signalTimeoutMs = 2_000
-/** As `timeout` of GNU coreutils has it. */
-const timedOutCode = 124
+const endingSignals: readonly SignalName[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+const passedSignals: readonly SignalName[] = [...endingSignals, 'SIGUSR1', 'SIGUSR2']
 
 export const envOption = option(
   '-e, --env <name=value>',
@@ -32,10 +33,13 @@ export async function passOutputs(
 }
 
 /** The exit code that a shell would give. Prints the reason if the program did not end by itself. */
-export function reportedCode({ code, signal, limit }: ExitStatus, subject = 'The program'): number {
-  if (limit === undefined && signal === undefined) return code ?? 0
-  note(styledError('yellow', `${subject} was ended ${limit === undefined ? `by ${signal}` : `at its ${limit} limit`}.`))
-  return limit === 'time' ? timedOutCode : signalExitCode(signal ?? 'SIGKILL')
+export function reportedCode(status: ExitStatus, subject = 'The program'): number {
+  const { signal, limit } = status
+  if (limit !== undefined || signal !== undefined)
+    note(
+      styledError('yellow', `${subject} was ended ${limit === undefined ? `by ${signal}` : `at its ${limit} limit`}.`),
+    )
+  return shellCodeOf(status)
 }
 
 /** Passes a signal on. If the member does not answer in time, ends the command with the code of `endsAs`, if given. */
@@ -47,6 +51,36 @@ export async function forward(program: RemoteProgram, name: SignalName, endsAs: 
   // Errors are ignored: the program may just have ended.
   await program.kill(name).catch(() => undefined)
   clearTimeout(late)
+}
+
+/** Passes the signals of this command on to its running programs. */
+export class SignalRelay implements Disposable {
+  /** The latest of the `endingSignals` that this command has received. */
+  ending: SignalName | undefined
+  readonly #programs = new Set<RemoteProgram>()
+  readonly #onSignal = (name: SignalName): void => {
+    const isEnding = endingSignals.includes(name)
+    // A program that is just starting is killed when this member is gone.
+    if (isEnding && this.#programs.size === 0) process.exit(signalExitCode(name))
+    if (isEnding) this.ending = name
+    for (const program of this.#programs) void forward(program, name, isEnding ? name : undefined)
+  }
+
+  constructor() {
+    for (const name of passedSignals) process.on(name, this.#onSignal)
+  }
+
+  add(program: RemoteProgram): RemoteProgram {
+    const remove = (): boolean => this.#programs.delete(program)
+    this.#programs.add(program)
+    program.exit.then(remove, remove)
+    if (this.ending !== undefined) void forward(program, this.ending, this.ending)
+    return program
+  }
+
+  [Symbol.dispose](): void {
+    for (const name of passedSignals) process.off(name, this.#onSignal)
+  }
 }
 
 /** An error of the stream ends the command (`command-line.ts`). */

@@ -1,7 +1,11 @@
 /** `cardumen move` and `cardumen freeze`, and what `exec` does for a detached program. */
+import { usageError } from '../../admin/errors.ts'
+import { counted } from '../../admin/units.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { detach, Detached } from '../../node/detached/client.ts'
+import type { detach } from '../../node/detached/client.ts'
+import { itemName } from '../../node/detached/items.ts'
+import type { Detached } from '../../node/detached/listing.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
@@ -32,7 +36,7 @@ export const moveProgramCommand = defineCommand({
       state === 'running' && (to === undefined ? host !== before.host : to === host || to === member)
     const where = to === undefined ? { awayFrom: before.host } : { on: to }
     const after = isThere(before) ? before : await control(system, before, { kind: 'run', ...where })
-    return reported(after, isThere(after))
+    return reported(after, isThere(after) || isQueued(after) || hasResumedAndEnded(before, after))
   },
 })
 
@@ -53,7 +57,8 @@ export const freezeCommand = defineCommand({
     await using system = await joinExisting(options)
     const before = await liveProgram(system, name)
     const after = before.state === state ? before : await control(system, before, { kind })
-    return reported(after, after.state === state)
+    const hasResumed = isQueued(after) || hasResumedAndEnded(before, after)
+    return reported(after, after.state === state || (kind === 'run' && hasResumed))
   },
 })
 
@@ -62,19 +67,49 @@ export async function execDetached(...[system, file, options]: Parameters<typeof
   const client = await import('../../node/detached/client.ts')
   const name = await client.detach(system, file, options)
   print(name)
-  const started = await client.untilDetached(system, name, ({ state }) => state !== 'starting' && state !== 'waiting')
+  if (options.items !== undefined) await client.checkFirstItem(system, name)
+  const started = await client.untilDetached(
+    system,
+    name,
+    ({ state }) => state !== 'starting' && (state !== 'waiting' || options.needs !== undefined),
+  )
   const { error } = started.state === 'failed' ? await system.runs.get(name).describe({ stepsLimit: 0 }) : {}
   const thrown = error instanceof Error ? (error.cause ?? error) : undefined
   if (isCardumenError(thrown, 'executable-unavailable')) throw thrown
-  note(`${stateText(started)} For its output: cardumen logs --follow ${lastArgument(name)}`)
+  if (started.sweep === undefined)
+    note(`${stateText(started)} For its output: cardumen logs --follow ${lastArgument(name)}`)
+  else {
+    note(stateText(started))
+    if (!started.hasEnded) note(`To wait for it: cardumen wait ${lastArgument(name)}`)
+    note(`For the output of an item: cardumen logs ${lastArgument(itemName(name, 1))}`)
+  }
   if (started.program.origin.folder === undefined && !started.hasEnded)
     note('Its folder is local, so its files will not move with it. --in gives it a folder of the system.')
   return exitCode.ok
 }
 
-export function stateText({ name, state, member, reason }: Detached): string {
+export function stateText(detached: Detached): string {
+  const { name, state, member } = detached
+  const reason = detailsOf(detached)
   const verb = state === 'failed' ? 'has' : 'is'
   return oneLine(`${name} ${verb} ${state}${member ? ` on ${member}` : ''}.${reason ? ` ${reason}` : ''}`)
+}
+
+export function detailsOf({ items, ranks, reason = '' }: Pick<Detached, 'items' | 'ranks' | 'reason'>): string {
+  if (ranks !== undefined)
+    return `${counted(ranks.length, 'rank')} on ${[...new Set(ranks.map(({ host }) => host))].join(', ')}.`
+  if (items === undefined) return reason
+  const failed = items.failed > 0 ? `, ${items.failed} failed` : ''
+  return `${items.done} of ${items.total} done${failed}. ${reason}`.trim()
+}
+
+function isQueued({ state, program }: Detached): boolean {
+  return state === 'waiting' && program.needs !== undefined
+}
+
+/** A program with little left to do can succeed between two looks at it. */
+function hasResumedAndEnded(before: Detached, after: Detached): boolean {
+  return after.state === 'done' && (before.state === 'frozen' || after.commands.at(-1) !== before.commands.at(-1))
 }
 
 function reported(detached: Detached, isAsWanted: boolean): number {
@@ -84,11 +119,22 @@ function reported(detached: Detached, isAsWanted: boolean): number {
   return exitCode.failed
 }
 
-async function liveProgram(system: System, name: string): Promise<Detached> {
-  const { findDetached } = await import('../../node/detached/client.ts')
+export async function namedProgram(system: System, name: string): Promise<Detached> {
+  const { findDetached } = await import('../../node/detached/listing.ts')
   const found = await findDetached(system, name)
-  if (found?.hasEnded === false) return found
-  throw new CardumenError('process-unknown', found ? stateText(found) : `No detached program is named "${name}".`, {
+  if (found === undefined) throw unknownProgram(`No detached program is named "${name}".`)
+  return found
+}
+
+async function liveProgram(system: System, name: string): Promise<Detached> {
+  const found = await namedProgram(system, name)
+  if (found.hasEnded) throw unknownProgram(stateText(found))
+  if (found.sweep === undefined) return found
+  throw usageError(`${name} is a sweep.`, 'Name one of its items, or stop it with "kill" and continue it with "retry".')
+}
+
+function unknownProgram(message: string): CardumenError {
+  return new CardumenError('process-unknown', message, {
     hint: '"cardumen ps" lists the programs, and "cardumen exec --detach" starts one.',
   })
 }

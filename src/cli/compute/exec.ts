@@ -6,29 +6,29 @@ import { spawnSync } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
 import { resolve } from 'node:path'
 import process from 'node:process'
-import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
 import { memberId } from '../../base/identifiers.ts'
+import { countOf, withItem } from '../../node/detached/items.ts'
 import { systemFolderOf } from '../../node/mount/mount-table.ts'
 import { locationAt } from '../../node/state-folder.ts'
-import { executablePriorities, type ExitStatus, type SignalName, type TerminalSize } from '../../platform/processes.ts'
+import { executablePriorities, type ExitStatus, type TerminalSize } from '../../platform/processes.ts'
 import type { ExecOptions, RemoteProgram } from '../../services/compute/client.ts'
 import type { System } from '../../services/system.ts'
 import { onInterruption } from '../shell/interruption.ts'
-import { envOption, forward, passOutputs, reportedCode } from './attached-program.ts'
+import { envOption, forward, passOutputs, reportedCode, SignalRelay } from './attached-program.ts'
+import { callerVariables } from './caller-variables.ts'
 import { execDetached } from './detached.ts'
+import { readLines, runMany } from './sweep.ts'
+import { gangOf, needsOf, needsOptions } from './needs.ts'
+import { megabytes } from '../shell/amounts.ts'
 import { argument, defineCommand, option, type StandardOptions, timeOption, wholeNumber } from '../shell/command.ts'
-import { exitCodeOf, signalExitCode } from '../shell/exit-code.ts'
-import { printFailure } from '../shell/failure.ts'
 import { joinAs } from '../shell/joined.ts'
-import { columnsDefault, note, styledError } from '../shell/terminal.ts'
-import { wholeLines } from '../../node/programs/whole-lines.ts'
+import { columnsDefault } from '../shell/terminal.ts'
 
 const countMax = 1_000_000
+const retriesMax = 100
 const atOnceDefault = 32
 const atOnceMax = 256
-const endingSignals: readonly SignalName[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
-const passedSignals: readonly SignalName[] = [...endingSignals, 'SIGUSR1', 'SIGUSR2']
 const copyFolderVariable = 'CARDUMEN_COPY_FOLDER'
 const stopTimeoutMsDefault = 10_000
 const rowsDefault = 24
@@ -46,6 +46,7 @@ export const execCommand = defineCommand({
     option('--on <host>', 'run it on this host or member'),
     option('--arch <name>', 'run it on a host with this architecture, such as x64 or arm64'),
     envOption,
+    option('-E, --keep-env', 'give it your variables, except those that describe a host'),
     option('--folder <path>', 'its working folder (default: the current one)'),
     systemFolderOption,
     option('-t, --terminal', 'give it a terminal, for an interactive program'),
@@ -57,38 +58,57 @@ export const execCommand = defineCommand({
       'run it many times, without input; {} is the number of the run',
       wholeNumber(1, countMax),
     ),
+    option('--lines <file>', 'run it for each line; {} is the line, and - reads the input').conflicts([
+      'count',
+      'terminal',
+    ]),
+    option('--retries <n>', 'with -n, --lines or --detach: repeat a failed run so often', wholeNumber(0, retriesMax)),
     option(
       '--at-once <runs>',
-      `with -n: the most runs at a time, ${atOnceDefault} by default`,
+      `the most runs at a time (default: ${atOnceDefault}; detached, one for each core)`,
       wholeNumber(1, atOnceMax),
     ),
-    option('-d, --detach', 'leave it running, and print its name for logs, kill, move and freeze').conflicts([
+    option('-d, --detach', 'leave it running, and print its name for logs, wait, kill, move and freeze').conflicts(
       'terminal',
-      'count',
-    ]),
+    ),
     option('--name <name>', 'with --detach: its name'),
     timeOption('--stop-timeout <time>', 'with --detach: the time from SIGTERM to SIGKILL, 10 s by default'),
+    ...needsOptions,
   ],
   passesOptionsOn: true,
   examples: [
     ['cardumen exec -- sort < big.txt', 'sort a local file on the best host'],
     ['cardumen exec -n 8 -- ./render {}', 'run ./render 1 to ./render 8'],
     ['cardumen exec --detach --in /film -- ./render', 'keep it running, on any host'],
+    ['cardumen exec -d --lines jobs.txt -- sh -c {}', 'queue a command for each line'],
+    ['cardumen exec -d --cores 4 --resource gpu -- ./train', 'wait for four cores and a GPU'],
+    ['cardumen exec -d --gang 8 -- ./solver {}', 'eight ranks at once, or none'],
     ['cardumen exec -t --on b -- bash', 'a shell on the host b'],
     ['cardumen exec --on b --timeout 1m -- make test', 'on the host b, for at most a minute'],
   ],
   exitCodes:
-    'that of the executable, or 128 plus its signal; 124 at the time limit; 127 if no host can run it. With -n, that of the failed run with the lowest number. With --detach, 0 once it has started.',
+    'that of the executable, or 128 plus its signal; 124 at the time limit; 127 if no host can run it. With -n or --lines, that of the failed run with the lowest number. With --detach, 0 once it has started or is queued.',
   async run(options, file: string, args: readonly string[]) {
-    const { on, arch, env, priority, count, atOnce } = options
-    if (count === undefined && atOnce !== undefined) throw usageError('--at-once needs -n.')
+    const { on, arch, env, priority, count, atOnce, retries } = options
+    const items = options.lines === undefined ? count : await readLines(options.lines)
+    if (items === undefined && atOnce !== undefined) throw usageError('--at-once needs -n or --lines.')
+    if (items === undefined && retries !== undefined && !options.detach)
+      throw usageError('--retries needs -n, --lines or --detach.')
     if (count !== undefined && options.terminal) throw usageError('-t and -n exclude each other.')
     if (!options.detach && (options.name ?? options.stopTimeout) !== undefined)
       throw usageError('--name and --stop-timeout need --detach.')
+    const needs = needsOf(
+      options.detach && items !== undefined && atOnce === undefined ? { cores: 1, ...options } : options,
+    )
+    const gang = gangOf(options, [file, ...args])
     const common: ExecOptions = {
       on,
       arch,
-      env: { ...(options.terminal && { TERM: process.env['TERM'] ?? 'dumb' }), ...env },
+      env: {
+        ...(options.keepEnv && Object.fromEntries(callerVariables())),
+        ...(options.terminal && { TERM: process.env['TERM'] ?? 'dumb' }),
+        ...env,
+      },
       priority,
       workingFolder: options.in === undefined ? resolve(options.folder ?? '.') : options.folder,
       systemFolder: options.in,
@@ -100,88 +120,28 @@ export const execCommand = defineCommand({
     await using system = await joinHere(options, options.folder)
     if (options.detach) {
       const { name, stopTimeout: stopTimeoutMs = stopTimeoutMsDefault } = options
-      return await execDetached(system, file, { ...common, args, name, stopTimeoutMs })
+      return await execDetached(system, file, {
+        ...common,
+        args,
+        name,
+        stopTimeoutMs,
+        retries,
+        items,
+        atOnce,
+        needs,
+        gang,
+      })
     }
     using relay = new SignalRelay()
-    if (count === undefined) {
+    if (items === undefined) {
       const program = relay.add(await system.exec(file, { ...common, args, stdin: process.stdin }))
       return reportedCode(await (options.terminal ? passTerminal : passOutputs)(program))
     }
-    return await runMany(count, atOnce ?? atOnceDefault, relay, (number) =>
-      system.exec(file, { ...common, args: args.map((each) => each.replaceAll('{}', String(number))), stdin: '' }),
+    return await runMany(countOf(items), { atOnce: atOnce ?? atOnceDefault, retries }, relay, (number) =>
+      system.exec(file, withItem({ ...common, args, stdin: '' }, items, number)),
     )
   },
 })
-
-/** A run that fails does not stop the others. After one that cannot start, no more are started. */
-async function runMany(
-  count: number,
-  atOnce: number,
-  relay: SignalRelay,
-  start: (number: number) => Promise<RemoteProgram>,
-): Promise<number> {
-  let next = 1
-  let isRefused = false
-  let firstFailure = { number: Number.POSITIVE_INFINITY, code: 0 }
-  const runOne = async (number: number): Promise<number> => {
-    let program: RemoteProgram | undefined
-    try {
-      program = relay.add(await start(number))
-      const status = await passOutputs(program, wholeLines)
-      const subject = `Run ${number} on ${program.memberId}`
-      const code = reportedCode(status, subject)
-      if (code !== 0 && code === status.code) note(styledError('yellow', `${subject} exited with ${code}.`))
-      return code
-    } catch (error) {
-      note(styledError('yellow', `Run ${number} ${program === undefined ? 'could not start' : 'was lost'}.`))
-      if (program !== undefined || !isRefused) printFailure(error)
-      isRefused ||= program === undefined
-      return exitCodeOf(error)
-    }
-  }
-  const mayStart = (): boolean => next <= count && !isRefused && relay.ending === undefined
-  const runQueued = async (): Promise<void> => {
-    while (mayStart()) {
-      const number = next++
-      const code = await runOne(number)
-      if (code !== 0 && number < firstFailure.number) firstFailure = { number, code }
-    }
-  }
-  await Promise.all(Array.from({ length: atOnce }, runQueued))
-  if (next > count) return firstFailure.code
-  note(styledError('yellow', `Runs from ${next} on were not started.`))
-  return firstFailure.code || signalExitCode(relay.ending ?? 'SIGTERM')
-}
-
-/** Passes the signals of this command on to its running programs. */
-class SignalRelay implements Disposable {
-  /** The latest of the `endingSignals` that this command has received. */
-  ending: SignalName | undefined
-  readonly #programs = new Set<RemoteProgram>()
-  readonly #onSignal = (name: SignalName): void => {
-    const isEnding = endingSignals.includes(name)
-    // A program that is just starting is killed when this member is gone.
-    if (isEnding && this.#programs.size === 0) process.exit(signalExitCode(name))
-    if (isEnding) this.ending = name
-    for (const program of this.#programs) void forward(program, name, isEnding ? name : undefined)
-  }
-
-  constructor() {
-    for (const name of passedSignals) process.on(name, this.#onSignal)
-  }
-
-  add(program: RemoteProgram): RemoteProgram {
-    const remove = (): boolean => this.#programs.delete(program)
-    this.#programs.add(program)
-    program.exit.then(remove, remove)
-    if (this.ending !== undefined) void forward(program, this.ending, this.ending)
-    return program
-  }
-
-  [Symbol.dispose](): void {
-    for (const name of passedSignals) process.off(name, this.#onSignal)
-  }
-}
 
 /** In a mount, the default system is the one that it shows. */
 function joinHere(options: StandardOptions, folder = '.'): Promise<System> {
@@ -211,13 +171,6 @@ async function passTerminal(program: RemoteProgram): Promise<ExitStatus> {
     process.off('SIGWINCH', onResize)
     if (stdin.isTTY) stdin.setRawMode(false)
   }
-}
-
-function megabytes(text: string): number {
-  const [, digits, unit = 'M'] = /^(\d+(?:\.\d+)?) ?(?:([MG])(?:I?B)?)?$/.exec(text.toUpperCase()) ?? []
-  const value = Math.round(Number(digits) * (unit === 'G' ? 1_024 : 1))
-  if (value >= 1) return value
-  throw new InvalidArgumentError('Give a size such as 500M or 2G; a number alone means megabytes.')
 }
 
 export const runCommand = defineCommand({

@@ -8,8 +8,8 @@ import { usageError } from '../../admin/errors.ts'
 import { membersOf } from '../../admin/members.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { type ListedProgram, locationOf, programName, type Programs, programsOf } from '../../admin/programs.ts'
-import type { Detached } from '../../node/detached/client.ts'
-import { stateText } from './detached.ts'
+import type { Detached } from '../../node/detached/listing.ts'
+import { detailsOf, namedProgram, stateText } from './detached.ts'
 import type { SignalName } from '../../platform/processes.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
@@ -23,17 +23,26 @@ export const psCommand = defineCommand({
   summary: 'list the programs that run on the members',
   description:
     'Lists the programs that "run" and "exec" started, on all members. Detached programs have a table of their own.',
-  inputs: [option('-a, --all', 'include programs that have ended recently'), jsonOption],
+  inputs: [
+    argument('[program]', 'only this detached program, or this sweep with the items that have not succeeded'),
+    option('-a, --all', 'include programs that have ended recently'),
+    option('--hosts', 'list the cores, memory and resources of each host instead, with how much is free'),
+    jsonOption,
+  ],
   examples: [
     ['cardumen ps', 'a table'],
+    ['cardumen ps frames --all', 'all items of the sweep "frames"'],
     ['cardumen ps --json | jq .[].pid', 'process ids for a script'],
   ],
-  async run(options) {
+  async run(options, name: string | undefined) {
     await using system = await joinRunning(options)
+    if (options.hosts)
+      return await (await import('./host-capacities.ts')).printCapacities(system, options.json === true)
     const { listed, silent } = await programsOf(system)
-    const { listDetached } = await import('../../node/detached/client.ts')
-    const detached = (await listDetached(system, options.all === true)).map((each) => detachedFacts(each, listed))
-    const shown = listed
+    const detached = (await detachedToShow(system, name, options.all === true)).map((each) =>
+      detachedFacts(each, listed),
+    )
+    const shown = (name === undefined ? listed : [])
       .filter(({ info }) => options.all === true || info.state !== 'ended')
       .filter((program) => !detached.some((each) => isProcessOf(each, program)))
     const facts = shown.map((program) => ({ name: programName(program), member: program.memberId, ...program.info }))
@@ -48,6 +57,23 @@ export const psCommand = defineCommand({
   },
 })
 
+/** A sweep is followed by its live items, but by only the first of those that are waiting, unless it was named. */
+async function detachedToShow(system: System, name: string | undefined, withEnded: boolean): Promise<Detached[]> {
+  const { listDetached, listItems } = await import('../../node/detached/listing.ts')
+  if (name !== undefined) {
+    const named = await namedProgram(system, name)
+    const items = named.sweep && (await listItems(system, named.sweep, ({ state }) => withEnded || state !== 'done'))
+    return [named, ...(items ?? [])]
+  }
+  const shown: Detached[] = []
+  for (const each of await listDetached(system, withEnded)) {
+    const items = each.sweep === undefined || each.hasEnded ? [] : await listItems(system, each.sweep)
+    const firstWaiting = items.find(({ state }) => state === 'waiting')
+    shown.push(each, ...items.filter((item) => item.state !== 'waiting' || item === firstWaiting))
+  }
+  return shown
+}
+
 const columns: readonly Column<ListedProgram>[] = [
   { title: 'PID', align: 'right', cell: ({ info }) => String(info.pid) },
   { title: 'MEMBER', cell: ({ memberId }) => memberId },
@@ -57,9 +83,11 @@ const columns: readonly Column<ListedProgram>[] = [
   { title: 'PROGRAM', cell: (program) => [programName(program), ...program.info.args].join(' ') },
 ]
 
-interface DetachedFacts extends Omit<Detached, 'program' | 'commands' | 'hasEnded' | 'state'> {
+interface DetachedFacts extends Omit<Detached, 'program' | 'sweep' | 'commands' | 'hasEnded' | 'state'> {
   readonly isDetached: true
   readonly state: string
+  readonly submitter: string | undefined
+  readonly needs: Detached['program']['needs']
   readonly module: string
   readonly args: readonly string[]
 }
@@ -70,20 +98,31 @@ const detachedColumns: readonly Column<DetachedFacts>[] = [
   { title: 'MEMBER', cell: ({ member }) => member ?? '-' },
   { title: 'STATE', cell: ({ state }) => state },
   { title: 'SINCE', align: 'right', cell: ({ startedMs }) => duration(Date.now() - startedMs) },
+  { title: 'BY', cell: ({ submitter }) => submitter ?? '-' },
   { title: 'PROGRAM', cell: ({ module, args }) => [module, ...args].join(' ') },
-  { title: 'DETAILS', isProse: true, cell: ({ reason }) => reason ?? '' },
+  { title: 'DETAILS', isProse: true, cell: detailsOf },
 ]
 
 /** Leaves out the program's variables and capabilities. */
 function detachedFacts(detached: Detached, listed: readonly ListedProgram[]): DetachedFacts {
-  const { program, commands: _commands, hasEnded: _hasEnded, ...facts } = detached
-  const isSuspended = listed.some((each) => isProcessOf(detached, each) && each.info.state === 'suspended')
+  const { program, sweep: _sweep, commands: _commands, hasEnded: _hasEnded, ...facts } = detached
+  const isSuspended =
+    program.gang?.isSliced !== true &&
+    listed.some((each) => isProcessOf(detached, each) && each.info.state === 'suspended')
   const state = isSuspended ? 'suspended' : facts.state
-  return { ...facts, state, isDetached: true, module: program.file, args: program.options.args ?? [] }
+  return {
+    ...facts,
+    state,
+    isDetached: true,
+    submitter: program.submitter,
+    needs: program.needs,
+    module: program.file,
+    args: program.options.args ?? [],
+  }
 }
 
-function isProcessOf({ pid, member }: Pick<Detached, 'pid' | 'member'>, { info, memberId }: ListedProgram): boolean {
-  return pid === info.pid && member === memberId
+function isProcessOf(detached: Pick<Detached, 'pid' | 'member' | 'ranks'>, { info, memberId }: ListedProgram): boolean {
+  return (detached.ranks ?? [detached]).some(({ pid, member }) => pid === info.pid && member === memberId)
 }
 
 function stateOf({ state, exit }: ListedProgram['info']): string {
@@ -97,7 +136,7 @@ export const killCommand = defineCommand({
   name: 'kill',
   summary: 'send a signal to a program, or to a member',
   description:
-    'Sends a signal to a program that a member runs, given by its process id or its file name; with --member, to a member on this machine.\nWith the name of a detached program, TERM and KILL end it for good, and wait for that.',
+    'Sends a signal to a program that a member runs, given by its process id or its file name; with --member, to a member on this machine.\nWith the name of a detached program or sweep, TERM and KILL end it for good, and wait for that.',
   inputs: [
     argument(
       '<pid|name>',
@@ -123,16 +162,29 @@ export const killCommand = defineCommand({
 })
 
 async function signalProgram(system: System, wanted: string, name: SignalName): Promise<string> {
-  const { findDetached, untilDetached } = await import('../../node/detached/client.ts')
+  const { untilDetached } = await import('../../node/detached/client.ts')
+  const { findDetached, listItems } = await import('../../node/detached/listing.ts')
   const detached = await findDetached(system, wanted)
   if (detached === undefined || detached.hasEnded) return await signalProcess(system, wanted, name)
-  const location = `${detached.pid}@${detached.member}`
+  if (detached.program.gang?.isSliced === true && (name === 'SIGSTOP' || name === 'SIGCONT'))
+    throw usageError(`The time slices of ${wanted} would undo ${name}.`, 'Use "cardumen freeze".')
+  const signalAll = async (): Promise<string[]> => {
+    const programs =
+      detached.sweep === undefined ? (detached.ranks ?? [detached]) : await listItems(system, detached.sweep)
+    const sent = programs
+      .filter(({ pid }) => pid !== undefined)
+      .map(({ pid, member }) =>
+        signalProcess(system, `${pid}@${member}`, name).catch(recoverWith([], 'process-unknown')),
+      )
+    return (await Promise.all(sent)).flat()
+  }
   if (name !== 'SIGTERM' && name !== 'SIGKILL') {
-    if (detached.pid === undefined) throw new CardumenError('process-unknown', stateText(detached))
-    return await signalProcess(system, location, name)
+    const sent = await signalAll()
+    if (sent.length === 0) throw new CardumenError('process-unknown', stateText(detached))
+    return sent.join('\n')
   }
   await system.runs.get(wanted).cancel()
-  if (name === 'SIGKILL') await signalProcess(system, location, name).catch(recoverWith(undefined, 'process-unknown'))
+  if (name === 'SIGKILL') await signalAll()
   return stateText(await untilDetached(system, wanted, ({ hasEnded }) => hasEnded))
 }
 

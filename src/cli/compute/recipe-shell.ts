@@ -18,6 +18,7 @@ import { attempt, messageOf } from '../../base/thrown.ts'
 import { systemFolderOf } from '../../node/mount/mount-table.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { openSocketFolder, socketPath } from '../../os/socket-folder.ts'
+import { callerVariables } from './caller-variables.ts'
 
 /** The first line to the placer. Each further one is the name of a signal. */
 export interface Recipe {
@@ -52,8 +53,6 @@ const connectMsMax = 60_000
 const endingSignals = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 const usage = `Usage: make -j8 SHELL=cardumen-sh, or cardumen-sh -c COMMAND
 Runs a command of /bin/sh on the host with the most room, in this folder of "cardumen shell" or "cardumen mount".\n`
-/** These describe the machine, the session or the member, so each host keeps its own. */
-const hostVariable = /^(?:CARDUMEN_.*|XDG_.*|HOME|HOSTNAME|LOGNAME|USER|PWD|OLDPWD|TMPDIR|NODE_COMPILE_CACHE)$/
 const buildVariable = 'CARDUMEN_BUILD'
 /** The MAKELEVEL of a recipe that runs locally. A call at that level comes from its `$(SHELL)`, not a nested make. */
 const levelVariable = 'CARDUMEN_BUILD_LEVEL'
@@ -78,8 +77,7 @@ export async function runRecipe(args: readonly string[]): Promise<number> {
     const buildId = (process.env[buildVariable] ||= String(process.ppid))
     // A nested make shares its parent's job slots, and places its own recipes.
     if (startsMake.test(args.at(-1) ?? '')) return await runHere(args)
-    const variables = Object.entries(process.env).filter(([name]) => !hostVariable.test(name))
-    const env = Object.fromEntries(variables.map(([name, value = '']) => [name, withHostShell(value)]))
+    const env = Object.fromEntries(callerVariables().map(([name, value]) => [name, withHostShell(value)]))
     if (env['MAKEFLAGS'] !== undefined) env['MAKEFLAGS'] = env['MAKEFLAGS'].replace(/ --jobserver-\w+=\S+/g, '')
     const recipe = { args: withUmask(args.map(withHostShell)), env, workingFolder, copyFolder, buildId }
     for (let count = 1; ; count++) {

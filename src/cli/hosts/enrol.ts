@@ -4,7 +4,7 @@ import { usageError } from '../../admin/errors.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import { enrolmentFolderOf } from '../../node/state-folder.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
-import { engineCaOption, globalOption, hostOptions, passwordOption, startHost } from './host-options.ts'
+import { atBootOption, engineCaOption, globalOption, hostOptions, passwordOption, startHost } from './host-options.ts'
 import { note, print } from '../shell/terminal.ts'
 import { readText } from '../../admin/text-file.ts'
 
@@ -52,6 +52,7 @@ export const initCommand = defineCommand({
     passwordOption,
     option('--existing', 'become a host of the system that is there, when all of its hosts are lost'),
     ...hostOptions,
+    atBootOption,
     globalOption,
     jsonOption,
   ],
@@ -76,11 +77,13 @@ export const joinCommand = defineCommand({
   inputs: [
     argument('<url-or-token...>', 'its text; or env:NAME, or - for stdin, which other users cannot see with "ps"'),
     ...hostOptions,
+    atBootOption,
     globalOption,
     jsonOption,
   ],
   examples: [
     ['cardumen join postgres://app:secret@db/shop --name a', 'on each machine, with a name of its own'],
+    ['cardumen join env:DATABASE_URL --at-boot', 'and start again after every reboot'],
     ['cardumen join - < token.txt', 'read the token from a file'],
     ['cardumen join env:TOKEN --name b --site lima --ports 7400-7499', 'behind a firewall'],
   ],

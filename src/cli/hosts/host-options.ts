@@ -1,15 +1,17 @@
 /** What the commands that enrol a host have in common: their options, and starting the host afterwards. */
 import { existsSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
+import type { DaemonInfo } from '../../node/daemons/up.ts'
 import type { PortRange } from '../../node/hosts/host-file.ts'
 import type { HostLocationOptions } from '../../node/hosts/host-location.ts'
 import { parsePortRange } from '../../node/hosts/listen-on-host.ts'
-import { locationAt } from '../../node/state-folder.ts'
+import { locationAt, type SystemLocation } from '../../node/state-folder.ts'
+import { rememberCapacity } from '../shell/amounts.ts'
 import { option, type OptionsOf } from '../shell/command.ts'
 import { daemonOptions, startDaemons, tellDaemons } from '../shell/start-daemons.ts'
 import { note, print, styledError } from '../shell/terminal.ts'
 
-export type HostOptions = OptionsOf<typeof hostOptions>
+export type HostOptions = OptionsOf<typeof hostOptions> & { readonly atBoot?: boolean }
 
 export const hostLocationOptions = [
   option('--name <name>', 'name of this host, unique in the system (default: its host name)'),
@@ -25,6 +27,7 @@ export const hostOptions = [
   ...daemonOptions,
   option('--no-start', 'only enrol; "up" or "host serve" starts the host later'),
 ]
+export const atBootOption = option('--at-boot', 'also start this host at every boot, as a user service of systemd')
 export const globalOption = option('--global', 'use ~/.cardumen, which serves every project without state of its own')
 export const engineCaOption = option(
   '--engine-ca <file>',
@@ -42,10 +45,19 @@ export async function startHost(folder: string, options: HostOptions): Promise<v
   if (options.json !== true) print(`This machine is the host "${name}" at ${address}, enrolled in ${folder}.`)
   await adviseNewHost(folder, options)
   const isStarted = options.start !== false
-  const daemons = isStarted ? await startDaemons({ ...options, ...locationAt(folder), engine: '' }) : []
+  const daemons = await startMembers(folder, { ...options, ...locationAt(folder), engine: '' })
   if (options.json === true)
     print(JSON.stringify({ name, site, address, engine: engine.address, stateFolder: folder, daemons }))
   else if (isStarted) tellDaemons(daemons)
+}
+
+export async function startMembers(
+  folder: string,
+  options: HostOptions & SystemLocation,
+): Promise<readonly DaemonInfo[]> {
+  await rememberCapacity(options)
+  if (options.atBoot === true) return await (await import('./boot-service.ts')).startAtBoot(folder, options)
+  return options.start === false ? [] : await startDaemons(options)
 }
 
 /** Points out an address that is probably wrong, and a root password that may exist nowhere else. */

@@ -20,6 +20,7 @@ import { adviseOnAddress, engineCaOption, passwordOption } from './host-options.
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print, printUnredacted, styled } from '../shell/terminal.ts'
 import { duration } from '../../admin/units.ts'
+import { rememberCapacity } from '../shell/amounts.ts'
 import { daemonOptions } from '../shell/start-daemons.ts'
 
 type AdminOptions = StandardOptions & PasswordOptions
@@ -140,7 +141,7 @@ const leaveHost = defineCommand({
   name: 'leave',
   summary: 'remove this host from the system',
   description:
-    'Stops the members of this host, removes it from the system, and deletes the credentials or the URL that "join" has stored. It needs no password.\nRun "cardumen drain" first, so that its files get their copies elsewhere.',
+    'Stops the members of this host, removes it from the system, and deletes the credentials or the URL that "join" has stored, and its start at boot. It needs no password.\nRun "cardumen drain" first, so that its files get their copies elsewhere.',
   inputs: [option('--force', 'do not contact etcd; the system lists this host until it is expelled'), passwordOption],
   examples: [
     ['cardumen host leave', 'also after this host was expelled'],
@@ -151,6 +152,7 @@ const leaveHost = defineCommand({
     const name = isPostgresFolder(folder)
       ? await (await import('./postgres-host.ts')).leavePostgres(folder)
       : await (await import('../../node/hosts/enrolment.ts')).leave(folder, options)
+    await (await import('./boot-service.ts')).removeBootService(folder)
     print(`The host "${name}" has left.`)
   },
 })
@@ -167,6 +169,7 @@ const serveHost = defineCommand({
   examples: [['cardumen host serve --members 4', 'four members']],
   async run(options) {
     const settings = await (await import('../shell/member-settings.ts')).memberSettingsOf(options)
+    await rememberCapacity(options)
     await (await import('./host-service.ts')).serveHost({ ...options, ...settings })
   },
 })

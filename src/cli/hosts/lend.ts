@@ -4,6 +4,7 @@ import { lend } from '../../node/lending/lend.ts'
 import { locationOf } from '../../node/state-folder.ts'
 import { defineCommand, option, timeOption } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
+import { rememberCapacity } from '../shell/amounts.ts'
 import { daemonOptions } from '../shell/start-daemons.ts'
 import { print } from '../shell/terminal.ts'
 
@@ -27,6 +28,7 @@ export const lendCommand = defineCommand({
   async run(options) {
     const { after: afterMs, idleCommand: probe, members, threads, logFormat, disk } = options
     const settings = await (await import('../shell/member-settings.ts')).memberSettingsOf(options)
+    await rememberCapacity(options)
     using interruption = new Interruption()
     await lend({
       ...{ ...locationOf(options), ...settings, afterMs, signal: interruption.signal },

@@ -12,6 +12,7 @@ import { runningDaemons } from '../../node/daemons/daemon-records.ts'
 import { down } from '../../node/daemons/down.ts'
 import { hostIdentityOf } from '../../node/hosts/host-identity.ts'
 import { checkHostLocation } from '../../node/hosts/host-location.ts'
+import { pooledMarkPath } from '../../node/hosts/pooler-location.ts'
 import { writePrivateFile } from '../../node/hosts/private-file.ts'
 import {
   defaultSystem,
@@ -25,9 +26,9 @@ import {
 } from '../../node/state-folder.ts'
 import { joinAs } from '../shell/joined.ts'
 import { hostVariablesOf, readRemembered, rememberedPath, type RememberedSystem } from '../shell/remembered-system.ts'
-import { startDaemons, tellDaemons } from '../shell/start-daemons.ts'
+import { tellDaemons } from '../shell/start-daemons.ts'
 import { note, print } from '../shell/terminal.ts'
-import type { HostOptions } from './host-options.ts'
+import { type HostOptions, startMembers } from './host-options.ts'
 
 type JoinOptions = HostOptions & { readonly global?: boolean }
 
@@ -45,9 +46,10 @@ export async function joinPostgres(engine: string, options: JoinOptions): Promis
   const isOverridden = (process.env[engineVariable] ?? engine) !== engine
   Object.assign(process.env, hostVariablesOf(remembered), { [engineVariable]: engine, CARDUMEN_HOME: home })
   await (await joinAs(options)).close()
+  const stateFolder = stateFolderOf(options)
+  writePrivateFile(pooledMarkPath(stateFolder), '')
   writePrivateFile(rememberedPath(home), `${JSON.stringify(remembered, undefined, 2)}\n`)
 
-  const stateFolder = stateFolderOf(options)
   const { name, site, address } = hostIdentityOf(stateFolder)
   if (options.json !== true) {
     print(`This machine is the host "${name}" of ${label}.`)
@@ -56,7 +58,7 @@ export async function joinPostgres(engine: string, options: JoinOptions): Promis
   }
   if (hasState(localFolder)) note(`To reach the system in ${localFolder}, add --system ${defaultSystem}.`)
   if (isOverridden) note(`${engineVariable} has priority, and has another value in this terminal: unset it.`)
-  const daemons = options.start ? await startDaemons(options) : []
+  const daemons = await startMembers(stateFolder, options)
   if (options.json === true) print(JSON.stringify({ name, site, address, engine: label, stateFolder, daemons }))
   else if (options.start) tellDaemons(daemons)
 }
@@ -82,6 +84,7 @@ export async function leavePostgres(stateFolder: string): Promise<string> {
   if (remembered === undefined || !isSystemOf(remembered, stateFolder)) throw needsNoEnrolment()
   await down(locationAt(stateFolder))
   rmSync(rememberedPath(home))
+  rmSync(pooledMarkPath(stateFolder), { force: true })
   return hostIdentityOf(stateFolder).name
 }
 

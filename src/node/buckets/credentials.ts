@@ -3,11 +3,11 @@
  * endpoint of a container (ECS, EKS Pod Identity). Keys in `CARDUMEN_CONTENTS_*` have priority over all of these. No
  * address is contacted unless a variable calls for it.
  */
-import { readFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
+import { readCredentialFile } from '../../os/text-decoding.ts'
 import { awsEndpoint } from './address.ts'
 import { elementOf, exchange, type Request } from './exchange.ts'
 
@@ -96,7 +96,7 @@ async function load(
       Version: '2011-06-15',
       RoleArn: role,
       RoleSessionName: variable('ROLE_SESSION_NAME') ?? 'cardumen',
-      WebIdentityToken: await tokenIn(identityFile),
+      WebIdentityToken: tokenIn(identityFile),
     })
     const address = variable('ENDPOINT_URL_STS') ?? variable('ENDPOINT_URL') ?? awsEndpoint('sts', region)
     const headers = () => ({ 'content-type': 'application/x-www-form-urlencoded' })
@@ -111,7 +111,7 @@ async function load(
   if (!isContainerEndpoint(url))
     throw unavailable(`the container's endpoint, ${url.origin}, must use HTTPS, loopback, or the address of ECS or EKS`)
   const tokenFile = variable('CONTAINER_AUTHORIZATION_TOKEN_FILE')
-  const authorization = tokenFile === undefined ? variable('CONTAINER_AUTHORIZATION_TOKEN') : await tokenIn(tokenFile)
+  const authorization = tokenFile === undefined ? variable('CONTAINER_AUTHORIZATION_TOKEN') : tokenIn(tokenFile)
   const headers = () => (authorization === undefined ? {} : { authorization })
   const body = await ask(url, { method: 'GET', headers, ...options })
   const fields = attempt(() => JSON.parse(body.toString()) as Record<string, unknown> | null)
@@ -138,9 +138,9 @@ function temporary(field: (name: string) => unknown): Credentials {
   return { id, secret, token, expiresMs }
 }
 
-async function tokenIn(path: string): Promise<string> {
+function tokenIn(path: string): string {
   try {
-    return (await readFile(path, 'utf8')).trim()
+    return readCredentialFile(path).trim()
   } catch (error) {
     throw unavailable(messageOf(error))
   }

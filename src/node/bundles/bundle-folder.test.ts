@@ -169,7 +169,10 @@ describe('a bundle', () => {
     assert.equal(await sweepAfter(2 * bundleUnusedMsMax), 2)
     const use = fs.readdirSync(bundles).find((name) => name.includes('.')) as string
     // The same process number with another start time.
-    fs.renameSync(join(bundles, use), `${path}.${Number(use.split('.')[1]) + 1}.dead`)
+    const dead = `${path}.${Number(use.split('.')[1]) + 1}.dead`
+    fs.renameSync(join(bundles, use), `${dead}.1`)
+    assert.equal(await sweepAfter(0), 2, 'a process of another container may be alive')
+    fs.renameSync(`${dead}.1`, dead)
     assert.equal(await sweepAfter(0), 1)
     assert.equal(await sweepAfter(2 * bundleUnusedMsMax), 0)
   })

@@ -2,7 +2,8 @@
  * `BundleFiles` in the state folder, which all members of the host share.
  *
  *     bundles/<digest>-<copy>                     a bundle, unpacked for one installed copy of Cardumen
- *     bundles/<digest>-<copy>.<life>.<random>     one use of it by a member: the temporary folder of the sent code,
+ *     bundles/<digest>-<copy>.<life>.<random>.<namespace>
+ *                                                 one use of it by a member: the temporary folder of the sent code,
  *                                                 or a bundle that is being unpacked or removed
  */
 import { createHash, randomUUID } from 'node:crypto'
@@ -15,7 +16,7 @@ import { gunzip, gzip } from 'node:zlib'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { BundleFiles, OpenBundle, PackedModule, PinnedArchive } from '../../platform/bundle-files.ts'
 import { cannotSend } from '../../services/compute/bundles/interface.ts'
-import { isCertainlyDead, ownLife } from '../../os/process-life.ts'
+import { isCertainlyDead, lifeNamespace, ownLife } from '../../os/process-life.ts'
 import { writeFailure } from '../../os/write-failure.ts'
 import { type ArchiveIndex, damagedBundle, readHead } from './archive.ts'
 import { bundlesPath, confinedVariable, projectVariable, userVariable } from './bundle-variables.ts'
@@ -84,8 +85,7 @@ export class BundleFolder implements BundleFiles {
 
   async sweep(): Promise<void> {
     for (const name of await readdir(this.#path)) {
-      const [, life] = name.split('.')
-      if (life !== undefined && isCertainlyDead(Number(life))) await remove(join(this.#path, name))
+      if (isAbandonedUse(this.#path, name)) await remove(join(this.#path, name))
     }
     const names = await readdir(this.#path)
     const used = new Set(names.filter((name) => name.includes('.')).map((name) => name.split('.')[0]))
@@ -156,7 +156,18 @@ async function intact(folder: string, digest: string, fetch: () => Promise<Uint8
 }
 
 function useOf(folder: string): string {
-  return `${folder}.${ownLife()}.${randomUUID().slice(0, 8)}`
+  return `${folder}.${ownLife()}.${randomUUID().slice(0, 8)}.${lifeNamespace()}`
+}
+
+/** A process of another container cannot be looked up, so its use counts for this long. */
+const foreignUseMsMax = 30 * 24 * 3_600_000
+
+function isAbandonedUse(parent: string, name: string): boolean {
+  const [, life, , namespace] = name.split('.')
+  if (life === undefined) return false
+  if (namespace === undefined || Number(namespace) === lifeNamespace()) return isCertainlyDead(Number(life))
+  const usedMs = statSync(join(parent, name), { throwIfNoEntry: false })?.mtimeMs ?? Date.now()
+  return Date.now() - usedMs > foreignUseMsMax
 }
 
 function touch(folder: string): void {

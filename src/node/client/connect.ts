@@ -130,6 +130,8 @@ function handleOf(key: string, opened: Opened): RunHandle {
     send: async (name, value, options) => await (await run(options)).send(name, value, options),
     cancel: async (options) => await (await run(options)).cancel(options),
     retry: async (options) => await (await run(options)).retry(options),
+    retryUndos: async (options) => await (await run(options)).retryUndos(options),
+    waiveUndos: async (options) => await (await run(options)).waiveUndos(options),
     unpin: async (options) => await (await run(options)).unpin(options),
     runNow: async (options) => await (await run(options)).runNow(options),
     fork: async (step, options) => await (await run(options)).fork(step, options),

@@ -179,8 +179,12 @@ export function daemonsOf(system: System): readonly MemberEntry[] {
   return system.members().filter((entry) => entry.tags['daemon'] === 1 && isOnThisHost(system, entry))
 }
 
-/** A member's process id means nothing on any other host. */
-export function isOnThisHost(system: System, { host }: Pick<MemberEntry, 'host'>): boolean {
+/** A member's process id means nothing on another host, or in another container. */
+export function hasLocalPid(system: System, entry: MemberEntry): boolean {
+  return isOnThisHost(system, entry) && entry.isInOtherContainer !== true
+}
+
+function isOnThisHost(system: System, { host }: Pick<MemberEntry, 'host'>): boolean {
   return !isHostFolder(system.stateFolder) || host === ownHostOf(system)
 }
 

@@ -69,12 +69,13 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
     return undefined
   })
   try {
-    const targets = new Map(records.map((record) => [record.pid, recorded(record)]))
+    // Daemons of different containers may have the same process id.
+    const targets = new Map(records.map((record) => [`${record.name}.${record.pid}`, recorded(record)]))
     const living = livingDaemons(folder)
     for (const entry of system === undefined ? [] : daemonsOf(system)) {
       const record = living.find(({ name, pid }) => name === entry.id && pid === entry.pid)
       if (record !== undefined || (await isMembershipProof(system, entry.id)))
-        targets.set(entry.pid, { name: entry.id, pid: entry.pid, entry, record })
+        targets.set(`${entry.id}.${entry.pid}`, { name: entry.id, pid: entry.pid, entry, record })
     }
     // A daemon of an earlier release cannot be asked, and finishes its work after SIGTERM.
     const termMs = graceMs + (isEarlier ? (options.timeoutMs ?? closeTimeoutMsDefault) : 0)
@@ -166,7 +167,7 @@ function isGone(system: System | undefined, { entry, record }: Target): boolean 
 
 function signal(target: Target, name: SignalName): void {
   // The process number may belong to another process by now, or to one in another PID namespace.
-  if (target.record !== undefined && !lives(target.record)) return
+  if (target.record === undefined ? target.entry?.isInOtherContainer === true : !lives(target.record)) return
   try {
     sendSignal(target.pid, target.record, name)
   } catch {

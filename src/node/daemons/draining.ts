@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { reportAs } from '../../base/background-errors.ts'
 import { anyOutage } from '../../base/temporary-errors.ts'
 import { untilDeleted } from '../../kernel/follow.ts'
-import { DrainedHosts, drainedKeyOf } from '../../services/members/drained-hosts.ts'
+import { DrainedHosts, drainedKeyOf, isDrainedUntilRestart } from '../../services/members/drained-hosts.ts'
 import type { System } from '../../services/system.ts'
 import { hostOf, openEngine } from '../join.ts'
 import { localHostOf } from './local-host.ts'
@@ -33,11 +33,13 @@ export async function leaveWhenDrained(system: System, onLeaving: () => void): P
   }
   const leaveLater = async (): Promise<void> => {
     for (;;) {
+      if (!drained.has(name)) system.internals.durableServer.table.resumeClaims()
       while (!drained.has(name)) await new Promise<void>((resolve) => (wake = resolve))
       const undone = new AbortController()
       wake = () => {
         if (!drained.has(name)) undone.abort()
       }
+      await pauseClaimsIfStopping(system, name)
       const isEmpty = !(await mayHaveCopies(system)) && (await hasEvacuated(system, name, undone.signal))
       if (system.internals.member.isClosing || system.internals.member.endError !== undefined) return
       if (isEmpty && drained.has(name)) return leave()
@@ -52,6 +54,12 @@ export async function leaveWhenDrained(system: System, onLeaving: () => void): P
 export async function forgetLending({ stateFolder, internals: { member } }: System): Promise<void> {
   const key = lendingRows.key((await localHostOf(stateFolder)).name)
   if ((await member.engine.get(key)) !== undefined) await member.engine.delete(key)
+}
+
+/** A host that is about to stop would cut off the jobs that it claims while its services and files move. */
+async function pauseClaimsIfStopping({ internals }: System, host: string): Promise<void> {
+  const onError = reportAs(internals.member, 'read the mark of a drained host', anyOutage)
+  if ((await isDrainedUntilRestart(internals.member.engine, host).catch(onError)) === true) internals.pauseClaims()
 }
 
 async function mayHaveStranded(system: System, host: string): Promise<boolean> {

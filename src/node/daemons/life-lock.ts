@@ -11,9 +11,9 @@ const busyCode = 5
 const waitMsMax = 5_000
 
 /** Returns the function that releases it. The lock is lost if that function is collected. */
-export function holdLifeLock(path: string): () => void {
+export function holdLifeLock(path: string, waitMs: number = waitMsMax): () => void {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite')
-  const database = new DatabaseSync(path, { timeout: waitMsMax })
+  const database = new DatabaseSync(path, { timeout: waitMs })
   database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
   return () => database.close()
 }

@@ -32,6 +32,8 @@ export async function signalMemberProcess(
 ): Promise<void> {
   checkSignal(signal)
   const record = runningDaemons(system.stateFolder).find((each) => each.name === name && each.pid === pid)
+  if (record === undefined && system.members().some((entry) => entry.id === name && entry.isInOtherContainer === true))
+    throw new CardumenError('process-unknown', `${name} runs in another container.`, { hint: 'Run the command there.' })
   if (record === undefined && !(await isMembershipProof(system, name)) && !(await answersAs(system, name, pid)))
     throw new CardumenError(
       'process-unknown',

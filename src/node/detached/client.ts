@@ -1,90 +1,150 @@
-/** Starts, lists and controls detached programs. A change is stored first, so the wait for it may be interrupted. */
+/** Submits and controls detached programs and sweeps. A change is stored first, so the wait for it may be interrupted. */
 import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
 import { basename } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
+import { userName } from '../../os/user-name.ts'
 import { detachedFeature } from '../../platform/processes.ts'
 import { workModuleOf } from '../../platform/work-targets.ts'
 import type { ExecOptions } from '../../services/compute/client.ts'
-import type { RunDescription } from '../../services/durable/types.ts'
+import type { StartOptions } from '../../services/durable/types.ts'
+import type { WorkFunction } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
 import { until } from '../daemons/until.ts'
-import { type Command, type Program, type Status, supervisorName, workName } from './interface.ts'
-import { chooseDaemon, programs } from './work.ts'
+import { type Command, type GangRequest, type Program, type Sweep, supervisorName, workName } from './interface.ts'
+import { countOf, itemName, type Items } from './items.ts'
+import { describe, type Detached, findDetached, inputOf, nameInUse } from './listing.ts'
+import { checkPlaceable } from './pool/survey.ts'
+import { newTally, type Tally, tallyForRetry } from './tally.ts'
+import { programs } from './work.ts'
 import { encode } from '../../base/codec/codec.ts'
 
 const pollMs = 100
 /** How long to wait for daemons to load their supervisors at the first use. Earlier releases have none. */
 const supervisorsMsMax = 10_000
-/** The program is read back with `describe`, which leaves out an input of over 64 KiB. */
+/** The program is sent with every poll of its supervisor. */
 const programBytesMax = 60_000
-
-export interface Detached extends Omit<Status, 'state'> {
-  readonly name: string
-  readonly state: Status['state'] | RunDescription['state']
-  readonly hasEnded: boolean
-  readonly startedMs: number
-  readonly program: Program
-}
+/** A tally of so many items is still small enough for `describe`. */
+const itemsMax = 100_000
+const atOnceDefault = 1_000
+/** The name of an item must be short enough to be its run's key. */
+const sweepNameCharactersMax = 200
 
 interface DetachOptions extends ExecOptions {
   readonly name: string | undefined
   readonly stopTimeoutMs: number
+  readonly retries?: number | undefined
+  /** Makes it a sweep, whose `timeoutMs` applies to each item. */
+  readonly items?: Items | undefined
+  readonly atOnce?: number | undefined
+  readonly needs?: Program['needs']
+  readonly gang?: GangRequest | undefined
 }
 
 /** Resolves to the program's name when its run is stored. @throws CardumenError `run-exists`, and those of `exec`. */
 export async function detach(system: System, file: string, given: DetachOptions): Promise<string> {
-  const { name, stopTimeoutMs, on, timeoutMs, ...options } = given
+  const { name, stopTimeoutMs, on, timeoutMs, retries, items, atOnce, needs, gang, ...rest } = given
+  if (items !== undefined) checkSweep(items, name)
+  // The time in the queue does not count for the limit.
+  const deadlineMs = (items ?? needs) === undefined ? timeoutMs : undefined
+  const options = { ...rest, ...(deadlineMs === undefined && { timeoutMs }), capabilities: system.environment }
+  const { host = hostname() } =
+    system.members().find(({ address }) => address === system.internals.member.address) ?? {}
   const executables = await system.internals.executables()
-  const program = {
-    ...(await executables.portable(file, { ...options, capabilities: system.environment })),
+  const parts = (gang?.parts ?? []).map(async (part) => {
+    const { origin } = await executables.portable(part.file, options)
+    return { ...part, origin }
+  })
+  const program: Program = {
+    ...(gang && { gang: { ...gang, parts: await Promise.all(parts) } }),
+    ...(await executables.portable(file, options)),
+    needs,
     stopTimeoutMs,
+    retries,
+    submitter: `${userName()}@${host}`,
   }
   if (encode(program).length > programBytesMax)
     throw new CardumenError('too-large', `The arguments and variables are over ${programBytesMax} bytes.`, {
       hint: 'Put them into a file of its folder.',
     })
   await awaitSupervisors(system)
-  await chooseDaemon(system, program, { on })
+  await checkPlaceable(system, program, { on })
   const key = name ?? `${basename(file).replace(/^\W+|[^\w.-]/g, '') || 'program'}-${randomUUID().slice(0, 8)}`
   const other = await describe(system, key)
   if (other !== undefined && other.module !== workModuleOf(workName)) throw nameInUse(key)
-  const run = await system
-    .open(programs)
+  if (other?.functionName === 'sweep' && other.endedAtMs !== undefined) {
+    // Its items would pass for those of the name's next owner.
+    const [, earlier] = await inputOf(system, other)
+    await system.runs.delete({ tag: (earlier as Sweep).id })
+  }
+  if (items === undefined)
+    return await submit(system, 'exec', [program, { kind: 'run', on, commands: [] }], { key, deadlineMs })
+  const id = `sweep-${randomUUID()}`
+  const sweep: Sweep = { id, round: id, items, on, atOnce: atOnce ?? atOnceDefault }
+  return await submit(system, 'sweep', [program, sweep, newTally(countOf(items))], { key })
+}
+
+/** Submits an ended program again, or those items of an ended sweep that have not succeeded. */
+export async function resubmit(system: System, { name: key, program, sweep }: Detached): Promise<void> {
+  if (program.round !== undefined)
+    throw new CardumenError('option-invalid', `${key} is an item of a sweep.`, { hint: "Give the sweep's name." })
+  await awaitSupervisors(system)
+  const run = await system.runs.get(key).describe()
+  const input = await inputOf(system, run)
+  if (sweep === undefined) {
+    const deadlineMs = run.deadlineAtMs && run.deadlineAtMs - run.startedAtMs
+    await submit(system, run.functionName as keyof typeof programs & string, input, { key, deadlineMs })
+    return
+  }
+  const recorded = run.steps.findLast(({ state }) => state === 'done')?.result
+  const tally = (recorded ?? (run.continued ? await inputOf(system, run, 'continued') : input)[2]) as Tally
+  await submit(system, 'sweep', [program, { ...sweep, round: randomUUID() }, tallyForRetry(tally)], { key })
+}
+
+/**
+ * Items wait for a host that can run them. But if all hosts refuse the first one, the command has a mistake, such as a
+ * missing folder, so this cancels the sweep. @throws CardumenError `executable-unavailable`.
+ */
+export async function checkFirstItem(system: System, name: string): Promise<void> {
+  const key = itemName(name, 1)
+  for (;;) {
+    const [whole, item] = await Promise.all([findDetached(system, name), findDetached(system, key)])
+    if (whole?.hasEnded !== false || (whole.items?.failed ?? 0) > 0) return
+    if (item !== undefined && item.program.round === whole.sweep?.round && item.state !== 'starting') {
+      if (item.isRefused !== true) return
+      await system.runs.get(name).cancel()
+      await untilDetached(system, name, ({ hasEnded }) => hasEnded)
+      throw new CardumenError('executable-unavailable', item.reason ?? `No host can run ${key}.`)
+    }
+    checkHasDaemons(system)
+    await delay(pollMs)
+  }
+}
+
+async function submit(
+  system: System,
+  functionName: keyof typeof programs & string,
+  input: readonly unknown[],
+  options: StartOptions,
+): Promise<string> {
+  const target = system.open(programs)[functionName] as unknown as WorkFunction<(...args: unknown[]) => void>
+  const run = await target
     // The death of the run's owner is never the program's fault.
-    .exec.with({
-      key,
-      replace: 'ended',
-      onConflict: 'use-existing',
-      tags: [workName],
-      deadlineMs: timeoutMs,
-      crashes: Infinity,
-    })
-    .start(program, { kind: 'run', on, commands: [] })
-  if (!run.isNew) throw nameInUse(key)
+    .with({ ...options, replace: 'ended', onConflict: 'use-existing', tags: [workName], crashes: Infinity })
+    .start(...input)
+  if (!run.isNew) throw nameInUse(run.key)
   return run.key
 }
 
-export async function listDetached(system: System, withEnded: boolean): Promise<Detached[]> {
-  const found: Detached[] = []
-  for await (const { key, endedAtMs } of system.runs.list({ tag: workName })) {
-    const detached = withEnded || endedAtMs === undefined ? await findDetached(system, key) : undefined
-    if (detached !== undefined) found.push(detached)
-  }
-  return found
-}
-
-export async function findDetached(system: System, name: string): Promise<Detached | undefined> {
-  const run = await describe(system, name)
-  if (run?.module !== workModuleOf(workName)) return undefined
-  const [program] = run.input as [Program]
-  const facts = { name: run.key, program, startedMs: run.startedAtMs, hasEnded: run.endedAtMs !== undefined }
-  const status = (run.progress as Status | undefined) ?? { state: 'starting', commands: [] }
-  const { commands } = status
-  if (facts.hasEnded) return { ...facts, commands, state: run.state, reason: run.failure ?? '' }
-  if (run.problem === undefined || status.state === 'frozen') return { ...facts, ...status }
-  return { ...facts, commands, state: 'waiting', reason: run.problem }
+function checkSweep(items: Items, name = ''): void {
+  if (countOf(items) > itemsMax)
+    throw new CardumenError('too-large', `A detached sweep has at most ${itemsMax} items, not ${countOf(items)}.`, {
+      hint: 'Give each item more work, or submit several sweeps.',
+    })
+  if (name.length > sweepNameCharactersMax)
+    throw new CardumenError('name-invalid', `The name of a sweep has at most ${sweepNameCharactersMax} characters.`)
 }
 
 /**
@@ -93,7 +153,7 @@ export async function findDetached(system: System, name: string): Promise<Detach
  */
 export async function control(system: System, detached: Detached, wanted: Omit<Command, 'id'>): Promise<Detached> {
   await awaitSupervisors(system)
-  if (wanted.kind === 'run') await chooseDaemon(system, detached.program, wanted)
+  if (wanted.kind === 'run') await checkPlaceable(system, detached.program, wanted)
   const id = randomUUID()
   await system.runs.get(detached.name).send('command', { ...wanted, id })
   return await untilDetached(system, detached.name, (now) => now.commands.includes(id) && now.state !== 'starting')
@@ -114,7 +174,7 @@ export async function untilDetached(
   }
 }
 
-async function awaitSupervisors(system: System): Promise<void> {
+export async function awaitSupervisors(system: System): Promise<void> {
   const { member } = system.internals
   checkHasDaemons(system)
   const areReady = (): boolean => member.servers(supervisorName).length >= daemonCountOf(system)
@@ -132,14 +192,4 @@ function checkHasDaemons(system: System): void {
 
 function daemonCountOf(system: System): number {
   return system.members().filter(({ tags }) => tags['daemon'] === 1).length
-}
-
-async function describe(system: System, key: string): Promise<RunDescription | undefined> {
-  return await system.runs.get(key).describe({ stepsLimit: 0 }).catch(recoverWith(undefined, 'run-unknown'))
-}
-
-function nameInUse(name: string): CardumenError {
-  return new CardumenError('run-exists', `Another program or run has the name "${name}".`, {
-    hint: 'Choose another name. "cardumen ps" lists the programs.',
-  })
 }

@@ -3,19 +3,45 @@
  * *attempt*, which belongs to the supervisor of one daemon (`supervisor.ts`). So the run can change its owner without
  * disturbing the program.
  *
- * `Program`, `Command`, `Outcome` and `Status` are stored: fields may be added, never renamed.
+ * `Program`, `Sweep`, `Command`, `Outcome` and `Status` are stored: fields may be added, never renamed.
  */
+import type { Address } from '../../base/identifiers.ts'
+import type { Member } from '../../kernel/member.ts'
 import { checked, objectOf, oneOf, optional, type Schema, text, truth, wholeNumber } from '../../kernel/schemas.ts'
-import { defineService } from '../../kernel/service.ts'
-import type { ExitStatus } from '../../platform/processes.ts'
+import { type Client, defineService } from '../../kernel/service.ts'
+import { detachedWork, type ExitStatus } from '../../platform/processes.ts'
 import type { PortableExec } from '../../services/compute/client.ts'
+import type { Items } from './items.ts'
+import type { Amounts } from './pool/room.ts'
 
-export const workName = 'cardumen.programs'
+export const workName = detachedWork
 export const supervisorName = 'cardumen.supervisor'
+export const queuePath = `/queues/${workName}`
+export const persistently = { attempts: Infinity }
 
 export interface Program extends PortableExec {
+  /** What it waits for and reserves, in a gang for each rank. Without needs it starts at once, and is not counted. */
+  readonly needs?: Amounts | undefined
+  readonly gang?: Gang | undefined
   /** Time between SIGTERM and SIGKILL. */
   readonly stopTimeoutMs: number
+  /** `USER@HOST`, as its command has stated it. */
+  readonly submitter?: string | undefined
+  /** How often it starts again after it has failed. The loss of its host is not a failure. */
+  readonly retries?: number | undefined
+  /** Set for an item of a sweep: the `round` that has submitted it. */
+  readonly round?: string
+}
+
+export interface Sweep {
+  /** The tag of its items. */
+  readonly id: string
+  /** Each `cardumen retry` begins a new round. */
+  readonly round: string
+  readonly items: Items
+  /** The most items that are submitted and have not ended. There are never more than the hosts have room for. */
+  readonly atOnce: number
+  readonly on: string | undefined
 }
 
 export const command = objectOf({
@@ -27,10 +53,48 @@ export const command = objectOf({
 })
 export type Command = typeof command extends Schema<infer Value> ? Value : never
 
+/** Where the next attempt may run. */
+export interface Where extends Pick<Command, 'on' | 'awayFrom'> {
+  /** While this is unset, `on` is binding, and a program that cannot start fails instead of waiting. */
+  readonly hasStarted?: boolean
+  /** Why members have refused the program since it last ran or waited, by their addresses. */
+  readonly refusals?: Readonly<Record<string, string>>
+}
+
+export interface Placement {
+  readonly attempt: string
+  readonly address: Address
+  readonly host: string
+}
+
+/** Consecutive ranks with the same command. */
+interface GangPart {
+  readonly ranks: number
+  readonly file: string
+  readonly args: readonly string[]
+}
+
+export interface GangRequest {
+  readonly parts: readonly GangPart[]
+  readonly perHost?: number | undefined
+  readonly isSliced?: boolean | undefined
+}
+
+interface Gang extends GangRequest {
+  readonly parts: readonly (GangPart & Pick<PortableExec, 'origin'>)[]
+}
+
+export interface Offer {
+  readonly capacity: Amounts
+  /** The IP address or DNS name at which other hosts reach this one. */
+  readonly networkAddress: string
+}
+
 /** How an attempt has ended. `refused` means it never started. `refused` and `interrupted` lead to another attempt. */
 export type Outcome =
   | { readonly kind: 'exited'; readonly status: ExitStatus }
-  | { readonly kind: 'refused' | 'interrupted' | 'changes-lost'; readonly reason: string }
+  | { readonly kind: 'interrupted'; readonly reason: string; readonly isRequested?: true }
+  | { readonly kind: 'refused' | 'changes-lost'; readonly reason: string }
 
 /** The progress of the run. */
 export interface Status {
@@ -40,8 +104,22 @@ export interface Status {
   readonly host?: string
   readonly member?: string
   readonly pid?: number | undefined
+  /** The processes of a gang. `host`, `member` and `pid` are those of the first. */
+  readonly ranks?: readonly {
+    readonly rank: number
+    readonly host: string
+    readonly member: string
+    readonly pid: number | undefined
+  }[]
+  /** Set while it is in the queue. Read it with `queuedStatus`. */
+  readonly queued?: { readonly id: string; readonly queue: string; readonly group: string }
   /** Why it is waiting. */
   readonly reason?: string
+  /** Whether it waits because hosts have tried in vain to start it. */
+  readonly isRefused?: boolean
+  /** As a shell would give it. */
+  readonly exitCode?: number | undefined
+  readonly items?: { readonly total: number; readonly done: number; readonly failed: number } | undefined
 }
 
 export interface Line {
@@ -72,4 +150,20 @@ export const SupervisorService = defineService('supervisor', {
     input: pollRequest,
     output: checked('a report', (value): value is Report => 'lines' in Object(value)),
   },
+  /** Stops an attempt whose run is gone, and says whether it has ended. */
+  stop: { right: 'create', input: objectOf({ attempt: text(64) }), output: truth() },
+  offer: {
+    right: 'read',
+    input: objectOf({}),
+    output: checked('an offer', (value): value is Offer => 'capacity' in Object(value)),
+  },
 })
+
+/** Undefined if that daemon has no supervisor, or is gone. */
+export function supervisorAt(
+  member: Member,
+  address: Address,
+): Client<typeof SupervisorService.operations> | undefined {
+  const server = member.servers(supervisorName).find((each) => each.address === address)
+  return server && member.open(SupervisorService, server.capability)
+}

@@ -11,12 +11,15 @@ import type { System } from '../../services/system.ts'
 import { wholeLines } from '../programs/whole-lines.ts'
 import {
   type Line,
+  type Offer,
   type Outcome,
   type PollRequest,
   type Report,
   supervisorName,
   SupervisorService,
 } from './interface.ts'
+import { capacityOf } from './pool/capacity.ts'
+import { TimeSlices } from './pool/time-slices.ts'
 
 const pollMs = 500
 /** An attempt that is not polled for this long asks whether its run still exists. */
@@ -33,8 +36,9 @@ export async function offerSupervision(system: System): Promise<void> {
   const { member } = system.internals
   const attempts = new Map<string, Attempt>()
   const ended: string[] = []
+  const slices = new TimeSlices(member)
   const begin = (request: PollRequest): Attempt => {
-    const attempt = outsideRequests(() => new Attempt(system, request))
+    const attempt = outsideRequests(() => new Attempt(system, request, slices))
     attempts.set(request.attempt, attempt)
     void attempt.ended.then(() => {
       ended.push(request.attempt)
@@ -47,13 +51,22 @@ export async function offerSupervision(system: System): Promise<void> {
     if (request.shouldStop) attempt.stop()
     return attempt.report()
   }
+  const stop = (request: Pick<PollRequest, 'attempt'>): boolean => {
+    const attempt = attempts.get(request.attempt)
+    attempt?.stop()
+    return attempt === undefined || ended.includes(request.attempt)
+  }
+  const offer = (): Offer => ({
+    capacity: capacityOf(system.stateFolder),
+    networkAddress: member.endpoints.flatMap((each) => /^tls:(.+):\d+$/.exec(each)?.[1] ?? [])[0] ?? '127.0.0.1',
+  })
   const onClosing = async (): Promise<void> => {
     await Promise.all([...attempts.values()].map((attempt) => attempt.close()))
   }
   // The first server only holds up the member's close, while the second goes on reporting.
-  await member.serve(SupervisorService, { poll }, { isAuxiliary: true, onClosing })
+  await member.serve(SupervisorService, { poll, stop, offer }, { isAuxiliary: true, onClosing })
   const options = { name: supervisorName, isAuxiliary: true, closesLast: true, concurrency: pollsAtOnce }
-  await member.serve(SupervisorService, { poll }, options)
+  await member.serve(SupervisorService, { poll, stop, offer }, options)
 }
 
 class Attempt {
@@ -71,12 +84,15 @@ class Attempt {
   #wasPolled = true
   readonly #wakeup = new Wakeup()
 
-  constructor(system: System, request: PollRequest) {
+  constructor(system: System, request: PollRequest, slices: TimeSlices) {
     this.#system = system
     this.#isStopping = request.shouldStop
     const onError = reportAs(system.internals.member, 'read the run of a detached program', anyOutage)
     const timer = setInterval(() => void this.#stopIfOrphaned(request.run).catch(onError), unattendedMs).unref()
-    this.ended = this.#run(request).then((outcome) => {
+    // A rank that must stop gets all of its time for that.
+    void this.#stopping.promise.then(() => slices.remove(request.attempt))
+    this.ended = this.#run(request, slices).then((outcome) => {
+      slices.remove(request.attempt)
       clearInterval(timer)
       this.#outcome = outcome
       this.#wakeup.wake()
@@ -109,13 +125,14 @@ class Attempt {
     return { lines, pid: this.#pid, outcome }
   }
 
-  async #run({ program }: PollRequest): Promise<Outcome> {
+  async #run({ program, attempt }: PollRequest, slices: TimeSlices): Promise<Outcome> {
     let running: RemoteProgram | undefined
     try {
       const interruption = this.#interruption()
       if (interruption !== undefined) return interruption
       running = await (await this.#system.internals.executables()).supervise(program)
       void this.#endWhenStopped(running, program.stopTimeoutMs)
+      if (program.gang?.isSliced === true && !this.#isStopping) slices.add(attempt, running)
       const output = Promise.allSettled([this.#read(running.stdout, 'log'), this.#read(running.stderr, 'error')])
       this.#pid = (await running.info().catch(() => undefined))?.pid
       this.#wakeup.wake()
@@ -135,7 +152,7 @@ class Attempt {
     const { id, isClosing, endError } = this.#system.internals.member
     if (isClosing || endError !== undefined)
       return { kind: 'interrupted', reason: `Stopped, because ${id} is leaving.` }
-    return this.#isStopping ? { kind: 'interrupted', reason: 'Stopped on request.' } : undefined
+    return this.#isStopping ? { kind: 'interrupted', reason: 'Stopped on request.', isRequested: true } : undefined
   }
 
   async #endWhenStopped(running: RemoteProgram, timeoutMs: number): Promise<void> {

@@ -7,53 +7,50 @@
  */
 import { randomUUID } from 'node:crypto'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { type Address, memberOf } from '../../base/identifiers.ts'
-import { type MemberEntry, storedMembers } from '../../kernel/membership.ts'
-import { sleep } from '../../kernel/sleep.ts'
-import { type ExitStatus, supervisorTag } from '../../platform/processes.ts'
+import { memberOf } from '../../base/identifiers.ts'
+import { shellCodeOf } from '../../os/child-exit.ts'
+import type { ExitStatus } from '../../platform/processes.ts'
 import type { StepContext } from '../../services/durable/replay/step.ts'
 import { defineWork } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
 import { addToLog, reportProgress } from '../jobs/run-output.ts'
 import { step } from '../jobs/step.ts'
+import { announce, follow, type Followed, placesOf } from './follow.ts'
 import {
   command,
   type Command,
   type Outcome,
+  persistently,
   type Program,
-  type Report,
+  queuePath,
   type Status,
-  supervisorName,
-  SupervisorService,
+  type Where,
   workName,
 } from './interface.ts'
+import { admit, requestIdOf, requestOf, reserveAtOnce } from './pool/admission.ts'
+import { leaveLine, readReservation, release, type Request } from './pool/reservations.ts'
+import { ableDaemons, preferring, survey } from './pool/survey.ts'
+import { decisive, isBroken, type Outcomes } from './ranks.ts'
 import { offerSupervision } from './supervisor.ts'
+import { sweep } from './sweep.ts'
 
 const placeAgainMs = 3_000
 /** The pause after refused starts. It is long, because each daemon has mounted or copied the folder in vain. */
 const startAgainMs = 30_000
-const pollAgainMs = 250
-const pollTimeoutMs = 10_000
 const commandsKept = 16
-const persistently = { attempts: Infinity }
 
 /** What one call of `exec` passes on to the next. */
-interface Plan extends Omit<Command, 'id'> {
+interface Plan extends Pick<Command, 'kind'>, Where {
   readonly commands: readonly string[]
-  /** While this is unset, a program that no host can run fails instead of waiting. */
-  readonly hasStarted?: boolean
-  /** Why members have refused the program since it last ran or waited, by their addresses. */
-  readonly refusals?: Readonly<Record<string, string>>
   readonly waitReason?: string
+  /** It was moved, frozen or interrupted, so it goes before the same person's other programs. */
+  readonly isResumed?: boolean
 }
 
-interface Placement {
-  readonly attempt: string
-  readonly address: Address
-  readonly host: string
-}
+/** The result of the step `place`: where it runs, a request that must queue, or why no host can run it. */
+type Placing = Followed['placed'] | Request | string
 
-export const programs = defineWork(workName, { exec }, { cleanups: 'declared' })
+export const programs = defineWork(workName, { exec, sweep, admit }, { cleanups: 'declared' })
 
 /** Makes a daemon run detached programs, and own their runs. */
 export async function offerDetached(system: System): Promise<void> {
@@ -61,22 +58,26 @@ export async function offerDetached(system: System): Promise<void> {
   await system.internals.serveWork(programs, undefined, workName)
 }
 
-/** @throws CardumenError `executable-unavailable`, `name-unknown`. */
-export async function chooseDaemon(
-  system: System,
-  program: Program,
-  { on, awayFrom, refusals }: Pick<Plan, 'on' | 'awayFrom' | 'refusals'>,
-): Promise<Omit<Placement, 'attempt'>> {
-  const supervisors = system.internals.member.servers(supervisorName).map(({ address }) => address)
-  return await (await system.internals.executables()).choose(program, on, (address, host) => {
-    if (host === awayFrom) return 'it runs there now'
-    return supervisors.includes(address) ? refusals?.[address] : `${memberOf(address)} takes no detached programs`
-  })
+async function exec(program: Program, plan: Plan, failures = 0): Promise<ExitStatus> {
+  const next = plan.kind === 'freeze' ? await stayFrozen(plan) : await runOnce(program, plan)
+  if ('kind' in next) return await continueWith(program, next, failures)
+  if (shellCodeOf(next) === 0) return next
+  const { commands } = plan
+  const { retries = 0 } = program
+  const message = failureText(next)
+  addToLog('error', [message])
+  if (failures < retries) {
+    announce({ state: 'starting', commands }, `Retry ${failures + 1} of ${retries}.`)
+    return await continueWith(program, { kind: 'run', commands, hasStarted: true }, failures + 1)
+  }
+  reportProgress({ state: 'stopping', commands, exitCode: shellCodeOf(next) } satisfies Status)
+  throw new CardumenError('process-failed', message, { executed: 'yes' })
 }
 
-async function exec(program: Program, plan: Plan): Promise<ExitStatus> {
-  const next = plan.kind === 'freeze' ? await stayFrozen(plan) : await runOnce(program, plan)
-  return 'kind' in next ? await step.continueAs(exec, program, next) : next
+async function continueWith(program: Program, plan: Plan, failures: number): Promise<never> {
+  // The attempt has ended, so a later failure must not owe its undo.
+  await step.pointOfNoReturn()
+  return await step.continueAs(exec, program, plan, failures)
 }
 
 async function stayFrozen(plan: Plan): Promise<Plan> {
@@ -85,123 +86,124 @@ async function stayFrozen(plan: Plan): Promise<Plan> {
 }
 
 async function runOnce(program: Program, plan: Plan): Promise<Plan | ExitStatus> {
-  const placed = await step('place', ({ system }) => place(system, program, plan), {
+  const placing = await step('place', (context) => place(context, program, plan), {
     ...persistently,
-    undo: (found, context) => (typeof found === 'string' ? undefined : follow(context, program, plan, found, true)),
+    undo: (found, context) => (typeof found === 'string' ? undefined : withdraw(context, program, plan, found)),
+    undoUnknown: program.needs && ((key, { system }) => release(system.internals.member.engine, requestIdOf(key))),
   })
-  if (typeof placed === 'string') return await waitForHost(plan, placed)
+  const placed = typeof placing !== 'string' && 'group' in placing ? await awaitTurn(program, plan, placing) : placing
+  if (typeof placed === 'string') return await waitForHost(program, plan, placed)
+  if ('kind' in placed) return placed
+  let outcomes: Outcomes = []
   let outcome: Outcome | undefined
   let received: Command | undefined
+  const followAs = async (name: 'follow' | 'stop'): Promise<Outcomes> => {
+    const followed = { program, placed, commands: plan.commands, outcomes }
+    // Earlier releases have recorded one outcome instead of a list.
+    return [await step(name, (context) => follow(context, followed, name === 'stop'), persistently)].flat()
+  }
   while (outcome === undefined) {
     const first = await step.race('program', {
-      output: () => step('follow', (context) => follow(context, program, plan, placed, false), persistently),
+      output: () => followAs('follow'),
       command: () => step.receive('command', command),
     })
-    if (first.name === 'output') outcome = first.value
-    else {
-      received = first.value
-      outcome = await step('stop', (context) => follow(context, program, plan, placed, true), persistently)
-    }
+    if (first.name === 'output') outcomes = first.value
+    else received = first.value
+    if (received !== undefined || (isBroken(outcomes) && outcomes.includes(undefined)))
+      outcomes = await followAs('stop')
+    outcome = decisive(outcomes)
   }
-  if (outcome.kind === 'exited') return checkedExit(outcome.status)
+  if (outcome.kind === 'exited') return outcome.status
   if (outcome.kind === 'changes-lost') throw new CardumenError('changes-lost', outcome.reason, { executed: 'yes' })
   if (received !== undefined) return planAfter(plan, received)
-  if (outcome.kind === 'refused') return { ...plan, refusals: { ...plan.refusals, [placed.address]: outcome.reason } }
-  return { kind: 'run', commands: plan.commands, hasStarted: true }
+  if (outcome.kind !== 'refused') return { kind: 'run', commands: plan.commands, hasStarted: true, isResumed: true }
+  const refuser = placesOf(placed)[outcomes.indexOf(outcome)]?.address ?? ''
+  return { ...plan, refusals: { ...plan.refusals, [refuser]: outcome.reason } }
 }
 
-/**
- * Chooses a daemon, or resolves to the reason why no host can run the program. Once the program has started, it runs on
- * any host rather than wait for the preferred one.
- */
-async function place(system: System, program: Program, plan: Plan): Promise<Placement | string> {
-  try {
-    const { address, host } = await chooseDaemon(system, program, plan)
-    addToLog('info', [`Starting on ${memberOf(address)}.`])
-    return { attempt: randomUUID(), address, host }
-  } catch (error) {
-    if (!isCardumenError(error, 'executable-unavailable') && !isCardumenError(error, 'name-unknown')) throw error
-    if (plan.hasStarted !== true || (plan.on ?? plan.awayFrom) === undefined) return error.message
-    addToLog('warn', [error.message])
-    return await place(system, program, { ...plan, on: undefined, awayFrom: undefined })
+async function place({ system, key }: StepContext, program: Program, plan: Plan): Promise<Placing> {
+  const warn = (reason: string): void => addToLog('warn', [reason])
+  if (program.needs === undefined) {
+    const able = await preferring(plan, (where) => ableDaemons(system, program, where), warn)
+    return typeof able === 'string' ? able : logStart({ attempt: randomUUID(), ...able[0] })
   }
+  const { member, queues } = system.internals
+  const request = requestOf(program, plan, key)
+  const { id, group } = request
+  const found = await preferring(plan, (where) => survey(system, program, where), warn)
+  // An earlier attempt of this step may have reserved.
+  if (typeof found === 'string') return (await readReservation(member.engine, id)) ?? found
+  const reservation = await reserveAtOnce(system, request, found)
+  if (reservation !== undefined) return logStart(reservation)
+  const queued = { id, group, queue: await queues.idOf(queuePath) }
+  reportProgress({ state: 'starting', commands: plan.commands, queued } satisfies Status)
+  return request
 }
 
-async function waitForHost(plan: Plan, reason: string): Promise<Plan> {
-  if (plan.hasStarted !== true) throw new CardumenError('executable-unavailable', reason)
+/** Waits in the queue. A command ends the wait, and gives the next plan. */
+async function awaitTurn(program: Program, plan: Plan, request: Request): Promise<Followed['placed'] | Plan | string> {
+  const priority = plan.isResumed === true ? 0 : 1
+  const options = { queue: queuePath, group: request.group, priority, retentionMs: 0, crashes: Infinity }
+  const first = await step.race('queue', {
+    turn: () => step.with(options).call('admit', admit, program, plan, request),
+    command: () => step.receive('command', command),
+  })
+  if (first.name === 'command') {
+    await step('withdraw', (context) => withdraw(context, program, plan, request), persistently)
+    return planAfter(plan, first.value)
+  }
+  const placed = first.value
+  if (typeof placed === 'string') return placed
+  await step('start', () => announce({ state: 'starting', commands: plan.commands }, startText(placed)))
+  return placed
+}
+
+/** Stops what has started, and gives up what is reserved. */
+async function withdraw(
+  context: StepContext,
+  program: Program,
+  { commands }: Plan,
+  found: Exclude<Placing, string>,
+): Promise<void> {
+  const { engine } = context.system.internals.member
+  if ('group' in found) await leaveLine(engine, found.id)
+  const placed = 'id' in found ? await readReservation(engine, found.id) : found
+  if (placed !== undefined) await follow(context, { program, placed, commands, outcomes: [] }, true)
+}
+
+function logStart(placed: Followed['placed']): Followed['placed'] {
+  addToLog('info', [startText(placed)])
+  return placed
+}
+
+function startText(placed: Followed['placed']): string {
+  const members = new Set(placesOf(placed).map(({ address }) => memberOf(address)))
+  return `Starting on ${[...members].join(', ')}.`
+}
+
+async function waitForHost(program: Program, plan: Plan, reason: string): Promise<Plan> {
+  // The hosts that a queued program was accepted for may come back.
+  const mayWait = plan.hasStarted === true || (program.needs !== undefined && plan.refusals === undefined)
+  if (!mayWait) throw new CardumenError('executable-unavailable', reason)
   const { commands } = plan
+  const isRefused = plan.refusals !== undefined
   if (reason !== plan.waitReason)
-    await step('wait', () => announce({ state: 'waiting', commands, reason }, `Waiting. ${reason}`))
-  const timeoutMs = plan.refusals === undefined ? placeAgainMs : startAgainMs
+    await step('wait', () => announce({ state: 'waiting', commands, reason, isRefused }, `Waiting. ${reason}`))
+  const timeoutMs = isRefused ? startAgainMs : placeAgainMs
   try {
     return planAfter(plan, await step.receive('command', command, { timeoutMs }))
   } catch (error) {
     if (step.signal.aborted || !isCardumenError(error, 'timed-out')) throw error
-    return { kind: 'run', commands, hasStarted: true, waitReason: reason }
+    const { refusals: _refusals, ...kept } = plan
+    return { ...kept, ...(plan.hasStarted && { on: undefined, awayFrom: undefined }), waitReason: reason }
   }
 }
 
-/** Copies the attempt's output into the log until its end. Resolves to undefined if the run should first go to another owner. */
-async function follow(
-  { system, signal }: StepContext,
-  program: Program,
-  { commands }: Plan,
-  { attempt, address, host }: Placement,
-  shouldStop: boolean,
-): Promise<Outcome | undefined> {
-  const { member } = system.internals
-  const { key, startedAtMs } = step.run
-  const request = { attempt, run: { key, startedAtMs }, program, shouldStop }
-  const poll = async (): Promise<Report | undefined> => {
-    const server = member.servers(supervisorName).find((each) => each.address === address)
-    // The call has no signal, since the lines in its answer would be lost.
-    return (
-      server && (await member.open(SupervisorService, server.capability).poll(request, { timeoutMs: pollTimeoutMs }))
-    )
-  }
-  let reportedPid: number | undefined
-  while (!signal.aborted) {
-    const report = await poll().catch((error: unknown) => {
-      if (!isCardumenError(error)) throw error
-      return undefined
-    })
-    for (const { level, text } of report?.lines ?? []) addToLog(level, [text])
-    const outcome = report === undefined ? await lossOf(system, address) : report.outcome
-    if (outcome?.kind === 'interrupted') announce({ state: 'starting', commands }, outcome.reason)
-    if (outcome !== undefined) return outcome
-    if (report === undefined) await sleep(member.clock, pollAgainMs, signal)
-    else if (report.pid !== reportedPid) {
-      reportedPid = report.pid
-      const state = shouldStop ? 'stopping' : 'running'
-      reportProgress({ state, commands, host, member: memberOf(address), pid: report.pid } satisfies Status)
-    }
-    if (member.isClosing && address !== member.address && !shouldStop) return undefined
-  }
-  throw signal.reason
-}
-
-/** The outcome of an attempt whose daemon is lost. Undefined while the daemon or one of its mounts is a member. */
-async function lossOf(system: System, daemon: Address): Promise<Outcome | undefined> {
-  const { member } = system.internals
-  const mayWrite = ({ address, tags }: MemberEntry): boolean => address === daemon || tags[supervisorTag] === daemon
-  if (member.members().some(mayWrite) || (await storedMembers(member.engine)).some(mayWrite)) return undefined
-  return { kind: 'interrupted', reason: `Lost with ${memberOf(daemon)}. Only what it had stored is kept.` }
-}
-
-function checkedExit(status: ExitStatus): ExitStatus {
-  const { code, signal, limit } = status
-  if (code === 0) return status
+function failureText({ code, signal, limit }: ExitStatus): string {
   const how = signal === undefined ? `exited with ${code}` : `was ended by ${signal}`
-  const message = `The program ${how}${limit === undefined ? '' : ` at its ${limit} limit`}.`
-  addToLog('error', [message])
-  throw new CardumenError('process-failed', message, { executed: 'yes' })
+  return `The program ${how}${limit === undefined ? '' : ` at its ${limit} limit`}.`
 }
 
 function planAfter({ commands }: Plan, { id, ...wanted }: Command): Plan {
-  return { ...wanted, commands: [...commands, id].slice(-commandsKept), hasStarted: true }
-}
-
-function announce(status: Status, line: string): void {
-  reportProgress(status)
-  addToLog('info', [line])
+  return { ...wanted, commands: [...commands, id].slice(-commandsKept), hasStarted: true, isResumed: true }
 }

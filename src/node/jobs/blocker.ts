@@ -6,13 +6,13 @@
  * wait for a child process write their job's slot into shared memory instead.
  */
 import { syncBuiltinESMExports } from 'node:module'
+import { evaluateInThread } from '../../os/workers/evaluate-in-thread.ts'
 import type { Blocker } from '../../platform/workers.ts'
 
 /** One word: the slot of the job that waits for a child process, plus one. */
 export type WaitingSlot = Int32Array<SharedArrayBuffer>
 
 const questionKey = 'cardumen.job.blocker'
-const answerMsMax = 500
 
 export function newWaitingSlot(): WaitingSlot {
   return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
@@ -42,30 +42,6 @@ export function revealBlocker(waiting: WaitingSlot, currentSlot: () => number | 
 export async function findBlocker(threadId: number, waiting: WaitingSlot): Promise<Blocker> {
   const slot = Atomics.load(waiting, 0) - 1
   if (slot >= 0) return slot
-  // Node may be built without the inspector, or forbid its use.
-  const answer = await evaluate(threadId, `globalThis[Symbol.for('${questionKey}')]()`).catch(() => undefined)
+  const answer = await evaluateInThread(threadId, `globalThis[Symbol.for('${questionKey}')]()`)
   return typeof answer === 'number' || answer === 'no-job' ? answer : 'unknown'
-}
-
-async function evaluate(threadId: number, expression: string): Promise<unknown> {
-  const session = new (await import('node:inspector')).Session()
-  const { promise, resolve } = Promise.withResolvers<unknown>()
-  session.connect()
-  // An answer that arrived while this thread was busy is read before the immediate runs.
-  const timer = setTimeout(() => setImmediate(resolve), answerMsMax)
-  try {
-    session.on('NodeWorker.attachedToWorker', ({ params: { sessionId, workerInfo } }) => {
-      if (!workerInfo.title.startsWith(`[worker ${threadId}]`)) return
-      const message = JSON.stringify({ id: 1, method: 'Runtime.evaluate', params: { expression } })
-      session.post('NodeWorker.sendMessageToWorker', { sessionId, message })
-    })
-    session.on('NodeWorker.receivedMessageFromWorker', ({ params }) => {
-      resolve((JSON.parse(params.message) as { result?: { result?: { value?: unknown } } }).result?.result?.value)
-    })
-    session.post('NodeWorker.enable', { waitForDebuggerOnStart: false })
-    return await promise
-  } finally {
-    clearTimeout(timer)
-    session.disconnect()
-  }
 }

@@ -82,8 +82,9 @@ function activityOf(id: number, type: string, resource: Resource): Activity | un
   switch (type) {
     case 'Timeout':
     case 'Immediate': {
-      const isLasting = typeof resource['_repeat'] === 'number' || (resource['_idleTimeout'] ?? 0) > awakeMsMax
-      return { label: 'a timer', isLasting, isOver }
+      const durationMs = resource['_idleTimeout'] ?? 0
+      const isLasting = typeof resource['_repeat'] === 'number' || durationMs > awakeMsMax
+      return { label: 'a timer', isLasting, durationMs, isOver }
     }
     case 'PROCESSWRAP':
       return { label: 'a child process', isLasting: false, isOver }

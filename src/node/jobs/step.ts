@@ -1,7 +1,6 @@
 /**
  * The `step` that programs import. It finds the current run by the asynchronous context and passes each call on to it.
  */
-import { AsyncResource } from 'node:async_hooks'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { textOf } from '../../base/thrown.ts'
@@ -9,18 +8,20 @@ import {
   activityHostKey,
   BodyScope,
   bodySourceKey,
-  type CurrentRun,
+  type ChildOptions,
   interceptRejectionsKey,
+  runOf,
   sharedByCopies,
   type Step,
   type StepContext,
   stepScopeKey,
   stepTracerKey,
+  type TransactionUndoOption,
   type UndoOption,
   type WithSource,
 } from '../../services/durable/replay/step.ts'
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
-import { QuickStorage } from '../../os/async-scope.ts'
+import { QuickStorage, SavedContext } from '../../os/async-scope.ts'
 import { within } from '../../platform/tracer.ts'
 import { activityHost } from './run-activities.ts'
 import { log } from './run-output.ts'
@@ -36,10 +37,14 @@ export const step: Step = (name, body, options) =>
     own(name, typeof body === 'function' ? bound(own, name, body) : body, withBoundUndo(own, name, options)),
   )
 step.run = undefined as never
-Object.defineProperty(step, 'run', { get: currentRun, enumerable: false })
+Object.defineProperty(step, 'run', { get: () => currentStep('step.run').run, enumerable: false })
 step.signal = undefined as never
 Object.defineProperty(step, 'signal', { get: currentSignal, enumerable: false })
+step.within = undefined
+Object.defineProperty(step, 'within', { get: currentPlace, enumerable: false })
 step.cleanup = (work) => inRun('cleanup', (own) => own.cleanup(work))
+step.now = () => currentStep('step.now()').now()
+step.pointOfNoReturn = () => inRun('pointOfNoReturn', (own) => own.pointOfNoReturn())
 step.log = log
 step.patched = (name) => inRun(name, (own) => own.patched(name))
 step.transaction = (name, database, body, options) =>
@@ -71,16 +76,22 @@ step.race = (name, branches) => inRun(name, (own) => own.race(name, branches))
 step.continueAs = (target, ...args) => inRun('continueAs', (own) => own.continueAs(target, ...args))
 step.call = (name, target, ...args) => inRun(name, (own) => own.call(name, target, ...args))
 step.start = (name, target, ...args) => inRun(name, (own) => own.start(name, target, ...args))
-step.with = (options) => ({
-  call: (name, target, ...args) => inRun(name, (own) => own.with(options).call(name, target, ...args)),
+step.with = (options: ChildOptions & UndoOption<never>): Pick<Step, 'call' | 'start'> => ({
+  call: (name, target, ...args) =>
+    inRun(name, (own) => own.with(withBoundUndo(own, name, options)).call(name, target, ...args)),
   start: (name, target, ...args) => inRun(name, (own) => own.with(options).start(name, target, ...args)),
 })
 
-function currentRun(): CurrentRun {
+function currentStep(subject: string): Step {
   const current = scope.getStore()
-  const run = (typeof current === 'object' ? current.step : current)?.run
-  if (run !== undefined) return run
-  throw new CardumenError('not-durable', 'step.run was read outside of a durable run: call the function with start.')
+  if (current !== undefined) return typeof current === 'object' ? current.step : current
+  throw new CardumenError('not-durable', `${subject} was read outside of a durable run: call the function with start.`)
+}
+
+function currentPlace(): Step['within'] {
+  const current = scope.getStore()
+  if (current === undefined) return undefined
+  return typeof current === 'function' ? 'function' : 'step'
 }
 
 function currentSignal(): Signal {
@@ -106,12 +117,14 @@ function bound<Result>(
   name: string,
   body: (context: StepContext) => Result,
 ): (context: StepContext) => Result {
-  const asker = new AsyncResource('cardumen step')
+  const asker = new SavedContext()
   const wrapper = (context: StepContext): Result =>
     asker.runInAsyncScope(() => {
       // `run` would copy the context twice.
       scope.enterWith(new BodyScope(name, context, own))
-      return attempt(name, body, context)
+      const wrapStep = runOf(own)?.wrapStep
+      if (wrapStep === undefined) return attempt(name, body, context)
+      return attempt(name, () => wrapStep(name, context, () => body(context)) as Result, context)
     })
   ;(wrapper as WithSource)[bodySourceKey] = body
   return wrapper
@@ -122,19 +135,30 @@ function boundWithArgument<Argument, Result>(
   name: string,
   body: (argument: Argument, context: StepContext) => Result,
 ): typeof body {
-  const asker = new AsyncResource('cardumen step')
+  const asker = new SavedContext()
   const wrapper: typeof body = (argument, context) =>
     asker.runInAsyncScope(() => bound(own, name, () => body(argument, context))(context))
   return Object.assign(wrapper, { [bodySourceKey]: body })
 }
 
-function withBoundUndo<Options extends UndoOption<never> | undefined>(
+function withBoundUndo<Options extends TransactionUndoOption<never, never> | undefined>(
   own: Step,
   name: string,
   options: Options,
 ): Options {
-  if (typeof options?.undo !== 'function') return options
-  return { ...options, undo: boundWithArgument(own, `${textOf(name)}.undo`, options.undo) }
+  if ((options?.undo ?? options?.undoTransaction) === undefined) return options
+  const asker = new SavedContext()
+  const wrappers: Record<string, unknown> = {}
+  for (const option of ['undo', 'undoUnknown', 'undoTransaction'] as const) {
+    const undo = options?.[option]
+    if (typeof undo !== 'function') continue
+    wrappers[option] = (...args: unknown[]): unknown =>
+      asker.runInAsyncScope(() => {
+        const body = (): unknown => Reflect.apply(undo, undefined, args)
+        return bound(own, `${textOf(name)}.undo`, body)(args.at(-1) as StepContext)
+      })
+  }
+  return { ...options, ...wrappers }
 }
 
 function boundToItems<Item, Result>(
@@ -142,7 +166,7 @@ function boundToItems<Item, Result>(
   name: string,
   body: (item: Item, context: StepContext, index: number) => Result,
 ): typeof body {
-  const asker = new AsyncResource('cardumen step')
+  const asker = new SavedContext()
   return (item, context, index) =>
     asker.runInAsyncScope(() => bound(own, itemStepName(name, index), () => body(item, context, index))(context))
 }

@@ -27,6 +27,7 @@ import { outsideRequests } from '../../os/async-scope.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
 import { ProgramWorker, type WorkerEnd } from '../../os/workers/program-worker.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
+import { threadBudget } from '../../os/workers/thread-budget.ts'
 import { findBlocker, newWaitingSlot } from './blocker.ts'
 import { flushMsMax, threadFlushes } from '../telemetry/span-flushes.ts'
 import { fromWorker, parcelsWorthSending, postParcels, toWorker } from '../../os/workers/worker-messages.ts'
@@ -50,6 +51,7 @@ export function workerThreadsOf(owner: Owner | undefined): Workers {
   return {
     start: (options, events) => outsideRequests(() => new WorkerThread(options, events, owner, leaving)),
     haveLeft: () => Promise.all(leaving),
+    budget: threadBudget(),
   }
 }
 
@@ -224,6 +226,9 @@ class WorkerThread implements JobWorker {
     // The thread may have had no job, in which case no caller would hear of it.
     if (reason === 'failed')
       process.stderr.write(`cardumen: thread "${this.#name}" ended with an error:\n${safeText(detail)}\n`)
+    // A run continues on another thread, so its caller does not hear of this either.
+    else if (reason === 'out-of-memory')
+      process.stderr.write(`cardumen: thread "${this.#name}" ran out of memory and was ended: ${detail}.\n`)
     this.#onFlushed?.()
     this.#onLeft?.()
     this.#tree.end()

@@ -23,6 +23,7 @@ import type {
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { onChildExit } from '../../os/child-exit.ts'
+import { pastShells } from '../../os/past-shells.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
 import { programModule } from '../../os/workers/program-module.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
@@ -66,7 +67,9 @@ async function spawned(
 ): Promise<ChildProcessWithoutNullStreams> {
   const faults = events.onFault === undefined ? [] : (['pipe'] as const)
   const more = spec.relay === undefined ? faults : ([faults[0] ?? 'ignore', 'overlapped'] as const)
-  const [command, ...first] = [...(spec.namespace?.launcher ?? []), process.execPath]
+  const plain = { command: [process.execPath], env: { ...(spec.relay === undefined && process.env), ...spec.env } }
+  const launch = spec.namespace === undefined ? plain : pastShells(plain)
+  const [command = process.execPath, ...first] = [...(spec.namespace?.launcher ?? []), ...launch.command]
   const child = spawn(
     command,
     [
@@ -81,7 +84,7 @@ async function spawned(
     {
       // On Windows, a plain pipe cannot be written while a read waits.
       stdio: ['pipe', 'pipe', 'pipe', 'overlapped', ...more],
-      env: { ...(spec.relay === undefined && process.env), ...spec.env, ...tree.variables },
+      env: { ...launch.env, ...tree.variables },
       cwd: spec.namespace === undefined ? spec.workingFolder : '/',
       windowsHide: true,
       detached: hasSessions,

@@ -12,6 +12,8 @@ const elfMachineOffset = 18
 /** ELF machines that run the code of another one too: x86-64 that of i386, and AArch64 that of ARM. */
 const olderMachines: Readonly<Record<number, number>> = { 62: 3, 183: 40 }
 
+let ownHead: Buffer | undefined
+
 export async function findExecutable(query: ExecutableQuery): Promise<ExecutableOffer> {
   return { ...(await search(query)), arch: process.arch, cores: availableParallelism(), load: loadavg()[0] ?? 0 }
 }
@@ -47,7 +49,8 @@ async function obstacleOf(path: string): Promise<string | undefined> {
     return 'is not executable'
   }
   if (process.platform !== 'linux') return undefined
-  const [head, ownHead] = await Promise.all([headOf(path), headOf(process.execPath)])
+  ownHead ??= await headOf(process.execPath)
+  const head = await headOf(path)
   if (head === undefined || ownHead === undefined || head.toString('latin1').startsWith('#!')) return undefined
   if (!head.toString('latin1').startsWith(elfMagic))
     return 'is neither a Linux binary nor a script that begins with "#!"'

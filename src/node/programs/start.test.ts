@@ -42,3 +42,19 @@ it('a child that has left the tree cannot write on without limit', { timeout: 60
   await ended.promise
   assert.ok(readBytes < 8 * 1_048_576, `${readBytes} bytes were read`)
 })
+
+it('each of many executables in a row has real pipes of its own', { timeout: 60_000 }, async () => {
+  for (let number = 0; number < 20; number++) {
+    const ended = Promise.withResolvers<unknown>()
+    const chunks: Uint8Array[] = []
+    const child = await startExecutable(
+      { module: 'file:///bin/cat', args: ['/dev/stdin'], env: {} },
+      { priority: 'normal' },
+      { onOutput: (_, chunk) => void chunks.push(chunk), onInputDrain: () => undefined, onExit: ended.resolve },
+    )
+    child.writeInput(Uint8Array.of(number))
+    child.endInput()
+    await ended.promise
+    assert.deepEqual(chunks, [Uint8Array.of(number)])
+  }
+})

@@ -1,5 +1,6 @@
 /**
  * Starts an executable with its priority, and ends it at its limits. When it ends, so does every process of its tree.
+ * But if the whole tree was asked to stop, all its processes get the time for that: a shell exits long before its child.
  */
 import { type ChildProcess as NodeChild, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -20,7 +21,9 @@ import type {
   TerminalSize,
 } from '../../platform/processes.ts'
 import { onChildExit } from '../../os/child-exit.ts'
+import { pastShells } from '../../os/past-shells.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
+import { forgetStopped, noteStopped } from '../../os/tree-waker.ts'
 import { type ChildStreams, hostedChild } from './hosted-child.ts'
 import { openPipes } from './pipes.ts'
 import { niceness, TreePriority } from './priority.ts'
@@ -28,8 +31,8 @@ import { findExecutable } from './search.ts'
 import { scriptArguments, Terminal } from './terminal.ts'
 
 const memoryCheckMs = 200
-/** Time between SIGTERM and SIGKILL at the time limit. */
-const graceMs = 2_000
+const stopTimeoutMsDefault = 2_000
+const stopCheckMs = 50
 /** More than the pipes and their streams can hold. Only a child that has left the tree can write beyond it. */
 const lastOutputBytesMax = 4 * 1_048_576
 const spawnFailures: Readonly<Record<string, string>> = {
@@ -52,11 +55,13 @@ export async function startExecutable(
     if (terms.memoryMegabytesMax !== undefined && process.platform !== 'linux')
       throw new Error('a memory limit needs Linux')
     const env = { ...process.env, PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
-    const [command = path, ...args] = await commandOf(path, spec, terms)
+    const plain = { command: [path, ...spec.args], env }
+    const launch = spec.namespace === undefined && terms.terminal === undefined ? plain : pastShells(plain)
+    const [command = path, ...args] = await commandOf(launch.command, spec, terms)
     tree = new ProcessTree()
     const child = spawn(command, args, {
       stdio: [...(pipes?.childEnds ?? (['pipe', 'pipe', 'pipe'] as const)), terms.terminal ? 'pipe' : 'ignore'],
-      env: { ...env, ...tree.variables, ...(terms.terminal && { SHELL: '/bin/sh' }) },
+      env: { ...launch.env, ...tree.variables, ...(terms.terminal && { SHELL: '/bin/sh' }) },
       cwd: spec.namespace === undefined ? spec.workingFolder : '/',
       detached: true,
     })
@@ -74,11 +79,15 @@ export async function startExecutable(
   }
 }
 
-async function commandOf(path: string, spec: ProcessSpec, { priority, terminal }: ExecutableTerms): Promise<string[]> {
+async function commandOf(
+  own: readonly string[],
+  spec: ProcessSpec,
+  { priority, terminal }: ExecutableTerms,
+): Promise<string[]> {
   const nice = niceness[priority]
   // `nice` replaces itself with the executable. Lowering the priority after the start would miss early threads and children.
   const lowering = nice === 0 ? [] : [await toolPath('nice', 'a lower priority'), '-n', String(nice)]
-  const command = [...lowering, ...(spec.namespace?.launcher ?? []), path, ...spec.args]
+  const command = [...lowering, ...(spec.namespace?.launcher ?? []), ...own]
   if (terminal === undefined) return command
   if (process.platform !== 'linux') throw new Error('a terminal needs Linux')
   const [script, stty] = await Promise.all([toolPath('script', 'a terminal'), toolPath('stty', 'a terminal')])
@@ -96,9 +105,11 @@ function supervised(
   pid: number,
   streams: ChildStreams,
   tree: ProcessTree,
-  { timeoutMs, memoryMegabytesMax, priority: firstPriority, terminal: size, supervisor }: ExecutableTerms,
+  terms: ExecutableTerms,
   events: ProcessEvents,
 ): ChildProcess {
+  const { timeoutMs, memoryMegabytesMax, priority: firstPriority, terminal: size, supervisor } = terms
+  const { stopTimeoutMs = stopTimeoutMsDefault } = terms
   const priority = new TreePriority(pid, tree)
   if (firstPriority !== 'normal') priority.setSession(firstPriority)
   const terminal = size && new Terminal(child.stdio[3] as Readable)
@@ -106,14 +117,20 @@ function supervised(
   let limit: ExitStatus['limit']
   let hasExited = false
   let bytesAtExit = 0
+  let stopsUntilMs = 0
   const readBytes = (): number => streams.stdout.bytesRead + streams.stderr.bytesRead
+  const signalAll = (name: SignalName): void => {
+    if (name === 'SIGTERM') stopsUntilMs = performance.now() + stopTimeoutMs
+    if (name === 'SIGSTOP' && supervisor !== undefined) noteStopped(tree, pid)
+    tree.signal(name)
+  }
   const endAt = (reached: typeof limit, name: SignalName): void => {
     limit ??= reached
-    tree.signal(name)
+    signalAll(name)
   }
   const onTimeUp = (): void => {
     endAt('time', 'SIGTERM')
-    timers.push(setTimeout(endAt, graceMs, 'time', 'SIGKILL'))
+    timers.push(setTimeout(endAt, stopTimeoutMs, 'time', 'SIGKILL'))
   }
   if (timeoutMs !== undefined) timers.push(setTimeout(onTimeUp, timeoutMs))
   if (memoryMegabytesMax !== undefined) {
@@ -123,11 +140,16 @@ function supervised(
     timers.push(setInterval(check, memoryCheckMs))
   }
   const exited = new Promise<ExitStatus>((settle) => {
-    onChildExit(child, (status) => {
+    onChildExit(child, function onExit(status) {
+      if (performance.now() < stopsUntilMs && tree.hasProcesses()) {
+        setTimeout(onExit, stopCheckMs, status)
+        return
+      }
       hasExited = true
       priority.close()
       for (const timer of timers) clearTimeout(timer)
       tree.end()
+      forgetStopped(tree)
       streams.stdin.destroy()
       // The exit is reported after the output. Reading the rest now keeps it from waiting for a reader.
       bytesAtExit = readBytes()
@@ -139,7 +161,7 @@ function supervised(
     // The output may be read long after the exit, when the id already belongs to another process.
     if (hasExited) return
     if (terminal !== undefined && !['SIGSTOP', 'SIGCONT', 'SIGKILL'].includes(name)) terminal.signal(name)
-    else if (treeSignals.has(name) || (name === 'SIGTERM' && supervisor !== undefined)) tree.signal(name)
+    else if (treeSignals.has(name) || (name === 'SIGTERM' && supervisor !== undefined)) signalAll(name)
     else child.kill(name)
   }
   const hosted = hostedChild(streams, exited, events)

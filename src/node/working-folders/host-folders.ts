@@ -20,7 +20,6 @@ import {
   type Processes,
   type ProcessEvents,
   type ProcessSpec,
-  supervisorVariable,
   type SystemFolder,
 } from '../../platform/processes.ts'
 import type { WorkingFolders } from '../../services/compute/client.ts'
@@ -48,14 +47,12 @@ export class HostFolders implements WorkingFolders {
   readonly #member: Member
   readonly #filesAt: (root: Capability) => Files
   readonly #host: HostPaths
-  readonly #mounting: MountOptions
   readonly #mounts: SharedMounts
   readonly #idle = new Map<KeptCopy, NodeJS.Timeout>()
   #shellFolder: ScratchFolder | undefined
   #isClosed = false
 
   constructor(member: Member, filesAt: (root: Capability) => Files, host: HostPaths, mounting: MountOptions) {
-    this.#mounting = mounting
     this.#mounts = new SharedMounts(mounting)
     this.#member = member
     this.#filesAt = filesAt
@@ -102,8 +99,7 @@ export class HostFolders implements WorkingFolders {
     const shown = hasCallerPaths ? folder : { path: folder.path }
     const searchPath = (base: string): string => translated(searchPathOf(spec), folder, { base, hasCallerPaths })
     const supervisor = spec.executable?.supervisor
-    const use = (mounts: SharedMounts): Promise<FilesView | undefined> => mounts.use(root, shown, searchPath)
-    const mounted = await (supervisor === undefined ? use(this.#mounts) : useOwnMount(this.#mounting, supervisor, use))
+    const mounted = await this.#mounts.use({ root, supervisor }, shown, searchPath)
     const view = mounted ?? (await this.#useCopy(root, folder, clockOffsetMs))
     let scratch: ScratchFolder | undefined
     try {
@@ -132,7 +128,7 @@ export class HostFolders implements WorkingFolders {
           )
         },
       })
-      if (supervisor !== undefined) void view.mount?.ended.then(() => child.signal('SIGKILL'))
+      view.onStarted?.(child)
       if (folder.isRecipe !== true) return child
       return {
         ...child,
@@ -264,30 +260,4 @@ async function withExecutable(view: FilesView, folder: SystemFolder, spec: Proce
       obstacle.replace(file, () => program),
     )
   return { ...spec, module: pathToFileURL(localPathOf(program, folder, view)).href }
-}
-
-/**
- * Gives a detached program its own mount, or resolves to undefined if the program needs a copy. The mount ends before
- * the program's exit is reported, so no late write can disturb the next start. The view's `release` throws
- * `process-failed` unless the mount ends cleanly.
- */
-async function useOwnMount(
-  options: MountOptions,
-  supervisor: string,
-  use: (mounts: SharedMounts) => Promise<FilesView | undefined>,
-): Promise<FilesView | undefined> {
-  const view = await use(new SharedMounts({ ...options, env: { ...options.env, [supervisorVariable]: supervisor } }))
-  if (view?.mount === undefined) return view
-  const { mount } = view
-  const release = async (isComplete: boolean): Promise<void> => {
-    const released = view.release(isComplete)
-    await Promise.allSettled([released])
-    await mount.close()
-    if (isComplete && !(await mount.ended))
-      throw new CardumenError('process-failed', 'Its mount has failed. Only what it had stored is kept.', {
-        executed: 'yes',
-      })
-    await released
-  }
-  return { ...view, release }
 }

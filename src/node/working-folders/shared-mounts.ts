@@ -1,29 +1,36 @@
-/** The private mounts of a run server. Programs with the same root directory share one, and so its caches. */
+/**
+ * The private mounts of a run server. Programs with the same root directory share one, and so its caches. Detached
+ * programs share a second one, which ends with their supervisor.
+ */
 import { constants, lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { unlink, utimes } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import process from 'node:process'
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { setTimeout as delay } from 'node:timers/promises'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
-import type { MountNamespace } from '../../platform/processes.ts'
+import { type ChildProcess, type MountNamespace, supervisorVariable } from '../../platform/processes.ts'
 import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
-import { Mount, type MountOptions, type MountView, type Unstored } from '../mount/mount.ts'
+import { CannotMount, Mount, type MountOptions, type MountView, type Unstored } from '../mount/mount.ts'
 import { isWithin } from './folder-copy.ts'
 
 /** How long a mount or a copy is kept for the next program. */
 export const viewIdleMs = 30_000
-/** Each mount is a process. Programs with further roots get copies. */
-const mountsMax = 8
+/** Each mount is a process. Above this number, one without programs ends at once. */
+const keptMountsMax = 8
+const retryPausesMs = [500, 3_000]
+const sessionsRememberedMax = 4_096
 
 /** The system's files as one program sees them. */
 export interface FilesView {
   /** The local folder that stands for the root. */
   readonly base: string
   readonly namespace?: MountNamespace
-  readonly mount?: Mount
   /** Whether the files also appear where the caller has them. */
   readonly hasCallerPaths?: boolean
+  onStarted?(child: ChildProcess): void
   /** Called before a recipe gets a signal. */
   onInterrupt?(pid: number): void
   onOutput?(stream: 'stdout' | 'stderr', chunk: Uint8Array): void
@@ -31,11 +38,17 @@ export interface FilesView {
   release(isComplete: boolean): Promise<void>
 }
 
-/**
- * A running program. A mount cannot tell which program wrote a file, so a loss is reported to every program whose
- * folder contains the file.
- */
+/** What programs must have in common to share a mount. */
+interface Owner {
+  readonly root: Capability
+  /** Set for detached programs. */
+  readonly supervisor: string | undefined
+}
+
+/** A running program. */
 interface User {
+  /** It leads its own session, so its pid is that session's id. */
+  child?: ChildProcess
   readonly folder: string
   /** The reports that still hold, by the path of the file or of its conflict. */
   readonly losses: Map<string, string>
@@ -47,12 +60,17 @@ interface Shared {
   /** Undefined if this host cannot mount. That is remembered for as long as a mount would be. */
   readonly mount: Promise<Mount | undefined>
   readonly users: Set<User>
+  readonly isSupervised: boolean
   idleTimer?: NodeJS.Timeout
 }
 
 export class SharedMounts {
   readonly #options: MountOptions
   readonly #mounts = new Map<string, Shared>()
+  /** The sessions of recent programs, including those that have ended. */
+  readonly #sessions = new BoundedMap<number, true>(sessionsRememberedMax)
+  #hasMounted = false
+  #isClosed = false
 
   constructor(options: MountOptions) {
     this.#options = options
@@ -60,20 +78,21 @@ export class SharedMounts {
 
   /** Resolves to undefined if the program needs a copy. @param searchPath - the program's own PATH, given its `base`. */
   async use(
-    root: Capability,
+    owner: Owner,
     view: MountView & { readonly path: string },
     searchPath: (base: string) => string,
   ): Promise<FilesView | undefined> {
-    const key = Capability.toText(root)
-    if (process.env['CARDUMEN_FUSE'] === 'no' || (!this.#mounts.has(key) && this.#mounts.size >= mountsMax))
-      return undefined
-    const shared = this.#mounts.get(key) ?? this.#open(key, root)
+    if (process.env['CARDUMEN_FUSE'] === 'no') return undefined
+    const key = JSON.stringify([Capability.toText(owner.root), owner.supervisor])
+    const shared = this.#mounts.get(key) ?? this.#open(key, owner)
     const user: User = { folder: view.path, losses: new Map(), unfinished: new Map() }
     shared.users.add(user)
     clearTimeout(shared.idleTimer)
     const leave = (): void => {
       shared.users.delete(user)
-      if (shared.users.size === 0) shared.idleTimer = setTimeout(() => this.#drop(key, shared), viewIdleMs).unref()
+      if (shared.users.size > 0) return
+      if (this.#isClosed || this.#mounts.size > keptMountsMax) this.#drop(key, shared)
+      else shared.idleTimer = setTimeout(() => this.#drop(key, shared), viewIdleMs).unref()
     }
     const mount = await shared.mount
     if (mount === undefined) {
@@ -87,44 +106,97 @@ export class SharedMounts {
       for (const file of filesBeingWritten(pid).filter((each) => isWithin(each, mountPoint)))
         user.unfinished.set(join(mountedPath, relative(mountPoint, file)), undefined)
     }
+    const onStarted = (child: ChildProcess): void => {
+      user.child = child
+      this.#sessions.set(child.pid, true)
+      if (shared.isSupervised && this.#mounts.get(key) !== shared) child.signal('SIGKILL')
+    }
     const release = async (isComplete: boolean): Promise<void> => {
       if (!isComplete) await outdateUnfinished(user, serverRoot + mount.folder)
-      leave()
+      // A detached program may start elsewhere once its exit is reported, and no late write must disturb it there.
+      const hasFailed = shared.isSupervised && user.child !== undefined && !(await mount.finish(user.child.pid))
       const [loss] =
-        this.#mounts.get(key) === shared ? user.losses.values() : ["The program's mount ended while it ran."]
+        shared.isSupervised || this.#mounts.get(key) === shared
+          ? user.losses.values()
+          : ["The program's mount ended while it ran."]
+      leave()
+      if (hasFailed)
+        throw new CardumenError('process-failed', 'Its mount has failed. Only what it had stored is kept.', {
+          executed: 'yes',
+        })
       if (isComplete && loss !== undefined) throw new CardumenError('changes-lost', loss, { executed: 'yes' })
     }
     const { file, args } = mount.commandLine('/bin/sh', settingPath(searchPath(mount.folder)), view)
     // The tools that enter the mount are in the member's PATH, which need not be the program's.
     const launcher = ['/bin/sh', ...settingPath(process.env['PATH'] ?? ''), file, ...args]
     const namespace = { launcher, root: serverRoot }
-    return { mount, base: mount.folder, namespace, hasCallerPaths: mountPoint !== undefined, onInterrupt, release }
+    return { base: mount.folder, namespace, hasCallerPaths: mountPoint !== undefined, onStarted, onInterrupt, release }
   }
 
+  /** Detached programs keep their mount while they write their checkpoints. */
   close(): void {
-    for (const [key, shared] of this.#mounts) this.#drop(key, shared)
+    this.#isClosed = true
+    for (const [key, shared] of this.#mounts)
+      if (!shared.isSupervised || shared.users.size === 0) this.#drop(key, shared)
   }
 
-  #open(key: string, root: Capability): Shared {
-    const env = { ...this.#options.env, [capabilitiesVariable]: capabilitiesText({ root }) }
-    const users = new Set<User>()
-    const onUnstored = ({ path, text, conflict, isSettled }: Unstored): void => {
-      for (const user of users) {
-        if (isSettled === true) user.losses.delete(path)
-        else if (isWithin(path, user.folder)) user.losses.set(conflict ?? path, text)
-        if (conflict !== undefined && user.unfinished.has(path)) user.unfinished.set(path, conflict)
-      }
+  #open(key: string, { root, supervisor }: Owner): Shared {
+    const env = {
+      ...this.#options.env,
+      [capabilitiesVariable]: capabilitiesText({ root }),
+      ...(supervisor !== undefined && { [supervisorVariable]: supervisor }),
     }
-    const shared = { mount: Mount.private({ ...this.#options, env, onUnstored }).catch(() => undefined), users }
-    void shared.mount.then((mount) => mount?.ended.then(() => this.#drop(key, shared)))
+    const users = new Set<User>()
+    const mount = this.#mount({ ...this.#options, env, onUnstored: (unstored) => this.#onUnstored(users, unstored) })
+    const shared = { mount, users, isSupervised: supervisor !== undefined }
+    const onEnded = (): void => {
+      this.#drop(key, shared)
+      if (shared.isSupervised) for (const { child } of users) child?.signal('SIGKILL')
+    }
+    void mount.then((started) => started?.ended.then(onEnded), onEnded)
     this.#mounts.set(key, shared)
     return shared
+  }
+
+  /** A copy has no locks and is stored late, so only a host that can never mount gets undefined. Other failures are thrown. */
+  async #mount(options: MountOptions): Promise<Mount | undefined> {
+    for (let failures = 0; ; failures++) {
+      try {
+        const mount = await Mount.private(options)
+        this.#hasMounted = true
+        return mount
+      } catch (error) {
+        // A bundled application lacks the module of the server.
+        const isLasting = error instanceof CannotMount || isCardumenError(error, 'module-failed')
+        if (isLasting && !this.#hasMounted) return undefined
+        if (failures === retryPausesMs.length || this.#isClosed) throw error
+      }
+      await delay(retryPausesMs[failures])
+    }
+  }
+
+  /** A loss counts for the programs that wrote the file. If a writer is unknown, it counts for all that work above the file. */
+  #onUnstored(users: ReadonlySet<User>, { path, text, conflict, isSettled, authors = [[]] }: Unstored): void {
+    const running = new Set(users.values().map(({ child }) => child?.pid))
+    const isKnown = (session: number): boolean => running.has(session) || this.#sessions.get(session) === true
+    const writers = authors.map((sessions) => sessions.find(isKnown))
+    for (const user of users) {
+      // What a starting mount recovers from an earlier one concerns no program that waits for it.
+      if (user.child === undefined) continue
+      const mayBeWriter = writers.includes(undefined) || writers.includes(user.child.pid)
+      if (isSettled === true) user.losses.delete(path)
+      else if (mayBeWriter && isWithin(path, user.folder)) user.losses.set(conflict ?? path, text)
+      if (conflict !== undefined && user.unfinished.has(path)) user.unfinished.set(path, conflict)
+    }
   }
 
   #drop(key: string, shared: Shared): void {
     if (this.#mounts.get(key) !== shared) return
     this.#mounts.delete(key)
-    void shared.mount.then((mount) => mount?.close())
+    void shared.mount.then(
+      (mount) => mount?.close(),
+      () => undefined,
+    )
   }
 }
 

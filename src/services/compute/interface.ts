@@ -189,6 +189,7 @@ const exec = {
       memoryMegabytesMax: optional(count),
       terminal: optional(terminalSize),
       supervisor: optional(text(256)),
+      stopTimeoutMs: optional(wholeNumber(executableMsMax)),
     }),
   }),
   output: objectOf({ process: capability, info: processInfo }),

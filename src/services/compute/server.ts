@@ -107,6 +107,7 @@ export class RunServer {
       threadsMax: options.threadsMax,
       memoryMegabytesMax: options.memoryMegabytesMax ?? memoryMegabytesDefault,
       project: options.project,
+      budget: options.workers.budget,
       idleMs: options.threadIdleMs ?? threadIdleMs,
     }
     this.#pool = new JobPool(options.workers, member.clock, poolOptions)

@@ -3,6 +3,8 @@ import { BoundedMap, evictOldest } from '../../base/bounded-map.ts'
 import { Roster } from '../../base/roster.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import type { Clock } from '../../platform/clock.ts'
+import { detachedWork } from '../../platform/processes.ts'
+import { workModuleOf } from '../../platform/work-targets.ts'
 import type { Execution, RunningBody } from '../../platform/journal.ts'
 
 /** The upper bounds of the histograms' buckets: 5 ms to a day. One more bucket has the rest. */
@@ -56,6 +58,7 @@ export interface RunCounts {
 
 /** What the meter needs of a run's row. */
 interface MeteredRun {
+  readonly module?: string
   readonly functionName: string
   readonly startedAtMs: number
   readonly hasSteps?: true | undefined
@@ -126,6 +129,8 @@ export class RunMeter {
     const steps: RunningStep[] = []
     const answers = [...this.executions]
       .filter(({ beganMs }) => clock.now() - beganMs >= askedAfterMs)
+      // These steps last as long as their programs, so their times say nothing.
+      .filter(({ run }) => run.row.module !== workModuleOf(detachedWork))
       .slice(0, executionsAskedMax)
       .map(async ({ execution, run, beganMs }) => {
         const { functionName, hasSteps, attemptTimeoutMs, job } = run.row

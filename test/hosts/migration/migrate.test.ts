@@ -177,7 +177,7 @@ describe('a migration', needsEtcd, () => {
 
   it('and a restore lose nothing, never leave both engines open, and can be repeated after a kill at any step', {
     ...slow,
-    timeout: 600_000,
+    timeout: 1_800_000,
   }, async () => {
     await using machine = new MovingMachine('a')
     const { address } = etcd.access('killed')

@@ -39,6 +39,8 @@ describe('joining with a URL', needsPostgres, () => {
     const page = readFileSync(new URL('../../../docs/tutorials/three-machines.md', import.meta.url), 'utf8')
     const steps = [...page.matchAll(/^([abc])\$ (.+)\n([^]*?)(?=^[abc]\$ |^```)/gm)]
     assert.ok(steps.length >= 10)
+    const spanish = readFileSync(new URL('../../../docs/tutorials/three-machines.es.md', import.meta.url), 'utf8')
+    assert.deepEqual(spanish.match(/```[^]*?```/g), page.match(/```[^]*?```/g))
     const url = postgres.newSystem()
     for (const [, machine = '', line = '', printed] of steps) {
       const { code, stdout, stderr } = await sandbox.shell(line.replace(/postgres:\S+/, `'${url}'`), on(machine))

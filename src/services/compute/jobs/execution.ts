@@ -22,6 +22,7 @@ import type {
   ReplayEnd,
   RunningBody,
   RunOrigin,
+  Suspension,
 } from '../../../platform/journal.ts'
 import {
   attemptTimedOut,
@@ -132,6 +133,10 @@ export class JobExecution implements Execution, PoolRun {
     this.#tell({ kind: 'claimed', origin })
   }
 
+  unpark(origin: RunOrigin): void {
+    this.#tell({ kind: 'unpark', origin })
+  }
+
   deliver(arrival: Arrival): void {
     this.#tell({ kind: 'arrival', arrival })
   }
@@ -158,7 +163,9 @@ export class JobExecution implements Execution, PoolRun {
   }
 
   drain(): void {
-    this.#tell({ kind: 'drain' })
+    // A run that has had to wait for a thread would begin too late.
+    if (this.#problem !== undefined && this.withdraw()) this.#events.onEnd(dueAtOnce([]))
+    else this.#tell({ kind: 'drain' })
   }
 
   abandon(): void {
@@ -185,6 +192,10 @@ export class JobExecution implements Execution, PoolRun {
         return this.#onBodies(message.bodies)
       case 'claim':
         return this.#events.onClaimNeeded?.()
+      case 'parked':
+        return this.#events.onParked?.(this.#untilDeadline(message.wait))
+      case 'gone on':
+        return this.#events.onGoneOn?.()
       case 'entries':
         message.entries.forEach((entry) => this.#noteOnceStep(entry))
         return this.#events.onEntries(message.entries)
@@ -249,7 +260,11 @@ export class JobExecution implements Execution, PoolRun {
     if (end.kind !== 'suspended') return end
     if (end.isWarm === true) this.#job.onWarm?.()
     if (this.#timers?.has('cancel') === true) return dueAtOnce(end.entries)
-    if (this.#isCancelled || this.#deadlineAtMs === undefined) return end
+    return this.#isCancelled ? end : this.#untilDeadline(end)
+  }
+
+  #untilDeadline(end: Suspension): Suspension {
+    if (this.#deadlineAtMs === undefined) return end
     return { ...end, wakeAtMs: Math.min(end.wakeAtMs ?? Infinity, this.#deadlineAtMs) }
   }
 

@@ -2,7 +2,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Clock } from '../../../platform/clock.ts'
-import type { Job, JobReply, JobWorker, WorkerEvents, WorkerExit, Workers } from '../../../platform/workers.ts'
+import type {
+  Job,
+  JobReply,
+  JobWorker,
+  ThreadBudget,
+  WorkerEvents,
+  WorkerExit,
+  Workers,
+} from '../../../platform/workers.ts'
 import { instant } from '../../../base/identifiers.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { JobPool } from './job-pool.ts'
@@ -91,7 +99,7 @@ class PlayedClock implements Clock {
   }
 }
 
-function newPool(threadsMax: number) {
+function newPool(threadsMax: number, budget?: ThreadBudget) {
   const threads: PlayedThread[] = []
   const workers: Workers = {
     start: (_, events) => {
@@ -101,7 +109,7 @@ function newPool(threadsMax: number) {
     },
   }
   const clock = new PlayedClock()
-  const pool = new JobPool(workers, clock, { name: 'test', threadsMax, memoryMegabytesMax: 1, idleMs: 1_000 })
+  const pool = new JobPool(workers, clock, { name: 'test', threadsMax, memoryMegabytesMax: 1, idleMs: 1_000, budget })
   const replies = new Map<number, JobReply | 'done'>()
   const submit = (count: number, from = 0): PoolJob[] =>
     Array.from({ length: count }, (_, index) => {
@@ -121,6 +129,30 @@ function newPool(threadsMax: number) {
 }
 
 describe('a pool of threads', () => {
+  it('keeps jobs waiting until the idle thread of another pool has left their budget', () => {
+    const counted = new Set<() => void>()
+    const budget: ThreadBudget = {
+      admit(need) {
+        if (need === 'first thread') for (const endIfIdle of counted) endIfIdle()
+        return counted.size === 0
+      },
+      add(endIfIdle) {
+        counted.add(endIfIdle)
+        return () => counted.delete(endIfIdle)
+      },
+    }
+    const [first, second] = [newPool(3, budget), newPool(3, budget)]
+    first.submit(2)
+    second.submit(2)
+    second.clock.pass(100)
+    assert.deepEqual([first.pool.threads, second.pool.threads], [1, 0])
+    first.thread(0).finish(2)
+    second.clock.pass(100)
+    assert.deepEqual([first.pool.threads, second.pool.threads], [0, 1])
+    second.thread(0).finish(2)
+    assert.deepEqual([...second.replies.values()], ['done', 'done'])
+  })
+
   it('starts a thread only for work that the present ones do not take at once', () => {
     const { threads, thread, submit } = newPool(3)
     assert.equal(threads.length, 0)

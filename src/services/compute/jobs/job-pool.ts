@@ -9,6 +9,8 @@
  *
  * Jobs that may have cost a thread get threads of their own, and so do runs with `once` steps (`suspects.ts`). A
  * thread that stays blocked is left to the job that blocks it (`blocked-thread.ts`).
+ *
+ * In a container, every new thread needs the consent of the `ThreadBudget`. Jobs wait in the queues until it is given.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
@@ -29,6 +31,8 @@ import {
   executionsMax,
   type JobReply,
   type JobStatus,
+  type ThreadBudget,
+  type ThreadNeed,
   type WorkerExit,
   type Workers,
 } from '../../../platform/workers.ts'
@@ -67,6 +71,7 @@ export interface PoolOptions {
   readonly threadsMax: number
   readonly memoryMegabytesMax: number
   readonly project?: Project | undefined
+  readonly budget?: ThreadBudget | undefined
   /** Time without work after which a thread ends. */
   readonly idleMs: number
 }
@@ -100,6 +105,8 @@ export class JobPool {
   #retiredAtMs = -Infinity
   #cancelTick: Cancel | undefined
   #isTickSoon = false
+  /** The budget has refused something since the queues were last tried. */
+  #lacksMemory = false
   #isClosed = false
 
   constructor(workers: Workers, clock: Clock, options: PoolOptions) {
@@ -139,10 +146,7 @@ export class JobPool {
       this.#executionCount++
       const request = jobRequestOf(run, cancel, lane === 'shared' || lane === 'spread')
       const job = this.#add(request, lane, onAnswer, undefined, onRunMessage, execution, warm)
-      if (this.#queueAlone.has(job)) {
-        const problem = lane === 'alone' ? waitsToRunAlone : waitsForReservedThread
-        this.#clock.soon(() => this.#queueAlone.has(job) && execution.reportProblem(problem))
-      }
+      if (job.thread === undefined) this.#clock.soon(() => this.#reportWait(job))
       const tell = (message: ToReplayer): void => {
         if (job.thread?.has(job) === true) job.thread.worker.tell?.(job.id, encodeMessage(message))
       }
@@ -155,6 +159,12 @@ export class JobPool {
         onStuck: (onOwnFault) => this.#onStuck(job, onOwnFault),
       }
     })
+  }
+
+  #reportWait(job: PoolJob): void {
+    const isApart = this.#queueAlone.has(job)
+    if (this.#lacksMemory && (isApart || this.#queue.has(job))) job.run?.reportProblem(waitsForMemory)
+    else if (isApart) job.run?.reportProblem(isReserved(job.lane) ? waitsForReservedThread : waitsToRunAlone)
   }
 
   #onWarm(key: string, thread: PoolThread): void {
@@ -257,8 +267,8 @@ export class JobPool {
   #dispatch(job: PoolJob): void {
     const thread = this.#threadFor(job.lane)
     if (thread !== undefined) this.#give(thread, job)
-    else if (job.lane === 'alone' || isReserved(job.lane)) this.#queueAlone.add(job)
-    else this.#queue.add(job)
+    else if (job.lane === 'shared') this.#queue.add(job)
+    else this.#queueAlone.add(job)
   }
 
   #threadFor(lane: Lane): PoolThread | undefined {
@@ -266,7 +276,7 @@ export class JobPool {
     if (isReserved(lane)) return this.#reservedThread(lane)
     const threads = this.#threads.filter((thread) => thread.lane === lane)
     const [best] = threads.filter(({ hasRoom }) => hasRoom).toSorted((left, right) => left.jobCount - right.jobCount)
-    if (best?.jobCount !== 0 && threads.length < threadsPerLaneMax) return this.#startThread(lane)
+    if (best?.jobCount !== 0 && threads.length < threadsPerLaneMax) return this.#grow(lane, threads.length === 0, best)
     return lane === 'alone' ? undefined : (best ?? this.#roomiest())
   }
 
@@ -281,10 +291,24 @@ export class JobPool {
     const free = own?.jobCount === 0 ? own : byBurden.find(({ jobCount }) => jobCount === 0)
     if (free !== undefined) return Object.assign(free, { lane })
     const threadsMax = this.#options.threadsMax + reservedThreadsMax + (own === undefined ? threadsPerLaneMax : 0)
-    if (reserved.length < threadsMax) return this.#startThread(lane)
-    return this.#suspects.mayShare(lane)
+    const busy = this.#suspects.mayShare(lane)
       ? (own ?? byBurden.find((thread) => this.#suspects.mayShare(thread.lane)))
       : undefined
+    return reserved.length < threadsMax ? this.#grow(lane, own === undefined, busy) : busy
+  }
+
+  /** Starts a thread if the budget has a place for it. Otherwise the job may join a busy one, while memory is left. */
+  #grow(lane: Lane, isFirst: boolean, busy?: PoolThread): PoolThread | undefined {
+    if (this.#admit(isFirst ? 'first thread' : 'another thread')) return this.#startThread(lane)
+    return busy !== undefined && this.#admit('busy thread') ? busy : undefined
+  }
+
+  #admit(need: ThreadNeed): boolean {
+    const { budget, threadsMax } = this.#options
+    if (budget === undefined || budget.admit(need, threadsMax)) return true
+    this.#lacksMemory = true
+    if (!this.#isTickSoon) this.#tickAfter(tickMs)
+    return false
   }
 
   #give(thread: PoolThread, job: PoolJob): void {
@@ -317,18 +341,20 @@ export class JobPool {
   #roomiest(): PoolThread | undefined {
     let best: PoolThread | undefined
     let count = 0
+    let isFirst = true
     for (const thread of this.#threads) {
       if (thread.lane !== 'shared') continue
       count++
+      isFirst &&= thread.isSpent
       if (thread.hasRoom && (best === undefined || thread.burden < best.burden)) best = thread
     }
-    const mayGrow = count < this.#threadsMax
-    return mayGrow && (best === undefined || best.burden > 0) ? this.#startThread('shared') : best
+    if (count >= this.#threadsMax || best?.burden === 0) return best
+    return this.#grow('shared', isFirst) ?? best
   }
 
   #startThread(lane: Lane): PoolThread {
     const name = `${this.#options.name} ${++this.#threadCount}`
-    const { member, memoryMegabytesMax, project } = this.#options
+    const { member, memoryMegabytesMax, project, budget } = this.#options
     const thread: PoolThread = new PoolThread(
       lane,
       (events) => this.#workers.start({ name, member, memoryMegabytesMax, project }, events),
@@ -337,9 +363,15 @@ export class JobPool {
         onRoom: () => this.#fill(thread),
         onModule: (url) => this.#onModule(url),
         onStrayFault: (detail) => this.#onStrayFault(thread, detail),
-        onExit: (reason, detail) => this.#onExit(thread, reason, detail),
+        onExit: (reason, detail) => {
+          leaveBudget?.()
+          this.#onExit(thread, reason, detail)
+        },
       },
     )
+    const leaveBudget = budget?.add(() => {
+      if (thread.jobCount === 0) thread.end()
+    })
     this.#threads.push(thread)
     this.#watches.set(thread, new BlockWatch(thread))
     return thread
@@ -353,7 +385,7 @@ export class JobPool {
     else this.#end(job, status === 'ok' ? 'ok' : 'failed', reply)
     this.#fill(thread)
     if (thread.isSpent && thread.jobCount === 0) thread.end()
-    if (this.#queueAlone.size > 0 && isReserved(thread.lane)) this.#giveQueued()
+    if (this.#queueAlone.size > 0 && thread.lane !== 'shared') this.#giveQueued()
   }
 
   /**
@@ -414,6 +446,7 @@ export class JobPool {
   }
 
   #giveQueued(): void {
+    this.#lacksMemory = false
     const full = new Set<Lane>()
     for (const job of this.#queueAlone) {
       const next = full.has(job.lane) ? undefined : this.#threadFor(job.lane)
@@ -515,6 +548,7 @@ export class JobPool {
       const isIdle = now > Math.max(thread.progressAt + this.#options.idleMs, thread.keptUntil)
       if (thread.jobCount === 0 && (isIdle || thread.isSpent)) thread.end()
     }
+    if (this.#lacksMemory) this.#giveQueued()
     if (this.#threads.length > 0) this.#tickAfter(this.#unfinished > 0 ? tickMs : this.#options.idleMs / 4)
   }
 
@@ -531,6 +565,8 @@ export class JobPool {
     for (const job of stalled.surplus) if (stalled.takeBack(job)) this.#give(free, job)
   }
 }
+
+const waitsForMemory = 'The run waits for a thread, because its container has no memory for another.'
 
 const waitsToRunAlone = `The run has lost its thread more than once, and waits for one of the ${threadsPerLaneMax} threads that run such jobs alone.`
 

@@ -10,6 +10,7 @@ import { functionsByName, unlessPrinted } from '../../../base/logged.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { startMany } from '../../../platform/start-many.ts'
 import { targetKey } from '../../../platform/work-targets.ts'
+import type { Defaults } from '../../../platform/run-defaults.ts'
 import type { Allocation } from './allocator.ts'
 import type { Items, MapOptions, RemoteMap } from './remote-map.ts'
 
@@ -112,4 +113,7 @@ export interface RemoteTarget {
   readonly functionName: string
   /** Those of `import` and `with`. Durable runs read further ones. */
   readonly options: Omit<RemoteCallOptions, 'idempotent'>
+  /** Set for a function of a work that is defined here. */
+  readonly defaults?: Defaults | undefined
+  readonly middleware?: { carry?(): unknown } | undefined
 }

@@ -39,6 +39,11 @@ export interface Candidate {
   obstacle?: string | undefined
 }
 
+interface AbleMember {
+  readonly address: Address
+  readonly host: string
+}
+
 interface Caller {
   readonly client: RunClient
   readonly member: Member
@@ -72,25 +77,33 @@ export class Executables {
     return { file, options, origin: { host: project?.host, folder, places } }
   }
 
-  /** Finds the best member for which `obstacleOf` returns undefined. Starts nothing. */
-  async choose(
+  /**
+   * Finds the members that can run it and for which `obstacleOf` returns undefined, the best first. Starts nothing.
+   * @param onUnable - gets the obstacle of each other member. If it is given, slow members are awaited too.
+   */
+  async ableMembers(
     wanted: PortableExec,
     on: string | undefined,
     obstacleOf: (address: Address, host: string) => string | undefined,
-  ): Promise<{ readonly address: Address; readonly host: string }> {
+    onUnable?: (host: string, obstacle: string) => void,
+  ): Promise<readonly [AbleMember, ...AbleMember[]]> {
     const { client, member } = this.#caller
     const candidates = await candidatesOf(client, member, on)
     for (const each of candidates) each.obstacle ??= obstacleOf(each.site.address, each.host)
-    await askAll(candidates, (each) => queryOf(client, wanted, each), { ...wanted.options, isAttached: true }, member)
-    const best = mostSuitable(candidates)
+    const options = { ...wanted.options, isAttached: true, awaitsAll: onUnable !== undefined }
+    await askAll(candidates, (each) => queryOf(client, wanted, each), options, member)
+    for (const { host, obstacle } of candidates) if (obstacle !== undefined) onUnable?.(host, obstacle)
+    const [best, ...others] = bySuitability(candidates).map(({ site, host }) => ({ address: site.address, host }))
     if (best === undefined) throw unavailable(wanted.file, candidates)
-    return { address: best.site.address, host: best.host }
+    return [best, ...others]
   }
 
   /** Starts a detached program on this member. */
-  supervise(wanted: PortableExec): Promise<RemoteProgram> {
+  supervise(wanted: PortableExec & { readonly stopTimeoutMs: number }): Promise<RemoteProgram> {
     const { id, address } = this.#caller.member
-    return exec(this.#caller, { ...wanted, options: { ...wanted.options, on: id, stdin: '' } }, address)
+    const stopTimeoutMs = Math.min(Math.ceil(wanted.stopTimeoutMs), executableMsMax)
+    const supervision = { supervisor: address, stopTimeoutMs }
+    return exec(this.#caller, { ...wanted, options: { ...wanted.options, on: id, stdin: '' } }, supervision)
   }
 }
 
@@ -111,7 +124,7 @@ function queryOf(
 async function exec(
   { client, member, build }: Caller,
   wanted: PortableExec,
-  supervisor?: Address,
+  supervision?: { readonly supervisor: Address; readonly stopTimeoutMs: number },
 ): Promise<RemoteProgram> {
   const { file, options, origin } = wanted
   const { args = [], env = {}, priority = 'normal', timeoutMs, memoryMegabytesMax } = options
@@ -124,7 +137,7 @@ async function exec(
     timeoutMs,
     memoryMegabytesMax,
     ...(terminal && { terminal }),
-    ...(supervisor && { supervisor }),
+    ...supervision,
   }
   const candidates = await candidatesOf(client, member, options.on)
   for (const each of candidates) each.obstacle ??= build?.obstacleOf(each.site.memberId)
@@ -134,7 +147,7 @@ async function exec(
     for (const { site, host, offer, obstacle } of candidates)
       if (offer === undefined || obstacle !== undefined) build?.onPassedOver(site.memberId, host, obstacle)
     const best = mostSuitable(candidates)
-    if (best === undefined && supervisor !== undefined)
+    if (best === undefined && supervision !== undefined)
       throw new CardumenError('process-failed', candidates[0]?.obstacle ?? 'no answer')
     if (best === undefined) throw unavailable(file, candidates)
     try {
@@ -173,7 +186,12 @@ async function candidatesOf(client: RunClient, member: Member, on: string | unde
 async function askAll(
   candidates: readonly Candidate[],
   queryFor: (candidate: Candidate) => Parameters<RunService['findExecutable']>[0],
-  { arch, signal, isAttached }: ExecOptions & { readonly isAttached: boolean },
+  {
+    arch,
+    signal,
+    isAttached,
+    awaitsAll = false,
+  }: ExecOptions & { readonly isAttached: boolean; readonly awaitsAll?: boolean },
   { clock }: Member,
 ): Promise<void> {
   const callOptions = { timeoutMs: answerTimeoutMs, ...(signal !== undefined && { signal }) }
@@ -197,7 +215,8 @@ async function askAll(
       .filter(({ obstacle }) => obstacle === undefined)
       .map(async (candidate) => {
         await ask(candidate)
-        if (candidate.obstacle === undefined) cancel ??= clock.after(laterAnswersMs, () => resolve(undefined))
+        if (candidate.obstacle === undefined && !awaitsAll)
+          cancel ??= clock.after(laterAnswersMs, () => resolve(undefined))
       })
     Promise.all(answers).then(resolve, reject)
   }).finally(() => cancel?.())
@@ -208,6 +227,10 @@ async function askAll(
  * as well. Within the best host, the member with the fewest programs is chosen.
  */
 export function mostSuitable(candidates: readonly Candidate[]): Candidate | undefined {
+  return bySuitability(candidates)[0]
+}
+
+function bySuitability(candidates: readonly Candidate[]): Candidate[] {
   const programsOf = ({ offer, site }: Candidate): number => (offer?.processes ?? 0) + site.inFlight
   const hosts = new Map<string, number>()
   for (const { host, offer, obstacle } of candidates) {
@@ -219,7 +242,7 @@ export function mostSuitable(candidates: readonly Candidate[]): Candidate | unde
   const suitabilityOf = ({ host }: Candidate): number => hosts.get(host) ?? 0
   return candidates
     .filter(({ offer, obstacle }) => offer !== undefined && obstacle === undefined)
-    .toSorted((left, right) => suitabilityOf(right) - suitabilityOf(left) || programsOf(left) - programsOf(right))[0]
+    .toSorted((left, right) => suitabilityOf(right) - suitabilityOf(left) || programsOf(left) - programsOf(right))
 }
 
 function unavailable(file: string, candidates: readonly Candidate[]): CardumenError {

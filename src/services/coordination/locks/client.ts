@@ -94,6 +94,8 @@ export class LockClient implements SystemSemaphore {
  * A member must have only one, because it numbers the member's tickets.
  */
 export class WaitQueues {
+  /** Code that takes locks for other processes, and replaces its own waits with theirs. */
+  readonly proxies = new Set<{ addWaits(to: Waits): void }>()
   readonly #member: Member
   readonly #writer: TicketWriter
   readonly #views = new Map<string, ShardView>()
@@ -118,7 +120,7 @@ export class WaitQueues {
     const { endError } = this.#member
     if (endError !== undefined) return Promise.reject(refusalAfter(endError, describe(name)))
     if (request.signal?.aborted === true) return Promise.reject(waitCancelled(name, request))
-    const waiter = new Waiter(name, request, this.#member.currentTask())
+    const waiter = new Waiter(name, request, request.task ?? this.#member.currentTask())
     const queue = this.#queues.get(name.id) ?? this.#open(name.id)
     queue.enter(waiter)
     return waiter.wait(this.#member)
@@ -135,6 +137,7 @@ export class WaitQueues {
 
   addWaits(to: Waits): void {
     for (const queue of this.#queues.values()) queue.addWaits(to)
+    for (const proxy of this.proxies) proxy.addWaits(to)
   }
 
   #open(id: string): WaitQueue {

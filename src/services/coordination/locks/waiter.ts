@@ -16,6 +16,8 @@ export interface Request extends AcquireUnitsOptions {
   readonly priority?: number | undefined
   /** The part of `timeoutMs` that has passed already. */
   readonly spentMs?: number
+  /** Who waits and holds, in the graph of waits. Default: the current task. */
+  readonly task?: object
 }
 
 export class Waiter {

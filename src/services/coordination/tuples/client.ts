@@ -26,6 +26,8 @@ import {
   additionOf,
   backoffLeftMs,
   destroyedKeyOf,
+  type Dropped,
+  dropsMax,
   type FailedRow,
   mayBringMatch,
   namesWith,
@@ -263,14 +265,20 @@ export class TupleSpaces {
     const takes = (tried?.takes ?? 0) + 1
     const attempt = (tried?.attempts ?? 0) + 1
     const isLast = attempt >= (search.attempts ?? attemptsDefault)
-    const noting = (attempts: number, next: TriedRow['next']): Operation => {
-      const value = encodeRow({ takes, attempts, atMs: clock.wallMs(), next } satisfies TriedRow)
+    const noting = (attempts: number, next: TriedRow['next'], dropped?: Dropped): Operation => {
+      const value = encodeRow({
+        takes,
+        attempts,
+        atMs: clock.wallMs(),
+        next,
+        ...(dropped && { dropped }),
+      } satisfies TriedRow)
       return { kind: 'put', key: isUnchanged.key, value }
     }
     const claim: TakenRow = { path, member: this.#member.id, atMs: clock.wallMs(), claim: this.#newName() }
     const owned = await ownership.tryClaimWith(
       { key: takenKey, value: encodeRow(claim) },
-      { conditions, then: [noting(attempt, isLast ? 'set-aside' : 'back-off')] },
+      { conditions, then: [noting(attempt, isLast ? 'set-aside' : 'back-off', tried?.dropped)] },
     )
     if (owned === undefined) return undefined
     let isDone = false
@@ -289,12 +297,13 @@ export class TupleSpaces {
       finishing = Promise.allSettled([finishing, finished])
       await finished
     }
-    const giveBack = async (attempts: number, failure?: string): Promise<void> => {
+    const giveBack = async (attempts: number, failure?: string, dropped?: Dropped): Promise<void> => {
       // `return task.done()` ends the block of `await using` while the commit is on its way.
       await finishing
       if (isDone) return
       owned.forget()
-      const note = noting(attempts, failure === undefined ? 'return' : 'back-off')
+      const note = noting(attempts, failure === undefined ? 'return' : 'back-off', dropped)
+      if (dropped?.count === dropsMax) this.#warnOfDrops(path)
       const then: Operation[] =
         failure !== undefined && isLast ? settingAside(attempt, failure) : [note, { kind: 'delete', key: takenKey }]
       await engine
@@ -308,10 +317,16 @@ export class TupleSpaces {
     // deaths of workers never use up the attempts of a tuple that is taken again and again.
     const dispose = (): Promise<void> => {
       if (search.attempts !== undefined) return fail()
-      released ??= giveBack(0)
+      released ??= giveBack(0, undefined, { path, count: (tried?.dropped?.count ?? 0) + 1 })
       return released
     }
     return { tuple, signal: owned.signal, done, release, fail, [Symbol.asyncDispose]: dispose }
+  }
+
+  #warnOfDrops(path: string): void {
+    this.#member.notices.tell(
+      `A tuple of ${path} was taken ${dropsMax} times in a row without done. If its worker keeps failing, pass { attempts } to "in". If it is only borrowed, call release().`,
+    )
   }
 
   async *#failed(space: Space, options: RequestOptions | undefined): AsyncGenerator<FailedTuple> {

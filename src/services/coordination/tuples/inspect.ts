@@ -3,15 +3,31 @@ import { attempt } from '../../../base/thrown.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { decodeRow } from '../../../store/rows.ts'
 import type { TupleSpaceDescription } from './interface.ts'
-import { anyTerm, type FailedRow, indexOf, prefixOf, spacesPrefix, type TakenRow } from './rows.ts'
+import {
+  anyTerm,
+  type Dropped,
+  dropsMax,
+  type FailedRow,
+  indexOf,
+  prefixOf,
+  spacesPrefix,
+  type TakenRow,
+  type TriedRow,
+} from './rows.ts'
 
 const spacesMax = 200
 const rowsPerPage = 256
+const droppedLatelyMs = 600_000
+
+interface SpaceSample {
+  readonly taken: readonly TakenRow[]
+  readonly failed: readonly FailedRow[]
+  /** The tuples that keep returning without `done`. */
+  readonly dropped: readonly Dropped[]
+}
 
 /** Yields the first claims and failures of each space that has tuples. It skips the tuples that wait. */
-export async function* takenAndFailedTuples(
-  engine: Engine,
-): AsyncGenerator<{ readonly taken: readonly TakenRow[]; readonly failed: readonly FailedRow[] }> {
+export async function* takenAndFailedTuples(engine: Engine, nowMs: number): AsyncGenerator<SpaceSample> {
   const rowsAt = async <Row>(prefix: string): Promise<Row[]> => {
     const { entries } = await engine.list(prefix, { entriesMax: rowsPerPage })
     return entries.flatMap((entry) => attempt(() => decodeRow(entry) as Row) ?? [])
@@ -19,7 +35,10 @@ export async function* takenAndFailedTuples(
   for (let count = 0, after = spacesPrefix; count < spacesMax; count++) {
     const id = (await engine.list(spacesPrefix, { after, entriesMax: 1 })).entries[0]?.key.split('/')[1]
     if (id === undefined) return
-    yield { taken: await rowsAt(prefixOf(id, 'taken/')), failed: await rowsAt(prefixOf(id, 'failed/')) }
+    const dropped = (await rowsAt<TriedRow>(prefixOf(id, 'tried/')))
+      .flatMap((row) => (nowMs - row.atMs < droppedLatelyMs ? (row.dropped ?? []) : []))
+      .filter((each) => each.count >= dropsMax)
+    yield { dropped, taken: await rowsAt(prefixOf(id, 'taken/')), failed: await rowsAt(prefixOf(id, 'failed/')) }
     after = `${prefixOf(id)}~`
   }
 }

@@ -52,7 +52,18 @@ export interface TriedRow {
   readonly atMs: number
   /** What becomes of the tuple once it is not held. */
   readonly next: 'return' | 'back-off' | 'set-aside'
+  /** The blocks of `await using` in a row that have ended without `done`, `release` or `fail`. */
+  readonly dropped?: Dropped | undefined
 }
+
+export interface Dropped {
+  /** The path of the space. */
+  readonly path: string
+  readonly count: number
+}
+
+/** A tuple is reported when it has been dropped this many times in a row. */
+export const dropsMax = 100
 
 export interface FailedRow {
   readonly path: string

@@ -88,7 +88,12 @@ export async function serveMember(member: Member, options: ServeMemberOptions): 
 function killNeighbour(member: Member, wanted: string, { killProcess }: ServeMemberOptions): void {
   const own = member.members().find(({ address }) => address === member.address)
   const victim = member.members().find(({ address }) => address === wanted)
-  if (victim === undefined || victim.host !== own?.host || killProcess === undefined)
+  if (
+    victim === undefined ||
+    victim.host !== own?.host ||
+    victim.isInOtherContainer === true ||
+    killProcess === undefined
+  )
     throw new CardumenError('process-unknown', `${wanted} is not a process on the host of ${member.id}.`)
   killProcess(victim.pid)
 }

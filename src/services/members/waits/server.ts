@@ -87,7 +87,8 @@ class TaskGraph {
   pairs = 0
   readonly #self: Address
   readonly #names: Waits['names']
-  readonly #holds: Map<string, TaskHold>
+  /** Only the lock of a file can have several holders. */
+  readonly #holds: Map<string, TaskHold[]>
   readonly #waits: Map<object | undefined, TaskWait[]>
   readonly #targets = new Map<object | undefined, readonly Target[]>()
   readonly #edges = new Map<string, readonly WaitEdge[]>()
@@ -98,14 +99,14 @@ class TaskGraph {
     this.#self = address
     this.#wallOffsetMs = clock.wallMs() - clock.now()
     this.#names = names
-    this.#holds = new Map(holds.map((hold) => [hold.node, hold]))
+    this.#holds = Map.groupBy(holds, ({ node }) => node)
     this.#waits = Map.groupBy(waits, ({ task }) => task)
   }
 
   edgesFrom(node: string): readonly WaitEdge[] {
-    const hold = this.#holds.get(node)
-    if (hold === undefined) return []
-    const edges = this.#edges.get(node) ?? this.#edgesOf(hold)
+    const holds = this.#holds.get(node)
+    if (holds === undefined) return []
+    const edges = this.#edges.get(node) ?? holds.flatMap((hold) => this.#edgesOf(hold))
     this.#edges.set(node, edges)
     return edges
   }
@@ -141,7 +142,7 @@ class TaskGraph {
     for (const wait of waits.toSorted((left, right) => left.sinceMs - right.sinceMs))
       for (const to of wait.on) {
         const key = `${to.member} ${to.node}`
-        const hold = to.member === this.#self && wait.task === undefined ? this.#holds.get(to.node) : undefined
+        const hold = to.member === this.#self && wait.task === undefined ? this.#holds.get(to.node)?.[0] : undefined
         const target = targets.get(key) ?? { to, own: hold?.task === undefined ? hold : undefined, waits: [] }
         targets.set(key, target)
         target.waits.push(wait)

@@ -1,0 +1,92 @@
+/** `cardumen wait` and `cardumen retry`: the end of a detached program or sweep, and the repetition of what has failed. */
+import process from 'node:process'
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
+import type { Detached } from '../../node/detached/listing.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
+import { lastArgument } from '../../os/command-word.ts'
+import type { System } from '../../services/system.ts'
+import { argument, defineCommand, option } from '../shell/command.ts'
+import { exitCode } from '../shell/exit-code.ts'
+import { joinExisting } from '../shell/joined.ts'
+import { note, print } from '../shell/terminal.ts'
+import { namedProgram, stateText } from './detached.ts'
+
+const progressMs = 2_000
+
+export const waitCommand = defineCommand({
+  name: 'wait',
+  summary: 'wait for detached programs, and give their exit code',
+  description:
+    'Waits until programs or sweeps of "exec --detach" have ended, and shows their progress on a terminal.\nCtrl-C ends only the wait.',
+  inputs: [argument('<programs...>', 'the names of detached programs, sweeps or items')],
+  examples: [
+    ['cardumen wait render && ./publish', 'continue if it succeeds'],
+    ['cardumen wait frames/7', 'one item of the sweep "frames"'],
+  ],
+  exitCodes:
+    'that of the first program that has failed; for a sweep, that of the failed item with the lowest number. 124 at the time limit, and 143 after "cardumen kill".',
+  async run(options, names: readonly string[]) {
+    await using system = await joinExisting(options)
+    for (const name of names) await namedProgram(system, name)
+    let firstFailure = 0
+    for (const name of names) {
+      const code = await waitFor(system, name)
+      firstFailure ||= code
+    }
+    return firstFailure
+  },
+})
+
+export const retryCommand = defineCommand({
+  name: 'retry',
+  summary: 'repeat what has failed of a detached program or sweep',
+  description:
+    'Submits a detached program that has failed or was killed again, with the same name and options.\nOf a sweep, it runs only the items that have not succeeded. Their logs begin again.',
+  inputs: [
+    argument('<program>', 'the name of a detached program or sweep'),
+    option('--wait', 'then do as "cardumen wait"'),
+  ],
+  examples: [['cardumen retry frames --wait', 'run the failed items, and wait for them']],
+  async run(options, name: string) {
+    const { resubmit } = await import('../../node/detached/client.ts')
+    await using system = await joinExisting(options)
+    const before = await namedProgram(system, name)
+    if (!before.hasEnded)
+      throw new CardumenError('run-exists', stateText(before), { hint: 'Wait for its end, or kill it first.' })
+    if (before.state === 'done') {
+      print(`${stateText(before)} There is nothing to repeat.`)
+      return exitCode.ok
+    }
+    await resubmit(system, before)
+    if (options.wait) return await waitFor(system, name)
+    print(stateText(await namedProgram(system, name)))
+    return exitCode.ok
+  },
+})
+
+async function waitFor(system: System, name: string): Promise<number> {
+  const ended = await untilEnded(system, name)
+  print(stateText(ended))
+  if (ended.sweep !== undefined && ended.state !== 'done')
+    note(
+      `To list the items that have not succeeded: cardumen ps ${lastArgument(name)}\nTo repeat them: cardumen retry ${lastArgument(name)}`,
+    )
+  return ended.exitCode ?? exitCode.failed
+}
+
+async function untilEnded(system: System, name: string): Promise<Detached> {
+  const { clock } = system.internals.member
+  const result = system.runs.get(name).result()
+  // The result only cuts one pause short. Its error may be that of the wait, so the stored state decides.
+  let wakeup: Promise<unknown> = result.catch(() => undefined)
+  let told: string | undefined
+  for (;;) {
+    if (await settlesWithin(clock, progressMs, wakeup)) wakeup = new Promise(() => undefined)
+    const now = await namedProgram(system, name).catch(recoverWith(undefined, ...anyOutage))
+    if (now?.hasEnded) return now
+    if (now === undefined || stateText(now) === told) continue
+    told = stateText(now)
+    if (process.stderr.isTTY || now.state === 'waiting') note(told)
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * `cardumen join --at-boot`: runs `host serve` as a user service of systemd. That needs no root, and with lingering it
+ * starts at boot and outlasts the user's logins.
+ */
+import { execFile } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { dirname, join } from 'node:path'
+import process from 'node:process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { attempt, messageOf } from '../../base/thrown.ts'
+import { agentName, runningDaemons, unreadyDaemons } from '../../node/daemons/daemon-records.ts'
+import { localHostOf } from '../../node/daemons/local-host.ts'
+import { memberEnvironmentOf } from '../../node/daemons/member-environment.ts'
+import { until } from '../../node/daemons/until.ts'
+import { type DaemonInfo, plannedDaemons } from '../../node/daemons/up.ts'
+import { locationAt } from '../../node/state-folder.ts'
+import { siblingModule } from '../../os/sibling-module.ts'
+import { memberSettingsOf } from '../shell/member-settings.ts'
+import { hostVariablesOf, readRemembered } from '../shell/remembered-system.ts'
+import { type DaemonOptions, startDaemons } from '../shell/start-daemons.ts'
+import { note } from '../shell/terminal.ts'
+
+const toolMsMax = 150_000
+const managerMsMax = 5_000
+const readyMsMax = 60_000
+/** The variables that the service gets from this terminal, apart from those that select a system or describe a process. */
+const keptVariable =
+  /^(PATH|LANG|NODE_EXTRA_CA_CERTS|PG[A-Z_]+|CARDUMEN_(?!ENGINE|HOME|SYSTEM|CAPABILITIES|PROCESS_TREES)\w+)$/
+
+/** Installs the service, and starts it unless the host is up already. @throws CardumenError `process-failed`. */
+export async function startAtBoot(
+  folder: string,
+  given: DaemonOptions & { readonly start?: boolean },
+): Promise<readonly DaemonInfo[]> {
+  const options = { ...given, ...locationAt(folder) }
+  // A wrong setting is reported here, instead of in the journal at every start.
+  plannedDaemons(options, await localHostOf(folder))
+  memberEnvironmentOf({ ...options, ...(await memberSettingsOf(options)) })
+  const { name, path } = unitOf(folder)
+  await enableLingering()
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(path, await unitText(folder, options), { mode: 0o600, flush: true })
+  await systemctl('daemon-reload')
+  await systemctl('enable', name)
+  note(`This host starts at boot, as the service in ${path}.`)
+  if (options.start === false) return []
+  if (runningDaemons(folder).length > 0) {
+    note(`Its running members stay. To replace them now: cardumen down && systemctl --user start ${name}`)
+    return await startDaemons(options)
+  }
+  await systemctl('start', name)
+  if (!(await until(() => unreadyDaemons(folder, [agentName]).length === 0, readyMsMax)))
+    throw new CardumenError('process-failed', `${name} is not ready within ${readyMsMax} ms, and keeps trying.`, {
+      hint: `See "journalctl --user -u ${name}", and the logs in ${join(folder, 'logs')}.`,
+    })
+  return (await startDaemons(options)).map((daemon) => ({ ...daemon, isNew: true }))
+}
+
+/** Lingering stays on, since other services of the user may need it. */
+export async function removeBootService(folder: string): Promise<void> {
+  // A user of a container may have no home folder.
+  const unit = attempt(() => unitOf(folder))
+  if (unit === undefined || !existsSync(unit.path)) return
+  await systemctl('disable', '--now', unit.name).catch((error: unknown) => note(messageOf(error)))
+  rmSync(unit.path)
+}
+
+/** Each state folder has its own unit. */
+function unitOf(folder: string): { readonly name: string; readonly path: string } {
+  const name = `cardumen-${createHash('sha256').update(folder).digest('hex').slice(0, 8)}.service`
+  return { name, path: join(process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config'), 'systemd/user', name) }
+}
+
+async function unitText(folder: string, options: DaemonOptions): Promise<string> {
+  const { members, threads, logFormat, disk, envFile, config } = options
+  const location = locationAt(folder)
+  const settings = { members, threads, disk, config, 'log-format': logFormat, 'env-file': envFile }
+  const flags = Object.entries({ ...location, ...settings, import: options.import }).flatMap(([flag, values]) =>
+    [values ?? []].flat().map((value) => `--${flag}=${value}`),
+  )
+  const words = [fileURLToPath(siblingModule(import.meta.url, '../main')), 'host', 'serve', ...flags]
+  const remembered = hostVariablesOf((await readRemembered(location.home)) ?? { engine: '' })
+  const variables = Object.entries(process.env).filter(([name]) => keptVariable.test(name) && !(name in remembered))
+  // `deploy/systemd/shop.service` explains KillMode and OOMPolicy.
+  return `# Written by "cardumen join --at-boot", and removed by "cardumen host leave".
+[Unit]
+Description=Cardumen host
+
+[Service]
+WorkingDirectory=${process.cwd().replaceAll('%', '%%')}
+${variables.map(([name, value]) => `Environment=${quoted(`${name}=${value}`)}`).join('\n')}
+ExecStart=${[process.execPath, ...words.map((word) => word.replaceAll('$', () => '$$'))].map(quoted).join(' ')}
+KillMode=mixed
+OOMPolicy=continue
+Restart=on-failure
+RestartSec=5
+
+[Install]
+WantedBy=default.target
+`
+}
+
+/** systemd reads the escapes of JSON, and expands `%`. */
+function quoted(word: string): string {
+  return JSON.stringify(word).replaceAll('%', '%%')
+}
+
+async function enableLingering(): Promise<void> {
+  const user = String(process.getuid?.())
+  const hint = `With systemd, run "sudo loginctl enable-linger ${user}" and repeat this command. Otherwise have your service manager run "cardumen host serve".`
+  const state = await run('loginctl', ['show-user', user, '--property=Linger']).catch(() => '')
+  if (state.includes('=yes')) return
+  await run('loginctl', ['enable-linger', user], hint)
+  // The user's service manager may only be starting now.
+  await until(async () => (await systemctl('show-environment').catch(() => undefined)) !== undefined, managerMsMax)
+}
+
+function systemctl(...args: string[]): Promise<string> {
+  return run('systemctl', ['--user', ...args])
+}
+
+async function run(tool: string, args: readonly string[], hint?: string): Promise<string> {
+  // `sudo` and `su` leave this variable out.
+  const env = { XDG_RUNTIME_DIR: `/run/user/${process.getuid?.()}`, ...process.env }
+  try {
+    return (await promisify(execFile)(tool, args, { env, timeout: toolMsMax })).stdout
+  } catch (cause) {
+    const why = (cause as NodeJS.ErrnoException).code === 'ENOENT' ? `${tool} is not installed.` : messageOf(cause)
+    throw new CardumenError('process-failed', `The start at boot could not be changed: ${why.trim()}`, { cause, hint })
+  }
+}

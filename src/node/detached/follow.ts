@@ -1,0 +1,105 @@
+/** The step in which a run follows its attempt, or those of all ranks of a gang. */
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { type Address, memberOf } from '../../base/identifiers.ts'
+import { type MemberEntry, storedMembers } from '../../kernel/membership.ts'
+import { sleep } from '../../kernel/sleep.ts'
+import { supervisorTag } from '../../platform/processes.ts'
+import type { StepContext } from '../../services/durable/replay/step.ts'
+import type { System } from '../../services/system.ts'
+import { addToLog, reportProgress } from '../jobs/run-output.ts'
+import { step } from '../jobs/step.ts'
+import { type Outcome, type Placement, type Program, type Report, type Status, supervisorAt } from './interface.ts'
+import { release, type Reservation } from './pool/reservations.ts'
+import { type Outcomes, programOfRank } from './ranks.ts'
+
+const pollAgainMs = 250
+const pollTimeoutMs = 10_000
+
+export interface Followed {
+  readonly program: Program
+  readonly placed: Placement | Reservation
+  readonly commands: readonly string[]
+  /** What earlier steps have found. */
+  readonly outcomes: Outcomes
+}
+
+/**
+ * Copies the output into the log until another rank has ended, or the run should go to another owner. With `shouldStop`,
+ * it stops all ranks and waits for them. The end of the last one frees the reservation.
+ */
+export async function follow(context: StepContext, followed: Followed, shouldStop: boolean): Promise<Outcomes> {
+  const { member } = context.system.internals
+  const { program, placed, commands } = followed
+  const places = placesOf(placed)
+  const outcomes = places.map((_, rank) => followed.outcomes[rank])
+  const pids: (number | undefined)[] = []
+  const openRanks = (): [number, Placement][] => [...places.entries()].filter(([rank]) => outcomes[rank] === undefined)
+  const poll = async ([rank, place]: [number, Placement]): Promise<void> => {
+    const own = 'shares' in placed ? programOfRank(program, placed, rank) : program
+    const { lines, pid, outcome } = await reportOf(context, own, place, shouldStop)
+    const label = program.gang === undefined ? '' : `[${rank}] `
+    for (const { level, text } of lines) addToLog(level, [label + text])
+    if (outcome?.kind === 'interrupted') announce({ state: 'starting', commands }, label + outcome.reason)
+    if (outcome?.kind === 'exited' && outcome.status.code !== 0 && program.gang !== undefined)
+      addToLog('error', [`${label}Ended with ${outcome.status.signal ?? outcome.status.code}.`])
+    pids[rank] ??= pid
+    outcomes[rank] = outcome
+  }
+  let isReported = false
+  while (!context.signal.aborted) {
+    const polled = await Promise.all(openRanks().map(poll))
+    const open = openRanks()
+    const ranks = open.map(([rank, { host, address }]) => ({ rank, host, member: memberOf(address), pid: pids[rank] }))
+    if (ranks[0] === undefined) {
+      if ('shares' in placed) await release(member.engine, placed.id)
+      return outcomes
+    }
+    if (!isReported && ranks.every(({ pid }) => pid !== undefined)) {
+      isReported = true
+      const { rank: _rank, ...first } = ranks[0]
+      const state = shouldStop ? 'stopping' : 'running'
+      reportProgress({ state, commands, ...first, ...(program.gang && { ranks }) } satisfies Status)
+    }
+    const shouldHandOver = member.isClosing && open.every(([, { address }]) => address !== member.address)
+    if (!shouldStop && (shouldHandOver || open.length < polled.length)) return outcomes
+  }
+  throw context.signal.reason
+}
+
+export function placesOf(placed: Followed['placed']): readonly Placement[] {
+  return 'shares' in placed ? placed.shares : [placed]
+}
+
+export function announce(status: Status, line: string): void {
+  reportProgress(status)
+  addToLog('info', [line])
+}
+
+async function reportOf(
+  { system, signal }: StepContext,
+  program: Program,
+  { attempt, address }: Placement,
+  shouldStop: boolean,
+): Promise<Report> {
+  const { member } = system.internals
+  const { key, startedAtMs } = step.run
+  const request = { attempt, run: { key, startedAtMs }, program, shouldStop }
+  try {
+    // The call has no signal, since the lines in its answer would be lost.
+    const report = await supervisorAt(member, address)?.poll(request, { timeoutMs: pollTimeoutMs })
+    if (report !== undefined) return report
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+  }
+  const outcome = await lossOf(system, address)
+  if (outcome === undefined) await sleep(member.clock, pollAgainMs, signal)
+  return { lines: [], pid: undefined, outcome }
+}
+
+/** The outcome of an attempt whose daemon is lost. Undefined while the daemon or one of its mounts is a member. */
+async function lossOf(system: System, daemon: Address): Promise<Outcome | undefined> {
+  const { member } = system.internals
+  const mayWrite = ({ address, tags }: MemberEntry): boolean => address === daemon || tags[supervisorTag] === daemon
+  if (member.members().some(mayWrite) || (await storedMembers(member.engine)).some(mayWrite)) return undefined
+  return { kind: 'interrupted', reason: `Lost with ${memberOf(daemon)}. Only what it had stored is kept.` }
+}

@@ -1,0 +1,99 @@
+/** Reads detached programs and sweeps from their runs. */
+import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { shellCodeOf } from '../../os/child-exit.ts'
+import { workModuleOf } from '../../platform/work-targets.ts'
+import { wholeValueOf } from '../../services/durable/runs/read/inspect.ts'
+import type { RunDescription, RunSummary } from '../../services/durable/types.ts'
+import type { System } from '../../services/system.ts'
+import { type Program, type Status, type Sweep, workName } from './interface.ts'
+import { queuedStatus } from './pool/admission.ts'
+
+export interface Detached extends Omit<Status, 'state'> {
+  readonly name: string
+  readonly state: Status['state'] | RunDescription['state']
+  readonly hasEnded: boolean
+  readonly startedMs: number
+  readonly program: Program
+  readonly sweep?: Sweep
+}
+
+/** Leaves out the items of sweeps. */
+export async function listDetached(system: System, withEnded: boolean): Promise<Detached[]> {
+  const found: Detached[] = []
+  for await (const { key, endedAtMs } of system.runs.list({ tag: workName })) {
+    const detached = withEnded || endedAtMs === undefined ? await findDetached(system, key) : undefined
+    if (detached !== undefined) found.push(detached)
+  }
+  return found
+}
+
+export async function listItems(
+  system: System,
+  sweep: Sweep,
+  isWanted: (run: RunSummary) => boolean = ({ endedAtMs }) => endedAtMs === undefined,
+): Promise<Detached[]> {
+  const found: Detached[] = []
+  for (const { key } of (await itemRunsOf(system, sweep)).filter(isWanted)) {
+    const item = await findDetached(system, key)
+    if (item !== undefined) found.push(item)
+  }
+  return found
+}
+
+/** The items that have been submitted, in the order of their numbers. */
+export async function itemRunsOf(system: System, { id }: Sweep): Promise<(RunSummary & { number: number })[]> {
+  const runs = []
+  for await (const run of system.runs.list({ tag: id })) {
+    const number = Number(/\/(\d+)$/.exec(run.key)?.[1])
+    if (number > 0) runs.push({ ...run, number })
+  }
+  return runs.sort((left, right) => left.number - right.number)
+}
+
+export async function findDetached(system: System, name: string): Promise<Detached | undefined> {
+  const run = await describe(system, name)
+  if (run?.module !== workModuleOf(workName)) return undefined
+  const [program, plan] = await inputOf(system, run)
+  const { exitCode, ...status } = (run.progress as Status | undefined) ?? { state: 'starting', commands: [] }
+  const { commands, items } = status
+  const facts = {
+    name: run.key,
+    program,
+    startedMs: run.startedAtMs,
+    hasEnded: run.endedAtMs !== undefined,
+    ...(run.functionName === 'sweep' && { sweep: plan as Sweep, items }),
+  }
+  if (facts.hasEnded)
+    return { ...facts, commands, state: run.state, reason: run.failure ?? '', exitCode: exitCodeOf(run, exitCode) }
+  if (run.problem === undefined || status.state === 'frozen')
+    return { ...facts, ...(await queuedStatus(system, status)) }
+  return { ...facts, commands, state: 'waiting', reason: run.problem }
+}
+
+/** A description leaves out a large input. */
+export async function inputOf(
+  system: System,
+  run: RunDescription,
+  part: 'input' | 'continued' = 'input',
+): Promise<[Program, ...unknown[]]> {
+  const input = part === 'input' ? run.input : run.continued?.input
+  const { member, contents } = system.internals
+  const whole = Array.isArray(input) ? input : await wholeValueOf(member.engine, contents, { key: run.key, part })
+  return whole as [Program, ...unknown[]]
+}
+
+export async function describe(system: System, key: string): Promise<RunDescription | undefined> {
+  return await system.runs.get(key).describe({ stepsLimit: 0 }).catch(recoverWith(undefined, 'run-unknown'))
+}
+
+export function nameInUse(name: string): CardumenError {
+  return new CardumenError('run-exists', `Another program or run has the name "${name}".`, {
+    hint: 'Choose another name. "cardumen ps" lists the programs.',
+  })
+}
+
+function exitCodeOf({ state, endedAtMs = 0, deadlineAtMs = Infinity }: RunSummary, reported = 1): number {
+  if (state === 'done') return 0
+  if (endedAtMs >= deadlineAtMs) return shellCodeOf({ limit: 'time' })
+  return state === 'cancelled' ? shellCodeOf({ signal: 'SIGTERM' }) : reported
+}

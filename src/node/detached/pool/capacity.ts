@@ -1,0 +1,35 @@
+/** What a host offers to programs that state their needs: what it has declared in its state folder, or else all it has. */
+import { totalmem } from 'node:os'
+import { join } from 'node:path'
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import { recordOf, wholeNumber } from '../../../kernel/schemas.ts'
+import { containerMegabytes, usableThreads } from '../../../os/container.ts'
+import { checkedJson } from '../../hosts/checked-json.ts'
+import { readPrivateFile, writePrivateFile } from '../../hosts/private-file.ts'
+import type { Amounts } from './room.ts'
+
+const fileName = 'capacity.json'
+const namesMax = 1_024
+const bytesPerMegabyte = 1_048_576
+let machine: Amounts | undefined
+
+/** The file is read at each call, so a declaration needs no restart. @throws CardumenError `state-damaged`. */
+export function capacityOf(stateFolder: string): Amounts {
+  machine ??= {
+    cores: usableThreads(),
+    memory: Math.floor(Math.min(containerMegabytes(), totalmem() / bytesPerMegabyte)),
+  }
+  return { ...machine, ...readDeclared(join(stateFolder, fileName)) }
+}
+
+/** Changes the given amounts, and keeps the others. */
+export function declareCapacity(stateFolder: string, amounts: Amounts): void {
+  const path = join(stateFolder, fileName)
+  writePrivateFile(path, JSON.stringify({ ...readDeclared(path), ...amounts }))
+}
+
+function readDeclared(path: string): Amounts {
+  const declared = checkedJson(recordOf(wholeNumber(), namesMax), readPrivateFile(path) ?? '{}')
+  if (declared !== undefined) return declared
+  throw new CardumenError('state-damaged', `${path} is not valid. Remove it, and declare the amounts again.`)
+}

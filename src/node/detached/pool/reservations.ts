@@ -1,0 +1,114 @@
+/**
+ * The rows that say who holds which part of the hosts, and who is next.
+ *
+ * `pool/held/<id>` is one reservation, with all ranks of a gang. `pool/line` has a ticket for each request that the
+ * queue has let through and that waits for room. Every grant also writes the line, on the condition that it is
+ * unchanged, so two grants never count on the same room. A release needs no condition.
+ *
+ * No row has a lease, since a program outlives the owner of its run. Fields may be added, never renamed.
+ */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
+import type { Member } from '../../../kernel/member.ts'
+import type { Condition, Engine, Entry, Operation } from '../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../store/rows.ts'
+import { type Placement, type PollRequest, supervisorAt } from '../interface.ts'
+import type { Allocation, Demand, Share } from './room.ts'
+
+export const poolPrefix = 'pool/'
+export const heldPrefix = `${poolPrefix}held/`
+const lineKey = `${poolPrefix}line`
+const stopTimeoutMs = 5_000
+
+export interface Request {
+  readonly id: string
+  readonly run: PollRequest['run']
+  readonly user: string
+  /** Its group in the queue. */
+  readonly group: string
+}
+
+export interface Ticket extends Request, Demand {
+  readonly reason: string
+}
+
+export interface Reservation extends Allocation, Pick<Request, 'id' | 'run'> {
+  readonly shares: readonly (Share & Placement & { readonly networkAddress: string; readonly hostCores: number })[]
+}
+
+interface Line {
+  readonly tickets: readonly Ticket[]
+  readonly unchanged: Condition
+}
+
+export interface Ledger extends Line {
+  readonly held: readonly Reservation[]
+  readonly revision: number
+}
+
+export async function readLedger(engine: Engine): Promise<Ledger> {
+  const { entries, revision } = await engine.list(poolPrefix)
+  const held = entries.filter(({ key }) => key.startsWith(heldPrefix)).map((entry) => decodeRow(entry) as Reservation)
+  return { ...lineOf(entries.find(({ key }) => key === lineKey)), held, revision }
+}
+
+export async function readLine(engine: Engine): Promise<Line> {
+  return lineOf(await engine.get(lineKey))
+}
+
+export async function readReservation(engine: Engine, id: string): Promise<Reservation | undefined> {
+  const entry = await engine.get(heldPrefix + id)
+  return entry && (decodeRow(entry) as Reservation)
+}
+
+export function putLine(tickets: readonly Ticket[]): Operation {
+  return { kind: 'put', key: lineKey, value: encodeRow({ tickets }) }
+}
+
+export function putReservation(reservation: Reservation): Operation {
+  return { kind: 'put', key: heldPrefix + reservation.id, value: encodeRow(reservation) }
+}
+
+/** Call this only when all of its attempts have ended. */
+export async function release(engine: Engine, id: string): Promise<void> {
+  await engine.delete(heldPrefix + id)
+}
+
+export async function leaveLine(engine: Engine, id: string): Promise<void> {
+  for (;;) {
+    const { tickets, unchanged } = await readLine(engine)
+    const others = tickets.filter((ticket) => ticket.id !== id)
+    if (others.length === tickets.length) return
+    await engine.transact({ conditions: [unchanged], then: [putLine(others)] })
+  }
+}
+
+/** Removes the rows of runs that have ended without their undos, as after a cancellation by force. */
+export async function removeAbandoned(member: Member): Promise<void> {
+  const { engine } = member
+  const { held, tickets } = await readLedger(engine)
+  const runs = await engine.runs.read([...new Set([...held, ...tickets].map(({ run }) => run.key))])
+  const live = runs.filter(({ facts }) => ['ready', 'running', 'waiting'].includes(facts.state))
+  const starts = new Map(live.map(({ key, facts }) => [key, facts.startedAtMs]))
+  const isAbandoned = ({ run }: Pick<Request, 'run'>): boolean => starts.get(run.key) !== run.startedAtMs
+  for (const { id } of tickets.filter(isAbandoned)) await leaveLine(engine, id)
+  for (const { id, shares } of held.filter(isAbandoned)) {
+    const ends = await Promise.all(shares.map((share) => stopAttempt(member, share)))
+    if (ends.every(Boolean)) await release(engine, id)
+  }
+}
+
+/** Resolves to whether the attempt is known to have ended. */
+async function stopAttempt(member: Member, { address, attempt }: Placement): Promise<boolean> {
+  try {
+    return (await supervisorAt(member, address)?.stop({ attempt }, { timeoutMs: stopTimeoutMs })) ?? true
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+    return false
+  }
+}
+
+function lineOf(entry: Entry | undefined): Line {
+  if (entry === undefined) return { tickets: [], unchanged: { kind: 'absent', key: lineKey } }
+  const { tickets } = decodeRow(entry) as Pick<Line, 'tickets'>
+  return { tickets, unchanged: { kind: 'revision', key: lineKey, equals: entry.revision } }
+}

@@ -1,0 +1,114 @@
+/** Asks the hosts whether they can run a program, and what they offer. */
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { type Address, memberOf } from '../../../base/identifiers.ts'
+import type { PortableExec } from '../../../services/compute/client.ts'
+import type { System } from '../../../services/system.ts'
+import { type Offer, type Program, supervisorAt, supervisorName, type Where } from '../interface.ts'
+import { allocate, type Amounts, amountsText, type Demand, demandText, timesIn } from './room.ts'
+
+const answerTimeoutMs = 5_000
+
+export interface Daemon {
+  readonly address: Address
+  readonly host: string
+}
+
+export interface Survey {
+  readonly demand: Demand
+  /** For each rank, the daemons that can run it. */
+  readonly daemons: readonly (readonly Daemon[])[]
+  readonly offers: ReadonlyMap<string, Offer>
+  readonly capacities: ReadonlyMap<string, Amounts>
+}
+
+/**
+ * Refuses a program that the hosts could not run even if they were idle. Resolves to how often it fits into them.
+ * @throws CardumenError `executable-unavailable`, `name-unknown`.
+ */
+export async function checkPlaceable(system: System, program: Program, where: Where): Promise<number> {
+  if (program.needs === undefined) {
+    await ableDaemons(system, program, where)
+    return Infinity
+  }
+  const { demand, capacities } = await survey(system, program, where)
+  return [...capacities.values()].reduce((sum, capacity) => sum + timesIn(demand.needs, capacity), 0)
+}
+
+/** The best comes first. @throws CardumenError `executable-unavailable`, `name-unknown`. */
+export async function ableDaemons(
+  system: System,
+  program: PortableExec,
+  { on, awayFrom, refusals }: Where,
+  onUnable?: (host: string, obstacle: string) => void,
+): Promise<readonly [Daemon, ...Daemon[]]> {
+  const supervisors = system.internals.member.servers(supervisorName).map(({ address }) => address)
+  const obstacleOf = (address: Address, host: string): string | undefined => {
+    if (host === awayFrom) return 'it runs there now'
+    return supervisors.includes(address) ? refusals?.[address] : `${memberOf(address)} takes no detached programs`
+  }
+  return await (await system.internals.executables()).ableMembers(program, on, obstacleOf, onUnable)
+}
+
+/** A slow host is left out, unless the program does not fit without it. @throws CardumenError like `checkPlaceable`. */
+export async function survey(system: System, program: Program, where: Where, awaitsAll = false): Promise<Survey> {
+  const obstacles = new Set<string>()
+  const onUnable = (host: string, obstacle: string): unknown => obstacles.add(`${host}: ${obstacle.replace(/\.$/, '')}`)
+  const { needs = {}, gang } = program
+  const byPart = (gang?.parts ?? [{ ranks: 1 }]).map(async (part) => {
+    const able = await ableDaemons(system, { ...program, ...part }, where, awaitsAll ? onUnable : undefined)
+    return Array.from({ length: part.ranks }, () => able)
+  })
+  const daemons = (await Promise.all(byPart)).flat()
+  const { offers, failures } = await offersOf(system, daemons.flat())
+  const capacities = new Map([...offers].map(([host, { capacity }]) => [host, capacity]))
+  const hosts = daemons.map((able) => [...new Set(able.map(({ host }) => host))])
+  const demand = { needs, hosts, perHost: gang?.perHost, isSliced: gang?.isSliced }
+  if (allocate(demand, { capacities, held: [], ahead: [] }) !== undefined)
+    return { demand, daemons, offers, capacities }
+  if (!awaitsAll) return await survey(system, program, where, true)
+  const offered = [...capacities].map(([host, capacity]) => `${host} has ${amountsText(capacity)}`)
+  throw new CardumenError(
+    'executable-unavailable',
+    `"${program.file}" needs ${demandText(demand)}, which its hosts do not offer: ${[...offered.toSorted(), ...obstacles, ...failures].join('; ')}.`,
+    { hint: 'Ask for less, or declare more on a host: "cardumen up --cores 8 --memory 16G --resource gpu=2".' },
+  )
+}
+
+/** Asks the daemons of each host until one answers. */
+export async function offersOf(
+  system: System,
+  daemons: readonly Daemon[],
+): Promise<{ readonly offers: ReadonlyMap<string, Offer>; readonly failures: readonly string[] }> {
+  const offers = new Map<string, Offer>()
+  const failures: string[] = []
+  const ask = async (own: readonly Daemon[]): Promise<void> => {
+    for (const { address, host } of new Set(own)) {
+      if (offers.has(host)) return
+      try {
+        const supervisor = supervisorAt(system.internals.member, address)
+        if (supervisor !== undefined) offers.set(host, await supervisor.offer({}, { timeoutMs: answerTimeoutMs }))
+      } catch (error) {
+        if (!isCardumenError(error)) throw error
+        failures.push(`${memberOf(address)}: ${error.message.replace(/\.$/, '')}`)
+      }
+    }
+  }
+  await Promise.all(Array.from(Map.groupBy(daemons, ({ host }) => host).values(), ask))
+  return { offers, failures }
+}
+
+/** Resolves to what `find` finds, or to the reason why no host suits. A program that has started takes any host rather than wait. */
+export async function preferring<Found>(
+  where: Where,
+  find: (where: Where) => Promise<Found>,
+  onPassedOver?: (reason: string) => void,
+): Promise<Found | string> {
+  try {
+    return await find(where)
+  } catch (error) {
+    if (!isCardumenError(error, 'executable-unavailable') && !isCardumenError(error, 'name-unknown')) throw error
+    if (where.hasStarted !== true || (where.on ?? where.awayFrom) === undefined) return error.message
+    onPassedOver?.(error.message)
+    return await preferring({ ...where, on: undefined, awayFrom: undefined }, find)
+  }
+}

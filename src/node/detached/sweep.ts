@@ -1,0 +1,156 @@
+/**
+ * The durable run of a detached sweep. It places nothing: each item is a detached program named `SWEEP/NUMBER`, and
+ * this run only keeps enough of them submitted, and counts their ends.
+ *
+ * A step follows many items and records the tally. If it is repeated, it finds the items of its round by their names, so
+ * none is submitted twice. Items are not children of the run, since `step.continueAs` would wait for the slowest.
+ */
+import { setMaxListeners } from 'node:events'
+import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import type { Signal } from '../../base/signal.ts'
+import { Wakeup } from '../../base/wakeup.ts'
+import { settlesWithin, sleep } from '../../kernel/sleep.ts'
+import type { StepContext } from '../../services/durable/replay/step.ts'
+import { defineWork } from '../../services/durable/work/interface.ts'
+import type { System } from '../../services/system.ts'
+import { addToLog, reportProgress } from '../jobs/run-output.ts'
+import { step } from '../jobs/step.ts'
+import { persistently, type Program, type Status, type Sweep, workName } from './interface.ts'
+import { itemName, withItem } from './items.ts'
+import { type Detached, findDetached, itemRunsOf, nameInUse } from './listing.ts'
+import { checkPlaceable } from './pool/survey.ts'
+import { countEnd, isComplete, takeItem, type Tally } from './tally.ts'
+
+/** A step ends after so many items, or after this time if any has ended. */
+const itemsPerStep = 256
+const stepMs = 60_000
+const stepsPerCall = 16
+const lookAgainMs = 500
+/** A host that joins gets items within this time. */
+const measureAgainMs = 5_000
+/** The work's definition imports this file. */
+const programsByName = defineWork<{ exec(program: Program, plan: object): void }>(workName)
+
+type End = Pick<Detached, 'exitCode' | 'reason'>
+
+export async function sweep(program: Program, plan: Sweep, given: Tally): Promise<void> {
+  let tally = given
+  try {
+    for (let steps = 0; steps < stepsPerCall && !isComplete(tally); steps++) {
+      const before = tally
+      tally = await step('items', (context) => advance(context, program, plan, before), persistently)
+    }
+    if (!isComplete(tally)) await step.continueAs(sweep, program, plan, tally)
+  } catch (error) {
+    await step.cleanup(() => step('stop', ({ system }) => stopItems(system, plan, tally), persistently))
+    throw error
+  }
+  if (tally.firstFailure === undefined) return
+  const first = itemName(step.run.key, tally.firstFailure.number)
+  throw new CardumenError('process-failed', `The first item that failed is ${first}.`, { executed: 'yes' })
+}
+
+async function advance({ system, signal }: StepContext, program: Program, plan: Sweep, before: Tally): Promise<Tally> {
+  const { member } = system.internals
+  const tally = structuredClone(before)
+  const untilMs = member.clock.now() + stepMs
+  const wakeup = new Wakeup()
+  const leaving = new AbortController()
+  setMaxListeners(0, leaving.signal)
+  let ended = 0
+  const follow = async (number: number): Promise<void> => {
+    try {
+      const { exitCode = 1, reason } = await runItem(system, program, plan, number, leaving.signal)
+      const name = itemName(step.run.key, number)
+      if (exitCode === 0) addToLog('info', [`${name} is done.`])
+      else addToLog('error', [`${name} has failed. ${reason}`])
+      countEnd(tally, number, exitCode)
+      ended++
+      report(tally)
+    } catch (error) {
+      leaving.abort(error)
+    }
+    wakeup.wake()
+  }
+  const isDue = (): boolean => ended >= itemsPerStep || (ended > 0 && member.clock.now() > untilMs)
+  const followed = tally.active.map(follow)
+  report(tally)
+  let room = 1
+  let measuredMs = -Infinity
+  do {
+    if (member.clock.now() - measuredMs > measureAgainMs) {
+      // If no host suits, one item waits and gives the reason.
+      room = await checkPlaceable(system, program, { on: plan.on })
+        .catch(() => checkPlaceable(system, program, {}))
+        .catch(() => room)
+      measuredMs = member.clock.now()
+    }
+    while (tally.active.length < Math.min(plan.atOnce, room)) {
+      const number = takeItem(tally)
+      if (number === undefined) break
+      followed.push(follow(number))
+    }
+    await settlesWithin(member.clock, lookAgainMs, wakeup.next(), signal)
+  } while (!(isComplete(tally) || isDue() || member.isClosing || signal.aborted || leaving.signal.aborted))
+  const failure: unknown = leaving.signal.reason
+  leaving.abort()
+  // A start that is under way must be stored before `stopItems` looks for it.
+  await Promise.all(followed)
+  if (signal.aborted || failure !== undefined) throw failure ?? signal.reason
+  return tally
+}
+
+async function runItem(system: System, program: Program, plan: Sweep, number: number, signal: Signal): Promise<End> {
+  const name = itemName(step.run.key, number)
+  try {
+    const options = withItem(program.options, plan.items, number)
+    await submitItem(system, name, { ...program, options, round: plan.round }, plan)
+  } catch (error) {
+    if (!isCardumenError(error, 'run-exists')) throw error
+    return { exitCode: 1, reason: error.message }
+  }
+  for (;;) {
+    try {
+      await system.runs.get(name).result({ signal })
+      return { exitCode: 0 }
+    } catch (error) {
+      if (signal.aborted) throw error
+    }
+    // The error may be that of the wait, and not of the item.
+    const item = await findDetached(system, name)
+    if (item?.hasEnded !== false) return item ?? { exitCode: 1, reason: 'Its run was removed.' }
+    await sleep(system.internals.member.clock, lookAgainMs, signal)
+  }
+}
+
+/** Takes the name from an item of another round, but from no other run. @throws CardumenError `run-exists`. */
+async function submitItem(system: System, key: string, item: Program, { id, on }: Sweep): Promise<void> {
+  const exec = system.open(programsByName).exec.with({ key, tags: [id], crashes: Infinity })
+  // An item waits for a host instead of failing, since the only one that can run it may just have died.
+  const first = { kind: 'run', on, commands: [], hasStarted: true }
+  if ((await exec.with({ onConflict: 'use-existing' }).start(item, first)).isNew) return
+  const other = await findDetached(system, key)
+  if (other !== undefined && other.program.round === undefined) throw nameInUse(key)
+  if (other?.program.round !== item.round) await exec.with({ replace: 'any' }).start(item, first)
+}
+
+/** Also counts the items that have succeeded since the last record. */
+async function stopItems(system: System, plan: Sweep, before: Tally): Promise<Tally> {
+  const tally = structuredClone(before)
+  for (;;) {
+    const live: string[] = []
+    for (const { key, number, state, endedAtMs } of await itemRunsOf(system, plan)) {
+      if (state === 'done') countEnd(tally, number, 0)
+      else if (endedAtMs === undefined) live.push(key)
+    }
+    report(tally, 'stopping')
+    if (live.length === 0) return tally
+    await Promise.all(live.map((key) => system.runs.get(key).cancel().catch(recoverWith(false, 'run-unknown'))))
+    await sleep(system.internals.member.clock, lookAgainMs, step.signal)
+  }
+}
+
+function report({ total, done, failed, firstFailure }: Tally, state: Status['state'] = 'running'): void {
+  const items = { total, done, failed }
+  reportProgress({ state, commands: [], items, exitCode: firstFailure?.exitCode } satisfies Status)
+}

@@ -1,0 +1,186 @@
+/** Engines behind the pooler of a host pass the conformance suites, and get their notifications. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { dirname } from 'node:path'
+import process from 'node:process'
+import { after, before, describe, it } from 'node:test'
+import { parsePostgresAddress, type PoolerLocation } from '../../../src/engines/postgres/address.ts'
+import { Listener } from '../../../src/engines/postgres/listener.ts'
+import { engineDatabase } from '../../../src/engines/postgres/pooled-database.ts'
+import { poolerPathOf } from '../../../src/engines/postgres/pooler-process.ts'
+import { openPostgresEngine, type PostgresEngine } from '../../../src/engines/postgres/postgres-engine.ts'
+import { channelPrefix } from '../../../src/engines/postgres/runs/marks.ts'
+import { SocketPort } from '../../../src/engines/postgres/socket-port.ts'
+import { trimLog } from '../../../src/engines/postgres/watches.ts'
+import { poolerLocationOf } from '../../../src/node/hosts/pooler-location.ts'
+import { isAlive } from '../../cli/fixtures/sandbox.ts'
+import { engineConformance, type MakeEngines } from '../../conformance/engine.ts'
+import { runStoreConformance } from '../../conformance/run-store.ts'
+import { needsPostgres, TestPostgres } from '../../support/postgres.ts'
+import { temporaryFolder } from '../../support/temporary-folder.ts'
+import { until } from '../../support/until.ts'
+
+describe("a host's pooler", { ...needsPostgres, concurrency: 2 }, () => {
+  const suite = new AsyncDisposableStack()
+  let server: TestPostgres
+  let pooler: PoolerLocation | undefined
+  before(async () => {
+    server = suite.use(await TestPostgres.start())
+    pooler = await poolerLocationOf(suite.use(temporaryFolder()).path, server, true)
+    assert.ok(pooler !== undefined)
+  })
+  after(() => suite.disposeAsync())
+
+  it('gives each of eight listeners its own notifications, also after their connections broke', async () => {
+    await using stack = new AsyncDisposableStack()
+    const address = { ...parsePostgresAddress(server.newSystem()), pooler }
+    const reading = stack.use(engineDatabase(address, { role: 'reads', connectionsMax: 1 }))
+    const members = Array.from({ length: 8 }, (_, writer) => {
+      const state = { isListening: false, heard: [] as string[] }
+      const writing = stack.use(
+        engineDatabase(address, { role: 'writes', connectionsMax: 1, onConnect: (each) => listener.onConnect(each) }),
+      )
+      const listener: Listener = new Listener({
+        systemId: '',
+        writer,
+        writing,
+        reading,
+        onListening: (isListening) => void Object.assign(state, { isListening }),
+        onCommit: () => state.heard.push('commit'),
+        onRuns: (payload) => state.heard.push(payload),
+        onError: assert.ifError,
+      })
+      return { writer, writing, listener, state }
+    })
+    for (let round = 0; round < 2; round++) {
+      await Promise.all(members.map(({ listener }) => listener.check()))
+      assert.ok(members.every(({ state }) => state.isListening))
+      for (const { writer } of members) await reading.query(`notify ${channelPrefix}${writer}, 'for ${writer}'`)
+      await reading.query("notify @, '99'")
+      await until(() => members.every(({ state }) => state.heard.includes('commit')))
+      for (const { writer, state } of members) assert.deepEqual(state.heard.splice(0), [`for ${writer}`, 'commit'])
+      const answers = await Promise.all(
+        members.map(({ writing }) => writing.query<{ pid: number }>('select pg_backend_pid() pid')),
+      )
+      const pids = new Set(answers.map(({ rows }) => rows[0]?.pid))
+      assert.equal(pids.size, 2)
+      for (const pid of pids) await server.sql(`select pg_terminate_backend(${pid})`)
+      await until(() => members.every(({ state }) => !state.isListening))
+    }
+  })
+
+  /** A pooler with a folder of its own, and twenty users that start it at once. */
+  async function startedPooler(stack: AsyncDisposableStack) {
+    const place = (await poolerLocationOf(stack.use(temporaryFolder()).path, server, true)) ?? assert.fail()
+    const address = { ...parsePostgresAddress(server.newSystem()), pooler: place }
+    const users = Array.from({ length: 20 }, () =>
+      stack.use(engineDatabase(address, { role: 'leases', connectionsMax: 1 })),
+    )
+    const path = await poolerPathOf(place, address)
+    const servingPid = async (): Promise<number> => {
+      const answers = await Promise.all(users.map((user) => user.query('select pg_backend_pid() pid')))
+      assert.equal(new Set(answers.map(({ rows }) => rows[0]?.['pid'])).size, 1)
+      return (JSON.parse(readFileSync(`${path}.owner`, 'utf8')) as { pid: number }).pid
+    }
+    return { address, users, path, servingPid, pid: await servingPid() }
+  }
+
+  it('is continued when stopped, replaced when killed or deleted, and ends with its last user', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { users, path, servingPid, pid } = await startedPooler(stack)
+    process.kill(pid, 'SIGSTOP')
+    assert.equal(await servingPid(), pid)
+    process.kill(pid, 'SIGKILL')
+    const second = await servingPid()
+    rmSync(dirname(path), { recursive: true })
+    await until(() => !isAlive(second))
+    const third = await servingPid()
+    assert.equal(statSync(dirname(path)).mode & 0o777, 0o700)
+    await Promise.all(users.map((user) => user.close()))
+    await until(() => !isAlive(third))
+  })
+
+  it('serves the others while a user reads nothing, dies in a message or sends a malformed one', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { address, path, servingPid, pid } = await startedPooler(stack)
+    const paused = stack.adopt(new SocketPort(connect(path)), (port) => port.close())
+    paused.socket.removeAllListeners('readable')
+    paused.postMessage({ address: { ...address, found: undefined }, role: 'leases' })
+    paused.postMessage({ sql: "select repeat('x', 4000000)", values: [], limitMs: 60_000, number: 1, pidIndex: -1 })
+    await once(paused.socket, 'readable')
+    for (const lengthBytes of [9, 1]) await once(connect(path).end(Buffer.of(lengthBytes, 0, 0, 0, 0)), 'close')
+    assert.equal(await servingPid(), pid)
+  })
+
+  /** Starts a pooler from a program that bash runs in `folder` after `setup`. Returns the pooler's folder in /proc. */
+  async function startedByProgram(stack: AsyncDisposableStack, folder: string, setup: string): Promise<string> {
+    const place = (await poolerLocationOf(folder, server, true)) ?? assert.fail()
+    const path = await poolerPathOf(place, parsePostgresAddress(server.url))
+    const program = `import { reachPooler } from '${import.meta.resolve('../../../src/engines/postgres/pooler-process.ts')}'
+      await reachPooler(...${JSON.stringify([place, path])}, new AbortController().signal)
+      console.log('started')`
+    const line = `${setup}; exec "$0" --input-type=module -e "$1"`
+    const child = spawn('bash', ['-c', line, process.execPath, program], { cwd: folder })
+    stack.defer(() => void child.kill())
+    await once(child.stdout, 'readable')
+    return `/proc/${(JSON.parse(readFileSync(`${path}.owner`, 'utf8')) as { pid: number }).pid}`
+  }
+  const needsProc = { skip: process.platform !== 'linux' }
+
+  it("keeps its starter's NODE_OPTIONS, but preloads no module", needsProc, async () => {
+    await using stack = new AsyncDisposableStack()
+    const folder = stack.use(temporaryFolder()).path
+    for (const name of ['a.cjs', 'b c.cjs', 'd.cjs'])
+      writeFileSync(`${folder}/${name}`, "require('node:fs').appendFileSync('loads', 'x')")
+    const options = '-r ./a.cjs --require "./b c.cjs" --use-openssl-ca --import=./d.cjs'
+    const proc = await startedByProgram(stack, folder, `export NODE_OPTIONS='${options}'`)
+    assert.equal(readFileSync(`${folder}/loads`, 'utf8'), 'xxx')
+    assert.ok(readFileSync(`${proc}/environ`, 'utf8').includes('--use-openssl-ca'))
+  })
+
+  it('does not hold the lock file of the script that has started it', needsProc, async () => {
+    await using stack = new AsyncDisposableStack()
+    const proc = await startedByProgram(stack, stack.use(temporaryFolder()).path, 'exec 200>lock')
+    assert.ok(existsSync(`${proc}/fd/0`))
+    assert.ok(!existsSync(`${proc}/fd/200`))
+  })
+
+  it('names the missing module if Cardumen was removed before it could start', async () => {
+    using folder = temporaryFolder()
+    const place = { kind: 'own', stateFolder: folder.path, entry: `${folder.path}/removed.js` } as const
+    const address = { ...parsePostgresAddress(server.url), pooler: place }
+    await using user = engineDatabase(address, { role: 'reads', connectionsMax: 1 })
+    await assert.rejects(user.query('', [], { timeoutMs: 1 }), { message: /Cannot find.*removed\.js/, hint: /restart/ })
+  })
+
+  it('refuses to serve a member of another release', async () => {
+    using folder = temporaryFolder()
+    const entry = `${folder.path}/upgraded.mjs`
+    writeFileSync(
+      entry,
+      `process.argv[3] = '0.0.1'; await import('${new URL('../../../src/cli/pooler.ts', import.meta.url).href}')`,
+    )
+    const place = { kind: 'own', stateFolder: folder.path, entry } as const
+    await using user = engineDatabase(
+      { ...parsePostgresAddress(server.url), pooler: place },
+      { role: 'reads', connectionsMax: 1 },
+    )
+    await assert.rejects(user.query('', [], { timeoutMs: 1 }), /has replaced 0\.0\.1/)
+  })
+
+  const makeEngines: MakeEngines = async () => {
+    const address = server.newSystem()
+    const stack = new AsyncDisposableStack()
+    return {
+      isConsecutive: false,
+      open: async () => stack.use(await openPostgresEngine({ address, pooler })),
+      compact: (engine) => trimLog((engine as PostgresEngine).database, 0, 0),
+      [Symbol.asyncDispose]: () => stack.disposeAsync(),
+    }
+  }
+  engineConformance('PostgreSQL', makeEngines)
+  runStoreConformance('PostgreSQL', makeEngines)
+})
