@@ -31,6 +31,7 @@ export { type AuditReader, type RevokeOptions, System } from './services/system.
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal } from './os/workers/current-job.ts'
+export type { Middleware, WrappedStep } from './services/durable/replay/middleware.ts'
 export { step } from './node/jobs/step.ts'
 export { exitOnSignal } from './node/exit-on-signal.ts'
 export { declaresCleanups, pinned } from './services/durable/replay/marks.ts'
@@ -48,6 +49,7 @@ export type {
   StepMapOptions,
   StepOptions,
   TransactionStepOptions,
+  TransactionUndoOption,
   UndoOption,
   TokenOptions,
 } from './services/durable/replay/step.ts'
@@ -63,6 +65,8 @@ export {
   type WorkFunction,
   type WorkOptions,
 } from './services/durable/work/interface.ts'
+export type { FunctionDefaults, WorkDefaults } from './services/durable/work/defaults.ts'
+export type { RunDefaults, StepDefaults } from './platform/run-defaults.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export type {
   ChangeContext,
@@ -262,6 +266,8 @@ export type {
   RunSearchPage,
   RunDeletion,
   KeptRun,
+  OwedUndo,
+  OwedUndoOptions,
   RunHandle,
   Runs,
   RunState,

@@ -3,7 +3,7 @@ import { redacted } from '../base/safe-text.ts'
 import type { AuditAct } from '../kernel/standard/audit.ts'
 import { hiddenFields } from './hiding.ts'
 
-/** By the flag of a command of `cardumen work`, or the `action` of a change in the console. */
+/** By the flag of a command of `cardumen work`, alone or after the command's name, or by the `action` of a change in the console. */
 export const actsByAction: ReadonlyMap<unknown, AuditAct> = new Map([
   ['retry', 'retried'],
   ['cancel', 'cancelled'],
@@ -11,7 +11,13 @@ export const actsByAction: ReadonlyMap<unknown, AuditAct> = new Map([
   ['send', 'sent'],
   ['pause', 'paused'],
   ['resume', 'resumed'],
+  ['start', 'started'],
+  ['rerun', 'started-again'],
   ['fork', 'forked'],
+  ['undos retry', 'undo-retried'],
+  ['retryUndos', 'undo-retried'],
+  ['waive', 'undo-waived'],
+  ['waiveUndos', 'undo-waived'],
   ['runNow', 'ran-now'],
   ['unpin', 'unpinned'],
   ['skip', 'skipped'],
@@ -21,8 +27,8 @@ export const actsByAction: ReadonlyMap<unknown, AuditAct> = new Map([
   ['remove', 'purged'],
 ])
 
-/** Viewers read the audit, so it never has the value of a message. */
-const unrecorded: ReadonlySet<string> = new Set(['json', 'value', 'revision'])
+/** Viewers read the audit, so it never has the value of a message or the arguments of a run. */
+const unrecorded: ReadonlySet<string> = new Set(['json', 'value', 'carried', 'revision'])
 
 /** Such as `order-42 force=true`, or `state="failed"` for all that a filter matches. */
 export function subjectText(names: readonly unknown[], details: object): string {

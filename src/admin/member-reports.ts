@@ -12,7 +12,7 @@ import { type MemberEntry, storedMembers } from '../kernel/membership.ts'
 import {
   agentName,
   type DaemonRecord,
-  isOnThisHost,
+  hasLocalPid,
   livenessOf,
   ownHostOf,
   runningDaemons,
@@ -78,7 +78,7 @@ export async function reportsOf(
   const before = new Map(earlier.map((report) => [processOf(report), report]))
   const reports = await Promise.all(entries.map((entry) => reportOf(system, entry, before.get(processOf(entry)))))
   // The lease of a stopped member may have ended while it was asked; then it has no report, but its process exists.
-  const reported = entries.filter((entry, index) => reports[index] !== undefined && isOnThisHost(system, entry))
+  const reported = entries.filter((entry, index) => reports[index] !== undefined && hasLocalPid(system, entry))
   const records = runningDaemons(system.stateFolder).filter(
     (record) => record.name !== agentName && isStray(record, reported),
   )
@@ -173,7 +173,7 @@ function liveReport(entry: MemberEntry, status: ProcessStatus, earlier: MemberRe
 function silentReport(system: System, entry: MemberEntry, error: unknown): MemberReport {
   const reason = isCardumenError(error) && error.code !== 'timed-out' ? `: ${error.code}` : ''
   const stopped = `stopped; resume it with "kill -CONT ${entry.pid}"`
-  const detail = isOnThisHost(system, entry) && isStopped(entry.pid) ? stopped : `it does not answer${reason}`
+  const detail = hasLocalPid(system, entry) && isStopped(entry.pid) ? stopped : `it does not answer${reason}`
   return { ...factsOf(entry), services: [], state: 'unresponsive', detail, mayBeSlow: detail !== stopped }
 }
 

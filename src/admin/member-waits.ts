@@ -3,13 +3,14 @@ import { type Address, memberOf } from '../base/identifiers.ts'
 import type { System } from '../services/system.ts'
 import type { WaitsReport } from '../services/members/waits/client.ts'
 import { cycleLastsMsMin, type ListedWait } from '../services/members/wait-operations.ts'
-import { membersOf } from './members.ts'
+import { commandTag, membersOf } from './members.ts'
 
 /** @param timeoutMs - how long each member has for each answer. */
 export async function waitsOfMembers(system: System, timeoutMs: number): Promise<WaitsReport> {
   const { findWaits } = await import('../services/members/waits/client.ts')
   const pause = (): Promise<void> => system.sleep(cycleLastsMsMin)
-  return await findWaits(system.internals.member, { members: membersOf(system), timeoutMs, pause })
+  const mounts = system.members().filter(({ tags }) => tags[commandTag] === 'mount')
+  return await findWaits(system.internals.member, { members: [...membersOf(system), ...mounts], timeoutMs, pause })
 }
 
 export function awaitedMembers({ on }: ListedWait): string[] {

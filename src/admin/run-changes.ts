@@ -4,10 +4,17 @@ import { type Exclusion, exclusions, type Runs, type UnchangedRun } from '../ser
 
 export const changesAtOnce = 64
 
-/** Without `retry`, `runNow` or `unpin`, the runs are cancelled. */
+/** Without `step`, it applies to all undos that the run owes. */
+interface UndoChange {
+  readonly action: 'retryUndos' | 'waiveUndos'
+  readonly step: string | undefined
+  readonly occurrence: number | undefined
+}
+
+/** Without `retry`, `runNow`, `unpin` or `undos`, the runs are cancelled. */
 export type ChangeOptions = Readonly<
   Partial<Record<'retry' | 'unpin' | 'runNow' | 'skipUnasked' | 'force', boolean>>
-> & { readonly unless?: readonly Exclusion[] }
+> & { readonly unless?: readonly Exclusion[]; readonly undos?: UndoChange }
 
 export const unlessRemoved = recoverWith(undefined, 'run-unknown')
 
@@ -20,14 +27,15 @@ export function exclusionsFor(include: readonly Exclusion[] = [], state?: string
 export async function changeQuietly(
   runs: Runs,
   key: string,
-  { retry, unpin, runNow, skipUnasked, force, unless }: ChangeOptions,
+  { retry, unpin, runNow, skipUnasked, force, unless, undos }: ChangeOptions,
 ): Promise<true | UnchangedRun> {
   const run = runs.get(key)
   let answer: true | UnchangedRun = true
   const onUnchanged = (unchanged: UnchangedRun): void => {
     answer = unchanged
   }
-  if (runNow) await run.runNow({ onUnchanged })
+  if (undos) await run[undos.action]({ step: undos.step, occurrence: undos.occurrence, onUnchanged })
+  else if (runNow) await run.runNow({ onUnchanged })
   else if (unpin) await run.unpin({ onUnchanged })
   else if (retry) await run.retry({ skipUnasked, force, unless, onUnchanged })
   else await run.cancel({ force, onUnchanged })

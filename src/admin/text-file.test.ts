@@ -7,7 +7,7 @@ import { describe, it } from 'node:test'
 import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { readTextSync } from '../os/text-decoding.ts'
-import { importSettings, readText, textPieces } from './text-file.ts'
+import { importSettings, readText, readTextLines, textPieces } from './text-file.ts'
 
 const folder = temporaryFolder().path
 
@@ -32,6 +32,12 @@ function refusal(message: RegExp, hint?: RegExp): (error: unknown) => boolean {
     return true
   }
 }
+
+it('one line of UTF-16 needs a mark or a line break, since it could be names that NUL separates', async () => {
+  assert.deepEqual(await readTextLines(written(utf16('\uFEFFab', 'le')), 100), ['ab'])
+  assert.deepEqual(await readTextLines(written(utf16('ab\r\n', 'le')), 100), ['ab', ''])
+  await assert.rejects(readTextLines(written('a\0b\0'), 100), refusal(/zero bytes and no line break/))
+})
 
 describe('a text file', () => {
   const saved: readonly (readonly [how: string, (content: string) => Uint8Array | string])[] = [

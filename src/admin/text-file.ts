@@ -8,22 +8,27 @@ import { parseExactJson } from '../base/exact-json.ts'
 import { moduleFailed } from '../base/module-errors.ts'
 import { oneLine } from '../base/safe-text.ts'
 import { messageOf } from '../base/thrown.ts'
-import { checkModuleText, nameOf, PieceDecoder } from '../os/text-decoding.ts'
+import { checkModuleText, type DecoderOptions, nameOf, PieceDecoder } from '../os/text-decoding.ts'
 import { systemErrorText, usageError } from './errors.ts'
 
 /**
  * Returns the whole text of a file; "-" means stdin.
  * @throws CardumenError `option-invalid` if it cannot be read, is not text, or is larger than `bytesMax`.
  */
-export async function readText(path: string, bytesMax: number): Promise<string> {
+export async function readText(path: string, bytesMax: number, options?: DecoderOptions): Promise<string> {
   let text = ''
-  for await (const piece of textPieces(path, bytesMax)) text += piece
+  for await (const piece of textPieces(path, bytesMax, options)) text += piece
   return text
 }
 
+/** Returns the lines of a file, and throws like `readText`. */
+export async function readTextLines(path: string, bytesMax: number): Promise<string[]> {
+  return (await readText(path, bytesMax, { hasLines: true })).split(/\r?\n/)
+}
+
 /** Yields the same text in pieces, for files that may be larger than memory. A piece may end between any two characters. */
-export async function* textPieces(path: string, bytesMax = Number.POSITIVE_INFINITY): AsyncGenerator<string> {
-  const decoder = new PieceDecoder(path, bytesMax)
+export async function* textPieces(path: string, bytesMax = Infinity, options?: DecoderOptions): AsyncGenerator<string> {
+  const decoder = new PieceDecoder(path, bytesMax, options)
   for await (const chunk of chunksOf(path)) yield decoder.decode(chunk)
   yield decoder.end()
 }

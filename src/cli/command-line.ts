@@ -50,6 +50,7 @@ import { metricsCommand } from './serve/metrics.ts'
 import { chmodCommand, enterCommand, mkdirCommand, mvCommand, rmCommand } from './naming/names.ts'
 import { newCommand } from './project/new.ts'
 import { infoCommand, paramsCommand, touchCommand } from './naming/standard.ts'
+import { retryCommand, waitCommand } from './compute/batch.ts'
 import { freezeCommand, moveProgramCommand } from './compute/detached.ts'
 import { killCommand, psCommand } from './compute/programs.ts'
 import { scheduleCommand } from './lab/scheduling.ts'
@@ -140,6 +141,8 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
     runCommand,
     execCommand,
     psCommand,
+    waitCommand,
+    retryCommand,
     killCommand,
     moveProgramCommand,
     freezeCommand,

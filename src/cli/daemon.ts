@@ -18,6 +18,7 @@ import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons
 import { ownEnvironment } from '../node/daemons/member-environment.ts'
 import { isHostFolder, locationOf, stateFolderOf } from '../node/state-folder.ts'
 import { join } from '../node/join.ts'
+import { StopRequests } from '../os/stop-requests.ts'
 import { detachedFeature } from '../platform/processes.ts'
 import { keeperFeature } from '../services/compute/keeper/interface.ts'
 import { filesFeature } from '../services/naming/file-objects.ts'
@@ -87,13 +88,13 @@ class Daemon {
   constructor(options: DaemonOptions, folder: string) {
     this.#options = options
     this.#folder = folder
-    let isSignalled = false
+    const requests = new StopRequests()
     for (const signal of ['SIGTERM', 'SIGINT'] as const)
       process.on(signal, () => {
-        // Platforms repeat SIGTERM, and send it to every process.
-        if (isSignalled && signal === 'SIGTERM') return
-        if (isSignalled || (this.#system === undefined && !this.#isDrained)) process.exit(signalExitCode(signal))
-        isSignalled = true
+        const request = requests.count(signal)
+        if (request === 'copy') return
+        if (request === 'second' || (this.#system === undefined && !this.#isDrained))
+          process.exit(signalExitCode(signal))
         // A signal to a daemon that is already leaving means that the jobs have had enough time.
         this.#stop(signal, this.stopped.aborted ? { timeoutMs: 0 } : {})
       })

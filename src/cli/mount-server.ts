@@ -1,13 +1,14 @@
 /** The process that serves a mount. `src/node/mount/mount.ts` starts it, with the folder if that must be unmounted at the end. */
 import process from 'node:process'
+import { createInterface } from 'node:readline'
 import { systemFiles } from '../admin/system-files.ts'
 import { redacted, visible } from '../base/safe-text.ts'
 import { messageOf } from '../base/thrown.ts'
-import { FileSystem } from '../node/mount/file-system.ts'
-import { isAbandoned, unmount, type Unstored } from '../node/mount/mount.ts'
+import { FileSystem, type FileSystemOptions } from '../node/mount/file-system.ts'
+import { cannotMountCode, isAbandoned, isShortage, unmount, type Unstored } from '../node/mount/mount.ts'
 import { join } from '../node/join.ts'
-import { scratchFolder } from '../node/working-folders/scratch-folder.ts'
 import { supervisorTag, supervisorVariable } from '../platform/processes.ts'
+import type { System } from '../services/system.ts'
 import { commandTag } from '../admin/members.ts'
 import { onInterruption } from './shell/interruption.ts'
 
@@ -15,7 +16,7 @@ const leavingMsMax = 5_000
 const folder = process.argv[2]
 /**
  * The address of the supervisor, if this mount serves a detached program. That program starts elsewhere once this
- * member is gone, so the member must not join again, and no later mount may take over its spool.
+ * member is gone, so the member must not join again, and what it has not stored must not become a version.
  */
 const supervisor = process.env[supervisorVariable]
 const { promise: stopped, resolve: stop } = Promise.withResolvers<unknown>()
@@ -44,15 +45,18 @@ try {
   {
     const options = {
       descriptor: 3,
-      localFolder: supervisor && scratchFolder().path,
+      isSupervised: supervisor !== undefined,
       status: systemFiles(system),
       onFailure,
       onUnstored,
       onSettled,
       onWaiting,
     }
-    await using files = new FileSystem(system, options)
+    await using files = openFileSystem(system, options)
     await files.recover()
+    createInterface(process.stdin).on('line', (sessionId) => {
+      void files.finish(Number(sessionId)).then(() => process.stdout.write(`finished ${sessionId}\n`), stop)
+    })
     process.stdout.write('ready\n')
     await Promise.race([stopped, files.unmounted, system.ended])
   }
@@ -60,17 +64,27 @@ try {
   if (system.internals.member.endError !== undefined) throw system.internals.member.endError
 } catch (error) {
   onFailure(error)
-  process.exitCode = 1
+  process.exitCode ??= 1
 }
 process.exit()
+
+/** A host that can have no spool, as on a read-only disk, cannot mount. */
+function openFileSystem(system: System, options: FileSystemOptions): FileSystem {
+  try {
+    return new FileSystem(system, options)
+  } catch (error) {
+    if (!isShortage(error)) process.exitCode = cannotMountCode
+    throw error
+  }
+}
 
 function onFailure(error: unknown): void {
   process.stderr.write(`${visible(redacted(messageOf(error)))}\n`)
 }
 
-function onUnstored(path: string, why: string, conflict?: string): void {
+function onUnstored(path: string, why: string, conflict?: string, authors?: Unstored['authors']): void {
   const text = visible(redacted(`The changes to ${path} could not be stored. ${why}`))
-  process.stdout.write(`${JSON.stringify({ path, text, conflict } satisfies Unstored)}\n`)
+  process.stdout.write(`${JSON.stringify({ path, text, conflict, authors } satisfies Unstored)}\n`)
 }
 
 function onSettled(path: string): void {

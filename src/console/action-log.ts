@@ -16,7 +16,12 @@ const revealMs = 600_000
 const revealsMax = 1_000
 /** These must work while the engine takes no writes: a stopped member may be what blocks it. */
 const urgentOperation = /^(signalMember$|revoke)/
-const actionsByOperation: Readonly<Record<string, string>> = { workRunNow: 'runNow', workSkipCalls: 'skip' }
+const actionsByOperation: Readonly<Record<string, string>> = {
+  workRunNow: 'runNow',
+  workSkipCalls: 'skip',
+  workStart: 'start',
+  workRerun: 'rerun',
+}
 
 export class ActionLog {
   readonly #system: System

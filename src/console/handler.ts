@@ -13,6 +13,7 @@ import { HiddenFields } from '../base/hidden-fields.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { linkedSignal } from '../base/signal.ts'
 import { redacted, safeText } from '../base/safe-text.ts'
+import { fromUtf8 } from '../base/text.ts'
 import { messageOf } from '../base/thrown.ts'
 import { failureOf, Refusal } from '../http/failure.ts'
 import { dropUnreadBody, parsedBody, readBody } from '../http/request-body.ts'
@@ -339,9 +340,10 @@ function pageUrl(given: string | URL | undefined): URL {
 async function jsonOf(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
   const parsed = parsedBody(request)
   if (parsed !== undefined) return parsed.body
-  const body = await readBody(request, response, requestBytesMax)
+  const text = fromUtf8(await readBody(request, response, requestBytesMax))
+  if (text === undefined) throw new Refusal(400, 'input-refused', 'The request is not UTF-8.')
   try {
-    return JSON.parse(body.toString())
+    return JSON.parse(text)
   } catch {
     throw new Refusal(400, 'input-refused', 'The request is not valid JSON.')
   }

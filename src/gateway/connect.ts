@@ -6,6 +6,7 @@ import { CardumenError, isCardumenError, restated } from '../base/cardumen-error
 import { checkOptionNames, checkWait } from '../base/options.ts'
 import type { Signal } from '../base/signal.ts'
 import type { CloseOptions } from '../kernel/closing-time.ts'
+import type { Served } from '../kernel/serving.ts'
 import { settlesWithin } from '../kernel/sleep.ts'
 import { namesToRow } from '../services/naming/directory/client.ts'
 import type { System } from '../services/system.ts'
@@ -45,7 +46,8 @@ export async function connectGateway(
   const { directory } = system
   const names = namesToRow(path)
   const identity = identityAt('gateway', directory, names)
-  const link = new GatewayLink({ ...parsed, address: options.address ?? parsed.address }, system.clock)
+  const serving = Promise.withResolvers<Served>()
+  const link = new GatewayLink({ ...parsed, address: options.address ?? parsed.address }, system.clock, serving.promise)
   await using undo = new AsyncDisposableStack()
   undo.defer(() => link.close())
   const connecting = link.connect()
@@ -62,6 +64,7 @@ export async function connectGateway(
       if (!isCardumenError(error, 'port-taken')) throw error
       throw restated(error, { message: `A gateway already serves ${path}.`, hint: 'Stop it, or choose another path.' })
     })
+  serving.resolve(served)
   await enterAt(directory, names, undo.use(served).capability)
   undo.move()
   void system.memberships.ended.then(() => link.close())

@@ -10,12 +10,13 @@ import { CardumenError, type Executed, isCardumenError, restated } from '../base
 import { messageOf } from '../base/thrown.ts'
 import { errorOfFailure } from '../kernel/calls/call-failure.ts'
 import type { CallContext } from '../kernel/service.ts'
-import type { Forwarder } from '../kernel/serving.ts'
+import type { Forwarder, Served } from '../kernel/serving.ts'
 import { settlesWithin, sleep } from '../kernel/sleep.ts'
 import type { Clock } from '../platform/clock.ts'
 import { fingerprintOf } from '../node/hosts/certificates.ts'
-import { refuseCapabilities } from './boundary.ts'
+import { translated } from './boundary.ts'
 import { type Invitation, parseAddress } from './invitation.ts'
+import { calledTicketOf, carrierOfProxy, proxyOf } from './tickets.ts'
 import {
   checkSize,
   greetingMsMax,
@@ -37,11 +38,14 @@ const earlyMs = 5
 export class GatewayLink implements Forwarder {
   readonly #invitation: Invitation
   readonly #clock: Clock
+  readonly #served: Promise<Served>
   readonly #closing = new AbortController()
   #session: ClientHttp2Session | undefined
   #connecting: Promise<ClientHttp2Session> | undefined
 
-  constructor(invitation: Invitation, clock: Clock) {
+  /** @param served - the service whose calls it passes on. That issues the proxies. */
+  constructor(invitation: Invitation, clock: Clock, served: Promise<Served>) {
+    this.#served = served
     this.#invitation = invitation
     this.#clock = clock
   }
@@ -74,11 +78,14 @@ export class GatewayLink implements Forwarder {
   async *#ask(
     kind: keyof Forwarder,
     operation: string,
-    body: Uint8Array,
+    argument: Uint8Array,
     context: CallContext,
   ): AsyncGenerator<Uint8Array> {
-    checkSize('argument', body.length, 'no')
-    refuseCapabilities('argument', body, 'no')
+    checkSize('argument', argument.length, 'no')
+    const served = await this.#served
+    const body = await translated('argument', argument, 'no', (proxy) => carrierOfProxy(served, proxy))
+    const ticket = calledTicketOf(context)?.toString('base64url')
+    const path = `/1/${ticket === undefined ? '' : 'object/'}${kind}/${operation}`
     const { signal, rights, remainingMs } = context
     const clock = this.#clock
     const [deadlineMs, retryUntilMs] = [clock.now() + remainingMs, clock.now() + retryWindowMs]
@@ -92,15 +99,14 @@ export class GatewayLink implements Forwarder {
         if (!isCardumenError(error, 'unreachable') || clock.now() >= retryUntilMs) throw error
       })
       const timeoutMs = Math.max(0, Math.ceil(deadlineMs - clock.now()))
-      const headers = { size: body.length, rights, ...(timeoutMs < 1e15 && { 'timeout-ms': timeoutMs }) }
-      const request = session && requestOn(session, `/1/${kind}/${operation}`, headers, signal)
+      const headers = { size: body.length, rights, ticket, ...(timeoutMs < 1e15 && { 'timeout-ms': timeoutMs }) }
+      const request = session && requestOn(session, path, headers, signal)
       if (request !== undefined) {
         let executed: Executed = 'unknown'
         try {
           for await (const item of itemsOf(request.end(body))) {
             executed = 'yes'
-            refuseCapabilities('result', item, 'yes')
-            yield item
+            yield await translated('result', item, 'yes', (carrier) => proxyOf(served, carrier))
           }
           return
         } catch (error) {

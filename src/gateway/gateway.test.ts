@@ -12,7 +12,7 @@ import { type Address, port } from '../base/identifiers.ts'
 import { Capability, encodeHeader } from '../kernel/capabilities/capability.ts'
 import type { AuditNote } from '../kernel/standard/audit.ts'
 import { AuditTally, tallyEveryMs } from './audit-tally.ts'
-import { refuseCapabilities } from './boundary.ts'
+import { capabilitiesIn } from './boundary.ts'
 import { QuotaMeter } from './quota.ts'
 import { endFrame, failureFrame, itemFrame, itemsOf, keepUp, readingAhead, sessionOptions } from './wire.ts'
 
@@ -64,7 +64,7 @@ describe('the search for capabilities', () => {
     for (const each of [short, long]) {
       const values = [each, [each], { each }, new Map([[each, 1]]), new Set([each]), new Error('', { cause: each })]
       for (const body of [...values.map(encode), encode([each, 'cut off']).subarray(0, -1)])
-        assert.throws(() => refuseCapabilities('result', body, 'yes'), { code: 'cannot-travel', executed: 'yes' })
+        assert.notDeepEqual([...capabilitiesIn(body)], [])
     }
   })
 
@@ -72,7 +72,7 @@ describe('the search for capabilities', () => {
     const lookalike = [7, 1, new Uint8Array(80)]
     const cutOff = [Uint8Array.of(0xc1, 0x93, 7, 1), Uint8Array.of(0xc1, 0x93, 7, 1, 0xc5, 1)]
     for (const body of [encode(new Set([lookalike])), Uint8Array.of(0xc1, ...encode(lookalike)), ...cutOff])
-      refuseCapabilities('result', body, 'yes')
+      assert.deepEqual([...capabilitiesIn(body)], [])
   })
 })
 

@@ -11,7 +11,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { checkName } from '../base/name.ts'
 import { checkOptionNames } from '../base/options.ts'
 import { Capability, type Restriction } from '../kernel/capabilities/capability.ts'
-import { allRights, rightsOf } from '../kernel/capabilities/rights.ts'
+import { allRights, type Rights, rightsOf } from '../kernel/capabilities/rights.ts'
 import type { Lookup, LookupOptions } from '../kernel/ports/route.ts'
 import { listOf, objectOf, optional, text, wholeNumber } from '../kernel/schemas.ts'
 import { isOperationName, operationsPerServiceMax } from '../kernel/service.ts'
@@ -22,6 +22,7 @@ import { createAuthority, type Credentials, fingerprintOf, issueLeaf } from '../
 import { Rows } from '../node/hosts/host-rows.ts'
 import { invitationText, parseAddress, portDefault } from './invitation.ts'
 import { type GivenQuota, type Quota, quotaOf } from './quota.ts'
+import { ticketKeyBytes } from './tickets.ts'
 
 /** What a partner system may call through the gateway. */
 export interface Grant {
@@ -34,15 +35,21 @@ export interface Grant {
   readonly operations?: readonly string[] | undefined
   readonly expiresAtMs?: number | undefined
   readonly quota: Quota
+  /** The most rights of an object that is handed to the partner. Unset if none may be. */
+  readonly objects?: number | undefined
 }
 
 export interface StoredGrant extends Grant {
   readonly secretHash: string
   readonly root: string
+  /** Set with `objects`. */
+  readonly ticketKey?: string | undefined
 }
 
 /** Narrows what `grant` gives a partner. */
 export interface GrantOptions extends Pick<Restriction, 'rights' | 'operations' | 'expiresAtMs'> {
+  /** Lets the service hand the partner capabilities of objects, which keep at most these rights. By default none crosses. */
+  readonly objects?: Rights | undefined
   readonly quota?: GivenQuota
   /** Where the partner reaches the gateway, as `host:port`. Default `127.0.0.1:7443`. */
   readonly address?: string | undefined
@@ -57,6 +64,8 @@ export const grantRows = new Rows<StoredGrant>(
     rights: wholeNumber(allRights),
     operations: optional(listOf(word, operationsPerServiceMax)),
     expiresAtMs: optional(count),
+    objects: optional(wholeNumber(allRights)),
+    ticketKey: optional(word),
     quota: objectOf({ calls: count, bytes: count, periodMs: count, atOnce: count }),
   }),
 )
@@ -69,8 +78,8 @@ const gatewayRows = new Rows<Credentials>('gateway/', objectOf({ certificate: wo
  */
 export async function grant(system: System, partner: string, path: string, options: GrantOptions): Promise<string> {
   checkName(partner)
-  checkOptionNames('grant', options, ['rights', 'operations', 'expiresAtMs', 'quota', 'address'])
-  const { quota, address = `127.0.0.1:${portDefault}`, ...restriction } = options
+  checkOptionNames('grant', options, ['rights', 'operations', 'expiresAtMs', 'objects', 'quota', 'address'])
+  const { objects, quota, address = `127.0.0.1:${portDefault}`, ...restriction } = options
   parseAddress(address)
   const { rights, operations } = restriction
   if (rights === undefined && operations === undefined)
@@ -87,6 +96,10 @@ export async function grant(system: System, partner: string, path: string, optio
     ...{ id: randomBytes(16).toString('hex'), partner, path, rights: rightsOf(rights ?? 'all'), operations },
     ...{ expiresAtMs, quota: quotaOf(quota), secretHash: hashOf(secret).toString('hex') },
     root: Capability.toText(root),
+    ...(objects !== undefined && {
+      objects: rightsOf(objects),
+      ticketKey: randomBytes(ticketKeyBytes).toString('hex'),
+    }),
   }
   await capabilitiesOf(system, stored, {})
   const { engine, audit } = system.internals.member
@@ -102,7 +115,9 @@ export async function listGrants(system: System): Promise<readonly Grant[]> {
   const rows = await grantRows.list(system.internals.member.engine)
   return rows
     .toSorted((left, right) => left.entry.createdRevision - right.entry.createdRevision)
-    .map(({ value: { secretHash: _hash, root: _root, ...shown } }) => shown)
+    .map(({ value: { secretHash: _hash, root: _root, ticketKey: _key, objects, ...shown } }) =>
+      objects === undefined ? shown : { ...shown, objects },
+    )
 }
 
 /**
@@ -129,7 +144,11 @@ export async function revokeGrants(system: System, partnerOrId: string): Promise
 
 /** Finds the capabilities at the grant's path, narrowed to the rights that both the grant and the caller have. */
 export function lookupOf(system: System, stored: StoredGrant, callerRights: number): Lookup {
-  const narrowed = (each: Capability): Capability => each.restrict({ rights: (stored.rights & callerRights) >>> 0 })
+  const { objects, operations } = stored
+  // A handler may hand back the capability with which it was called.
+  const limits = objects === undefined || operations === undefined ? {} : { operations }
+  const narrowed = (each: Capability): Capability =>
+    each.restrict({ rights: (stored.rights & callerRights) >>> 0, ...limits })
   return async (options) => {
     const capabilities = await capabilitiesOf(system, stored, options)
     for (const capability of capabilities) {
@@ -146,17 +165,25 @@ async function capabilitiesOf(
   stored: StoredGrant,
   options: LookupOptions,
 ): Promise<readonly Capability[]> {
-  const { resources } = system.internals
   const root = Capability.parse(stored.root)
   const { capabilities } = await system.openDirectory(root).lookup(stored.path, options)
   for (const each of capabilities) {
-    const isDirectory = Capability.portOf(each) === Capability.portOf(root)
-    if (isDirectory || ((await resources.isResource(each)) && (await resources.keptService(each)) === undefined))
+    if (!(await isBuiltIn(system, each))) continue
+    if (isDirectory(system, each) || (await system.internals.resources.keptService(each)) === undefined)
       throw new CardumenError('wrong-kind', `${stored.path} is not a service, but a directory, a lock or the like.`, {
         hint: 'Only services can be granted. Serve one that does what the partner needs.',
       })
   }
   return capabilities
+}
+
+/** Whether it is for a directory, a lock or the like, through which a partner could write to our state. */
+export async function isBuiltIn(system: System, capability: Capability): Promise<boolean> {
+  return isDirectory(system, capability) || (await system.internals.resources.isResource(capability))
+}
+
+function isDirectory({ directory }: System, capability: Capability): boolean {
+  return Capability.portOf(capability) === Capability.portOf(directory.capability)
 }
 
 export function isSecretOf({ secretHash }: StoredGrant, secret: string): boolean {

@@ -8,19 +8,23 @@ import { once } from 'node:events'
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { BoundedMap } from '../base/bounded-map.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
+import type { Capability } from '../kernel/capabilities/capability.ts'
 import { allRights } from '../kernel/capabilities/rights.ts'
 import { type CallOptions, isOperationName } from '../kernel/service.ts'
 import type { System } from '../services/system.ts'
 import type { AuditTally } from './audit-tally.ts'
-import { forPartner, refuseCapabilities } from './boundary.ts'
-import { grantRows, lookupOf, noteOf, type StoredGrant } from './grants.ts'
+import { forPartner, translated } from './boundary.ts'
+import { grantRows, isBuiltIn, lookupOf, noteOf, type StoredGrant } from './grants.ts'
 import { QuotaMeter } from './quota.ts'
+import { Tickets } from './tickets.ts'
 import { checkSize, endFrame, failureFrame, frameHeaderBytes, itemFrame } from './wire.ts'
 
 const callersMax = 512
 
 interface Request {
   readonly operation: string
+  /** Set for a call of an object that was handed over. */
+  readonly ticket: string | undefined
   readonly isStream: boolean
   readonly sizeBytes: number
   /** Those of the capability that the partner's program used in its own system. */
@@ -35,6 +39,7 @@ export class ServedGrant {
   readonly #system: System
   readonly #tally: AuditTally
   readonly #meter: QuotaMeter
+  readonly #tickets: Tickets | undefined
   readonly #running = new Set<AbortController>()
   /** Each remembers where the service is. Bounded by `callersMax`. */
   readonly #callers = new BoundedMap<string, Caller>(callersMax)
@@ -45,6 +50,7 @@ export class ServedGrant {
     this.#system = system
     this.#tally = tally
     this.#meter = new QuotaMeter(grant.quota)
+    this.#tickets = grant.ticketKey === undefined ? undefined : new Tickets(grant.ticketKey, grant.objects ?? 0)
   }
 
   /** Why the grant is no longer valid; undefined while it is. Noticing that it has expired cancels its calls. */
@@ -69,8 +75,8 @@ export class ServedGrant {
       const request = this.#admit(headers)
       hasSlot = true
       this.#running.add(running)
-      const body = await bodyOf(stream, request.sizeBytes, running.signal).finally(() => this.#refuseIfEnded('no'))
-      refuseCapabilities('argument', body, 'no')
+      const sent = await bodyOf(stream, request.sizeBytes, running.signal).finally(() => this.#refuseIfEnded('no'))
+      const body = await translated('argument', sent, 'no', (carrier) => this.#tickets?.capabilityOf(carrier))
       await this.#confirm()
       last = await this.#call(request, body, stream, running.signal)
     } catch (error) {
@@ -100,7 +106,7 @@ export class ServedGrant {
     this.#refuseIfEnded('no')
     const nowMs = this.#system.clock.now()
     const request = requestOf(headers, nowMs)
-    if (this.grant.operations?.includes(request.operation) === false)
+    if (request.ticket === undefined && this.grant.operations?.includes(request.operation) === false)
       throw new CardumenError('right-missing', `The grant does not include the operation "${request.operation}".`)
     checkSize('argument', request.sizeBytes, 'no')
     this.#meter.begin(request.sizeBytes, nowMs)
@@ -122,10 +128,10 @@ export class ServedGrant {
     let bytes = body.length
     let hasRun = true
     try {
-      for await (const result of this.#results(request, body, { signal, timeoutMs })) {
+      for await (const own of this.#results(request, body, { signal, timeoutMs })) {
+        const result = await translated('result', own, 'yes', (handed) => this.#carrierOf(handed))
         this.#refuseIfEnded('yes')
         checkSize('result', result.length, 'yes')
-        refuseCapabilities('result', result, 'yes')
         if (request.isStream) this.#meter.addItem(frameHeaderBytes + result.length, clock.now())
         else this.#meter.addResult(result.length, clock.now())
         bytes += result.length
@@ -158,14 +164,25 @@ export class ServedGrant {
     }
   }
 
-  #callerOf({ operation, isStream, rights }: Request): Caller {
-    const key = `${operation} ${isStream} ${rights}`
+  async #carrierOf(handed: Capability): Promise<Capability | undefined> {
+    if (this.#tickets === undefined || (await isBuiltIn(this.#system, handed))) return undefined
+    return this.#tickets.carrierOf(handed)
+  }
+
+  #objectOf(ticket: string, rights: number): Capability {
+    const capability = this.#tickets?.open(Buffer.from(ticket, 'base64url'), rights)
+    if (capability !== undefined) return capability
+    throw new CardumenError('capability-refused', 'The object was not handed over under this grant.')
+  }
+
+  #callerOf({ operation, isStream, rights, ticket }: Request): Caller {
+    const object = ticket === undefined ? undefined : this.#objectOf(ticket, rights)
+    const key = `${operation} ${isStream} ${rights} ${object?.branch}`
     const known = this.#callers.get(key)
     if (known !== undefined) return known
     const service = { name: 'granted', operations: { [operation]: { raw: true, stream: isStream } } } as const
-    const caller = this.#system.internals.member.openFound(service, lookupOf(this.#system, this.grant, rights))[
-      operation
-    ] as Caller
+    const target = object ?? lookupOf(this.#system, this.grant, rights)
+    const caller = this.#system.internals.member.openFound(service, target)[operation] as Caller
     this.#callers.set(key, caller)
     return caller
   }
@@ -183,7 +200,7 @@ export function sendLast(stream: ServerHttp2Stream, bytes: Buffer): Promise<void
 
 /** @throws CardumenError `frame-refused`, `operation-unknown` */
 function requestOf(headers: IncomingHttpHeaders, nowMs: number): Request {
-  const [, kind, operation = ''] = /^\/1\/(call|stream)\/(.*)$/.exec(headers[':path'] ?? '') ?? []
+  const [, ofObject, kind, operation = ''] = /^\/1\/(object\/)?(call|stream)\/(.*)$/.exec(headers[':path'] ?? '') ?? []
   const numberIn = (name: string): number => (/^\d{1,15}$/.test(String(headers[name])) ? Number(headers[name]) : NaN)
   const [sizeBytes, rights] = [numberIn('size'), numberIn('rights')]
   const timeoutMs = headers['timeout-ms'] === undefined ? Infinity : numberIn('timeout-ms')
@@ -191,7 +208,8 @@ function requestOf(headers: IncomingHttpHeaders, nowMs: number): Request {
     throw new CardumenError('frame-refused', 'The request is malformed.')
   // This also keeps out the standard operations, such as `std.destroy`.
   if (!isOperationName(operation)) throw new CardumenError('operation-unknown', 'This is not a valid operation name.')
-  return { operation, isStream: kind === 'stream', sizeBytes, rights, deadlineMs: nowMs + timeoutMs }
+  const ticket = ofObject && String(headers['ticket'])
+  return { operation, ticket, isStream: kind === 'stream', sizeBytes, rights, deadlineMs: nowMs + timeoutMs }
 }
 
 /** The size is not sent as `content-length`, since a body that is cut short would then end the whole connection. */

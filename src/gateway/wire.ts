@@ -5,6 +5,7 @@
  *     /1/hello                    grant, authorization           once, before anything else
  *     /1/call/<operation>         size, rights, timeout-ms (if there is one); the encoded argument
  *     /1/stream/<operation>       the same
+ *     /1/object/call/…, stream/…  the same, and the ticket of an object that was handed over
  *
  * Each response is any number of items and then an end or a failure, all as `| kind u8 | length u32 | bytes |`. A call
  * has one item. A response that stops earlier says nothing about whether the call ran. Neither side trusts the other.

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { attempt } from '../../src/base/thrown.ts'
 import { down as stopDaemons, join as joinSystem, System } from '../../src/cardumen.ts'
 import type * as Jobs from '../compute/fixtures/jobs.ts'
 import { until } from '../support/until.ts'
@@ -103,7 +104,8 @@ describe('up and down', () => {
     await until(() => existsSync(begun), 'the job runs')
     process.kill(pid, 'SIGINT')
     await until(() => log().includes('leaving: SIGINT'), 'the member drains')
-    process.kill(pid, 'SIGINT')
+    // The earliest of these count as copies of the first.
+    using _repeating = setInterval(() => attempt(() => process.kill(pid, 'SIGINT')), 100)
     await assert.rejects(result, { code: 'member-died', executed: 'unknown' })
     await until(() => !isAlive(pid), 'the member has ended')
     assert.doesNotMatch(log(), /m1 left/)

@@ -25,7 +25,7 @@ async function listen(servers: DisposableStack, listener: RequestListener): Prom
 }
 
 /** Unlike `fetch`, this sends any header and leaves the answer compressed. */
-async function send(url: string, headers: Record<string, string>, body?: string): Promise<IncomingMessage> {
+async function send(url: string, headers: Record<string, string>, body?: string | Buffer): Promise<IncomingMessage> {
   const sent = request(url, { method: body === undefined ? 'GET' : 'POST', headers, agent: false }).end(body)
   return (await once(sent, 'response'))[0]
 }
@@ -132,6 +132,11 @@ describe("the console's handler", () => {
     assert.equal(await refusalOf(post(url, 'overview', 'x'.repeat(requestBytesMax), { cookie })), '413 too-large')
     const malformed = await send(`${url}api/overview`, { cookie, origin: new URL(url).origin }, '{')
     assert.match(await text(malformed), /not valid JSON/)
+    const western = Buffer.from('{"name":"Junín"}', 'latin1')
+    assert.match(
+      await text(await send(`${url}api/overview`, { cookie, origin: new URL(url).origin }, western)),
+      /not UTF-8/,
+    )
     assert.match(await (await post(url, 'drainMember', { name: 7 }, { cookie })).text(), /input.name must be a text/)
     assert.equal((await send(`${url}..%2f..%2fpackage.json`, {})).statusCode, 404)
   })

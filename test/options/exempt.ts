@@ -3,13 +3,13 @@ const patterns: readonly RegExp[] = [
   // These are reachable through a type, but only Cardumen calls them.
   /^(Member|RunClient|Engine|Crypto|Ownership|Listeners|Audit|Probed|CallMeter|Joins|ObjectStore|Issuer|Owned|Recorded)\./,
   /^(\w+Events|ModuleVersion|ModuleSurroundings|JobServer|JobChannel|RunServer|Clock|Random|DiskFile|Scenario)\./,
-  /^(Reach|SystemTime)\./,
+  /^(Reach|RunStore|SystemTime)\./,
   /^new (System|RunServer|ThreadLocal|Organisation|SharedStruct|AtomicFields|LockCustomer|UserThread|StructViews)\b/,
   /^new (OrderedLock|UserChannel|UserSemaphore|CountingSemaphore|RowClasses|BoundedQueue|Actuator\(run)\b/,
   // A program implements these, and Cardumen passes the numbers.
   /^(ObjectHooks|Parameter|Algorithm|Claim|Problem|Model|Machine|ExplorationModel|OperationShape|ServeWorkOptions)\./,
   /^(FileSource|MemberProgram|VirtualProgram|TraceHook|Foresight|Outlook|ThreadErrorHandler|Serve|ClientOperation)\b/,
-  /^(Holdable|Lockable|Registers|UndoOption)\./,
+  /^(Holdable|Lockable|Middleware|Registers|(Transaction)?UndoOption)\./,
   // Data, identifiers and positions are neither times nor counts.
   /^(check(?!Journals)[A-Z]\w+|pairEvents|saveJournal|drawSchedule|Protocol\.draw|new Actuator|new Sensor) 0/,
   /^(checkExecutions|address|incarnation|seededRandom|HistoryRecorder\.record|Actuator\.act|Files\.narrow|Directory\.chmod) /,
@@ -27,6 +27,8 @@ const patterns: readonly RegExp[] = [
   /^(Monitor\.within|ResourceClient\.request(Async)?|Runs\.completeToken) \d\.timeoutMs/,
   // Scripts of faults, algorithms and the scheduler's priorities have their own checks and tests.
   /^(SimulationWorld\.inject|underProblem|LabEffects\.setTimer) |^protocol 0\.machine|\.(delay|sync)\.|\.set\w*Priority /,
+  // `durable/defaults.test.ts` tries the defaults of a work, which share the checks of starts, steps and queues.
+  /\.defaults\.|^type WorkOptions /,
   // These need a partner or a network.
   /^(RemoteSocket\.setTimeout 0|Protocol\.run 1\.quietMs|Actuator\.report 0\.missesMax)$/,
   // The number of customers is always two.

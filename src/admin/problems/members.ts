@@ -2,6 +2,7 @@
 import { hostReports, lendingRows } from '../../node/hosts/host-rows.ts'
 import { isEnrolled } from '../../node/state-folder.ts'
 import { shellWord } from '../../os/command-word.ts'
+import { stepText } from '../../platform/system-time.ts'
 import { type Death, readDeaths } from '../../services/members/metrics/inspect.ts'
 import { findMismatches } from '../../services/other-releases.ts'
 import type { System } from '../../services/system.ts'
@@ -38,13 +39,24 @@ export function memberProblems(reports: readonly MemberReport[]): Problem[] {
 
 export function clockProblems(reports: readonly MemberReport[]): Problem[] {
   const byHost = new Map(reports.flatMap(({ host, clock }) => (clock && isClockWrong(clock) ? [[host, clock]] : [])))
-  return Array.from(byHost, ([subject, clock]) =>
+  const offsets = Array.from(byHost, ([subject, clock]) =>
     problem('clock-offset', {
       subject,
       why: `It differs from the database's by ${offsetText(clock)}.`,
       commands: ['cardumen doctor'],
     }),
   )
+  const step = reports.find(({ clock }) => clock?.step !== undefined)?.clock?.step
+  if (step === undefined) return offsets
+  return [
+    ...offsets,
+    problem('clock-step', {
+      subject: 'database',
+      sinceMs: step.atMs,
+      why: stepText(step),
+      commands: ['cardumen doctor'],
+    }),
+  ]
 }
 
 export function releaseProblems(system: System): Problem[] {

@@ -22,11 +22,11 @@ export function spoolProblems(stateFolder: string): Problem[] {
 export async function conflictProblems(system: System): Promise<Problem[]> {
   const { remainingConflicts } = await import('../../services/files/client.ts')
   return (await remainingConflicts(system.internals.member, system.files.withoutHashing())).map(
-    ({ original, path, atMs }) =>
+    ({ original, path, atMs, why }) =>
       problem('files-conflict', {
         subject: original,
         sinceMs: atMs,
-        why: `The version that came second is ${path}.`,
+        why: why === undefined ? `The version that came second is ${path}.` : `${why} The changes are in ${path}.`,
         commands: [`cardumen cat ${shellWord(path)}`, `cardumen rm ${shellWord(path)}`],
       }),
   )

@@ -74,6 +74,11 @@ const kinds = {
     'Look for code that blocks its event loop. Resume it, or end it so that its work moves.',
   ],
   'clock-offset': ['warning', ({ subject }) => `The clock of ${subject} is wrong`, clockAdvice],
+  'clock-step': [
+    'warning',
+    () => "The system's time has jumped",
+    "All members follow it. If you did not set that clock, check the time service of the database's machine.",
+  ],
   'member-unreachable': [
     'warning',
     ({ subject }) => `The member ${subject} is unreachable`,
@@ -134,6 +139,11 @@ const kinds = {
     (facts) => `Stuck: ${many(facts, 'run')} of ${facts.subject}`,
     'They continue by themselves when code that fits them is alive. After any other cause, retry or cancel them.',
   ],
+  'undos-owed': [
+    'warning',
+    (facts) => `Undos are owed by ${many(facts, 'run')} of ${facts.subject}`,
+    'Fix the cause and retry the undos. Or undo the steps yourself, and waive them.',
+  ],
   'steps-failing': [
     'warning',
     (facts) => `Failing again and again: ${many(facts, 'run')} of ${facts.subject}`,
@@ -188,6 +198,11 @@ const kinds = {
     'warning',
     (facts) => `Failed: ${many(facts, 'tuple')} of ${facts.subject}`,
     'Fix the worker and retry them, or give them up.',
+  ],
+  'tuples-returning': [
+    'warning',
+    (facts) => `Taken again and again: ${many(facts, 'tuple')} of ${facts.subject}`,
+    'If the worker keeps failing, pass { attempts } to "in". If it only borrows the tuple, call release().',
   ],
   'tuples-held': [
     'warning',

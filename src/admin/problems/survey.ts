@@ -25,6 +25,7 @@ import { byUrgency, type Problem, problem } from './problem.ts'
 import { failingStepProblems, slowStepProblems } from './steps.ts'
 import { togetherProblems } from './together.ts'
 import { networkProblems, tupleProblems } from './tuples-and-networks.ts'
+import { undoProblems } from './undos.ts'
 import {
   alarmProblems,
   bucketProblems,
@@ -59,6 +60,8 @@ const lookMsMax = 5_000
 export class Surveyor implements AsyncDisposable {
   readonly #folder: string
   readonly #system: System | undefined
+  /** Work that is not due yet needs no worker. */
+  readonly #isDueOnly: boolean
   readonly #openEngine: () => Promise<EngineReader>
   /** The checks in progress, by part. A later survey waits for an overdue check instead of starting it again. */
   readonly #looks = new Map<string, Promise<unknown>>()
@@ -67,13 +70,14 @@ export class Surveyor implements AsyncDisposable {
   #engine: Promise<EngineReader> | undefined
 
   /** @param system - undefined if etcd is too full to join; only the engine is then looked at. */
-  constructor(folder: string, system: System | undefined) {
+  constructor(folder: string, system: System | undefined, options: { readonly isDueOnly?: boolean | undefined } = {}) {
     const member = system?.internals.member
     const address = isPostgresFolder(folder)
       ? (member?.engine as PostgresEngine | undefined)?.database.address
       : undefined
     this.#folder = folder
     this.#system = system
+    this.#isDueOnly = options.isDueOnly === true
     this.#openEngine = () => openEngineReader(folder, address)
     void member?.ended.then(() => this[Symbol.asyncDispose]())
   }
@@ -112,11 +116,12 @@ export class Surveyor implements AsyncDisposable {
         return reader.read()
       }),
       inSystem('queues', queueProblems),
-      inSystem('schedules', scheduleProblems),
+      inSystem('schedules', (joined) => scheduleProblems(joined, nowMs, this.#isDueOnly)),
       inSystem('subscriptions', subscriptionProblems),
       inSystem('services', serviceProblems),
       inSystem('deaths', deathProblems),
-      inSystem('runs', runProblems),
+      inSystem('runs', (joined) => runProblems(joined, nowMs, this.#isDueOnly)),
+      inSystem('undos', undoProblems),
       inSystem('steps', async (joined) => await failingStepProblems(joined, await membersOf(joined))),
       inSystem('alarms', alarmProblems),
       inSystem('tuples', tupleProblems),

@@ -9,7 +9,7 @@ const heldMsMax = 600_000
 
 export async function tupleProblems(system: System, nowMs: number): Promise<Problem[]> {
   const problems: Problem[] = []
-  for await (const { taken, failed } of takenAndFailedTuples(system.internals.member.engine)) {
+  for await (const { taken, failed, dropped } of takenAndFailedTuples(system.internals.member.engine, nowMs)) {
     if (failed[0] !== undefined) {
       const subject = failed[0].path
       const sinceMs = Math.min(...failed.map(({ failedAtMs }) => failedAtMs))
@@ -17,6 +17,12 @@ export async function tupleProblems(system: System, nowMs: number): Promise<Prob
       const commands = [show, `${show} --retry`, `${show} --cancel`]
       const why = 'They were set aside after their last attempt.'
       problems.push(problem('tuples-failed', { subject, count: failed.length, sinceMs, why, commands }))
+    }
+    if (dropped[0] !== undefined) {
+      const { path: subject, count } = dropped[0]
+      const why = `A tuple was taken ${count} times in a row without done, release or fail.`
+      const commands = [`cardumen work tuples ${shellWord(subject)}`]
+      problems.push(problem('tuples-returning', { subject, count: dropped.length, why, commands }))
     }
     const late = taken.filter(({ atMs }) => nowMs - atMs > heldMsMax).sort((left, right) => left.atMs - right.atMs)
     if (late[0] === undefined) continue

@@ -1,6 +1,7 @@
 /** The problems of runs, queues, schedules, objects, subscriptions, kept services and files, with the facts that they are judged by. */
 import { attempt } from '../../base/thrown.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
+import { queuePath as programsQueue } from '../../node/detached/interface.ts'
 import { hostRows, lendingRows } from '../../node/hosts/host-rows.ts'
 import type { ServiceDescription } from '../../services/compute/keeper/interface.ts'
 import { readServiceTimes } from '../../services/compute/keeper/inspect.ts'
@@ -55,10 +56,10 @@ const flappingWindowMs = 900_000
 /** A service counts as flapping for this long after its last failure. */
 const flappingMs = 300_000
 
-export async function runProblems(system: System, nowMs: number): Promise<Problem[]> {
+export async function runProblems(system: System, nowMs: number, isDueOnly = false): Promise<Problem[]> {
   const { member, runs } = system.internals
   const [stuck, failed] = await Promise.all([
-    stuckRuns(member.engine, nowMs, (row) => runs.problemOf(row)),
+    stuckRuns(member.engine, nowMs, (row) => runs.problemOf(row), isDueOnly),
     failedRuns(member.engine),
   ])
   return [
@@ -92,7 +93,9 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
     let isIdle = running === 0 && (isPaused || (rate ?? ratePerGroup) === undefined)
     if (isIdle && !isPaused && waitMs > standstillMsMax)
       isIdle = !(await startsJobWithin(member, queue, betweenJobsMsMax))
-    if (queue.problem === undefined && waitMs <= (isIdle ? standstillMsMax : queueWaitMsMax)) return []
+    // Programs may wait for days for their cores.
+    const waitMsMax = subject === programsQueue ? Infinity : queueWaitMsMax
+    if (queue.problem === undefined && waitMs <= (isIdle ? standstillMsMax : waitMsMax)) return []
     const common = { subject, sinceMs: nowMs - waitMs, count: ready, isCut: queue.cutStates.includes('ready') }
     const waiting = `${common.isCut ? 'At least ' : ''}${counted(ready, 'job is', 'jobs are')} ready, the oldest for ${duration(waitMs)}.`
     if (isPaused) return problem('queue-paused', { ...common, why: waiting, commands: [show, `${show} --resume`] })
@@ -109,7 +112,11 @@ function bottleneckOf({ running, concurrency, rate }: QueueFacts): string {
   return `${counted(Math.max(1, running), 'job is', 'jobs are')} running.`
 }
 
-export async function scheduleProblems(system: System, nowMs: number): Promise<Found<ScheduleFacts>> {
+export async function scheduleProblems(
+  system: System,
+  nowMs: number,
+  isDueOnly = false,
+): Promise<Found<ScheduleFacts>> {
   const { member, runs } = system.internals
   const problems: Problem[] = []
   const looks = (await rowsOf(system, scheduleTable)).map(async (row): Promise<ScheduleFacts[]> => {
@@ -133,7 +140,7 @@ export async function scheduleProblems(system: System, nowMs: number): Promise<F
           commands,
         }),
       )
-    const unserved = told.length === 0 ? await runs.problemOfModule(row.template.module) : undefined
+    const unserved = told.length === 0 && !isDueOnly ? await runs.problemOfModule(row.template.module) : undefined
     if (unserved !== undefined) problems.push(problem('schedule-unserved', { subject: path, why: unserved, commands }))
     return [{ path, lateMs, backlog }]
   })

@@ -15,9 +15,11 @@ import { openExisting } from '../shell/joined.ts'
 import { confirmMany, mayAsk } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
+import { undoAdviceFor } from './undos.ts'
 
 interface PurgeOptions extends StandardOptions, PasswordOptions {
   readonly olderThan?: number
+  readonly keepChildren?: boolean
   readonly dryRun?: boolean
   readonly yes?: boolean
 }
@@ -40,6 +42,7 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   const scope = key === undefined ? filter : { prefix: key }
   const listed = options.dryRun === true || mayAsk(options) ? new Set<string>() : undefined
   const mayDelete: DeletionRules['mayDelete'] = ({ key: each, row: { state } }, isChild) =>
+    !(isChild && options.keepChildren === true) &&
     isChosen({ key: each, state: state.kind, endedAtMs: 'atMs' in state ? state.atMs : 0 }) &&
     (isChild || listed?.has(each) !== false)
   const execute = (deletion: Deletion): Promise<void> =>
@@ -47,12 +50,23 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   if (listed !== undefined) {
     for await (const run of listRuns(engine, scope)) {
       if ((key ?? run.key) !== run.key || run.endedAtMs === undefined || !isChosen(run)) continue
+      if (run.owedUndos !== undefined) continue
       listed.add(run.key)
       if (options.dryRun === true) print(options.json === true ? JSON.stringify(run) : oneLine(run.key))
       await outputDrained()
     }
     const all = new Set(listed)
-    await execute(new Deletion(engine, { mayDelete, onWouldDelete: (each) => all.add(each) }))
+    const independent = new Set<string>()
+    await execute(
+      new Deletion(engine, {
+        mayDelete,
+        onWouldDelete: (each) => all.add(each),
+        onIndependentChild: (each) => independent.add(each),
+      }),
+    )
+    const unlisted = [...independent].filter((each) => !listed.has(each))
+    for (const each of unlisted) note(`This would also purge the independent child ${oneLine(each)}, and free its key.`)
+    if (unlisted.length > 0) note('--keep-children spares the children.')
     const children = all.size > listed.size ? `, including ${counted(all.size - listed.size, 'child run')}` : ''
     const amount = counted(all.size, 'run') + children
     if (options.dryRun === true) {
@@ -68,6 +82,7 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     using interruption = new Interruption()
     const deletion = new Deletion(engine, {
       mayDelete,
+      onIndependentChild: (each) => note(`Purged the independent child ${oneLine(each)}, whose key is free again.`),
       isStopped: () => interruption.signal.aborted,
     })
     using _progress = setInterval(() => note(`Purged ${counted(deletion.result.deleted, 'run')} so far…`), noteEveryMs)
@@ -78,8 +93,10 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     else print(`Purged ${counted(purged, 'run')}.`)
     if (interruption.signal.aborted) return interruption.exitCode
   }
+  const owing = kept.find(({ reason }) => reason === 'owes-undos')
   if (key !== undefined && purged === 0) {
-    note(`${oneLine(key)}: not purged, since it has not ended`)
+    note(`${oneLine(key)}: not purged, since ${owing === undefined ? 'it has not ended' : 'undos are owed'}`)
+    if (owing !== undefined) note(undoAdviceFor(owing.key))
     return exitCode.failed
   }
   if (failed.size > 0) note(`Kept ${counted(failed.size, 'failed run')}; --state failed purges those.`)
@@ -94,6 +111,7 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     if (runs.length > keptShownMax) keys.push('…')
     note(`Kept ${counted(runs.length, 'run')} (${reason}): ${keys.join(', ')}`)
   }
+  if (owing !== undefined) note(undoAdviceFor('KEY'))
   const folder = stateFolderOf(options)
   const host = await hostOf(folder)
   if (host !== undefined) await freeEtcd(folder, host, options)

@@ -11,11 +11,9 @@ import {
   type RunDescription,
   type RunFilter,
   type Runs,
-  retryingText,
   runStates,
   type RunSummary,
   type RunSearchPage,
-  type StepDescription,
   type UnchangedRun,
 } from '../../services/durable/types.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
@@ -26,11 +24,13 @@ import { passwordOption } from '../hosts/host-options.ts'
 import { joinExisting, joinUnlessFull, openExisting } from '../shell/joined.ts'
 import { plain } from '../../node/plain-value.ts'
 import { changesAtOnce, exclusionsFor } from '../../admin/run-changes.ts'
-import { type Column, tableOf } from '../shell/table.ts'
+import { tableOf } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
-import { counted, duration, parseDuration } from '../../admin/units.ts'
+import { counted, parseDuration } from '../../admin/units.ts'
 import { change, changeSome, includeOption, noteLeftOut, printChange } from './run-changes.ts'
 import { printEvents, printLog } from './run-output.ts'
+import { attemptText, awaitedText, runColumns, runColumnsFor, stepColumns, valueTexts } from './run-tables.ts'
+import { stepLabelOf, undoAdviceFor } from './undos.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import type { System } from '../../services/system.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
@@ -78,7 +78,7 @@ const inputs = [
   option('--cancel', 'cancel runs, and let them clean up'),
   option(
     '--force',
-    'with --cancel: end them at once, without their code, and remove those that are damaged; with --retry: also after a cleanup',
+    'with --cancel: end them at once, without their code, and remove those that are damaged; with --retry or --fork: also on top of steps that may have been undone',
   ),
   option('--unpin', 'release pinned runs, so that they continue on the newest code').conflicts([
     'retry',
@@ -107,6 +107,7 @@ const inputs = [
     'limit',
   ]),
   timeOption('--older-than <time>', 'with --purge: only runs that ended at least this long ago'),
+  option('--keep-children', 'with --purge: spare the children that the key or the filters do not select'),
   option('--dry-run', 'list the runs that a change would apply to, and change nothing').conflicts('fork'),
   option('-y, --yes', 'do not ask in a terminal before changing more than 10 runs'),
   option('--events', 'print what one run has emitted').conflicts(notWithOutput),
@@ -162,7 +163,8 @@ export const runsCommand = defineCommand({
 async function fork(options: Options, key: string | undefined, step: string): Promise<void> {
   if (key === undefined) throw usageError('--fork needs the key of a run.')
   await using system = await joinExisting(options)
-  const run = await system.runs.get(key).fork(step, { key: options.newKey, occurrence: options.occurrence })
+  const { newKey, occurrence, force } = options
+  const run = await system.runs.get(key).fork(step, { key: newKey, occurrence, force })
   print(options.json === true ? JSON.stringify({ key: run.key, forkedFrom: key, isNew: run.isNew }) : run.key)
 }
 
@@ -224,11 +226,13 @@ function checkUsage(options: Options, key: string | undefined): void {
   if (wantsOutput && key === undefined) throw usageError('--events and --logs need the key of a run.')
   if (options.follow && !wantsOutput) throw usageError('--follow needs --events or --logs.')
   if (options.step !== undefined && !options.logs) throw usageError('--step needs --logs.')
-  if (options.force && !options.cancel && !options.retry) throw usageError('--force needs --cancel or --retry.')
+  if (options.force && !options.cancel && !options.retry && options.fork === undefined)
+    throw usageError('--force needs --cancel, --retry or --fork.')
   if ((options.occurrence ?? options.newKey) !== undefined && options.fork === undefined)
     throw usageError('--occurrence and --new-key need --fork.')
   if (options.include !== undefined && (!options.retry || key !== undefined))
     throw usageError('--include needs --retry and a filter.')
+  if (options.keepChildren && !options.purge) throw usageError('--keep-children needs --purge.')
   if (options.skipUnasked && !options.retry) throw usageError('--skip-unasked needs --retry.')
   if ((options.olderThan ?? options.passwordFile) !== undefined && !options.purge)
     throw usageError('--older-than and --password-file need --purge.')
@@ -245,7 +249,7 @@ function checkUsage(options: Options, key: string | undefined): void {
 }
 
 function isWanted(run: RunSummary, options: Options): boolean {
-  if (options.stuck && run.problem === undefined) return false
+  if (options.stuck && !isStuck(run)) return false
   if ((options.pinnedTo ?? options.unpin) !== undefined && !isPinnedTo(run, options.pinnedTo)) return false
   // A parent continues by itself once its child is retried or cancelled.
   return !(options.stuck && (options.retry ?? options.cancel) && run.stuckChild !== undefined)
@@ -318,12 +322,15 @@ async function printRuns(pages: AsyncIterable<readonly RunSummary[]>, options: O
   const advice = new Set<string>()
   let count = 0
   for await (const page of pages) {
+    const isOnlyPage = count === 0 && page.length < rowsPerPage && options.search === undefined
+    const columns = isOnlyPage ? runColumnsFor(page) : runColumns
     print(
       options.json === true
         ? page.map((run) => JSON.stringify(run)).join('\n')
-        : tableOf(runColumns, page, { hasHeading: count === 0 }),
+        : tableOf(columns, page, { hasHeading: count === 0 }),
     )
     for (const run of page) if (isStuck(run)) advice.add(adviceFor(run, 'KEY'))
+    if (page.some((run) => run.owedUndos !== undefined)) advice.add(undoAdviceFor('KEY'))
     count += page.length
     await outputDrained()
   }
@@ -394,14 +401,18 @@ async function show(
     function: `${run.functionName} in ${run.module}`,
     state: run.isCancelling ? `${run.state}, asked to cancel` : run.state,
     problem: run.problem,
+    'to undo': run.owedUndos?.map(stepLabelOf).join(', '),
     progress: valueText(run.progress),
     member: run.member,
     parent: run.parent,
     'fork of': run.forkedFrom,
+    'old key': run.movedFrom,
     tags: run.tags?.join(', '),
+    awaits: awaitedText(run),
+    queue: run.queue,
     group: run.group,
     priority: run.priority?.toString(),
-    attempt: run.attempt?.toString(),
+    attempt: attemptText(run),
     started: timeText(run.startedAtMs),
     wakes: timeText(run.wakeAtMs),
     deadline: timeText(run.deadlineAtMs),
@@ -422,7 +433,9 @@ async function show(
     print(tableOf(stepColumns, steps, { hasHeading: false }))
     stepsAfter = stepsCursor
   }
-  if (isStuck(run)) note(adviceFor(run, run.key))
+  if (run.owingChild !== undefined) note(undoAdviceFor(run.owingChild))
+  else if (isStuck(run)) note(adviceFor(run, run.key))
+  if (run.owedUndos !== undefined) note(undoAdviceFor(run.key))
 }
 
 /** A run that has ended is not stuck, even if it has a `problem`, which then describes what it left behind. */
@@ -455,47 +468,4 @@ function adviceFor({ state, stuckChild, functionName, pinnedTo }: RunSummary, ke
     `or move it to the code on this host: ${command('--retry')}`,
     `or give it up: ${command('--cancel --force')}`,
   )
-}
-
-const runColumns: readonly Column<RunSummary>[] = [
-  { title: 'KEY', isWhole: true, cell: ({ key }) => key },
-  { title: 'FUNCTION', cell: ({ functionName }) => functionName || '-' },
-  { title: 'STATE', cell: ({ state }) => state },
-  {
-    title: 'AGE',
-    align: 'right',
-    cell: ({ startedAtMs }) => (startedAtMs === 0 ? '-' : duration(Date.now() - startedAtMs)),
-  },
-  {
-    title: 'DETAILS',
-    isProse: true,
-    cell: ({ problem, failure, retrying, member, wakeAtMs }) =>
-      problem ??
-      failure ??
-      (retrying && retryingText(retrying)) ??
-      detailsText({ on: member, until: timeText(wakeAtMs) }),
-  },
-]
-
-const stepColumns: readonly Column<StepDescription>[] = [
-  { title: 'STEP', cell: ({ name }) => name },
-  { title: 'TYPE', cell: ({ type }) => type },
-  { title: 'STATE', cell: ({ state }) => state },
-  { title: 'ATTEMPT', align: 'right', cell: ({ attempt }) => String(attempt || '-') },
-  { title: 'MEMBER', cell: ({ member }) => member ?? '-' },
-  {
-    title: 'DETAILS',
-    isProse: true,
-    cell: (step) => detailsText({ run: step.child, ...valueTexts(step), until: timeText(step.untilMs) }),
-  },
-]
-
-function detailsText(details: Readonly<Record<string, string | undefined>>): string {
-  return Object.entries(details)
-    .flatMap(([title, text]) => (text ? `${title} ${text}` : []))
-    .join('; ')
-}
-
-function valueTexts({ input, result, error }: RunDescription | StepDescription): Record<string, string> {
-  return { input: valueText(input), result: valueText(result), error: valueText(error) }
 }

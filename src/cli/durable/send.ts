@@ -1,11 +1,9 @@
 /** `cardumen work send`: sends a message to a run. */
-import { text } from 'node:stream/consumers'
-import { usageError } from '../../admin/errors.ts'
-import { parseExactJson } from '../../base/exact-json.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import { messageOf } from '../../base/thrown.ts'
+import { contentBytesMax } from '../../services/contents/interface.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
+import { jsonOperand } from '../shell/json-operand.ts'
 import { print } from '../shell/terminal.ts'
 
 export const sendCommand = defineCommand({
@@ -23,21 +21,9 @@ export const sendCommand = defineCommand({
   examples: [[`cardumen work send order-42 paid '{"cents":1250}'`, 'tell a run of a payment']],
   exitCodes: '0 stored, 1 the run does not exist or has ended, 2 wrong usage, 3 there is no system.',
   async run(options, key: string, name: string, json: string | undefined) {
-    const value = json === undefined ? undefined : valueOf(json === '-' ? await text(process.stdin) : json)
+    const value = await jsonOperand('The value', json, contentBytesMax)
     await using system = await joinExisting(options)
     await system.runs.get(key).send(name, value, { key: options.messageKey })
     print(options.json === true ? JSON.stringify({ key, sent: name }) : oneLine(`${key}: sent ${name}`))
   },
 })
-
-function valueOf(json: string): unknown {
-  try {
-    return parseExactJson(json)
-  } catch (cause) {
-    throw usageError(
-      `The value is not valid JSON: ${messageOf(cause)}`,
-      'Put a text in double quotes, and quote those for the shell.',
-      cause,
-    )
-  }
-}

@@ -12,8 +12,10 @@ import { runsCommand } from './runs.ts'
 import { schedulesCommand } from './schedules.ts'
 import { sendCommand } from './send.ts'
 import { stagedCommand } from './staged.ts'
+import { rerunCommand, startCommand } from './start.ts'
 import { topicsCommand } from '../coordination/topics.ts'
 import { tuplesCommand } from '../coordination/tuples.ts'
+import { undosCommand } from './undos.ts'
 import { viewsCommand } from './views.ts'
 
 export const workCommand: CommandDefinition = {
@@ -28,7 +30,10 @@ export const workCommand: CommandDefinition = {
   ],
   parts: [
     runsCommand,
+    startCommand,
+    rerunCommand,
     sendCommand,
+    undosCommand,
     objectsCommand,
     queuesCommand,
     schedulesCommand,

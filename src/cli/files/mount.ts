@@ -1,7 +1,7 @@
 /** `cardumen mount` and `cardumen shell`: the system's files for every program. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join, posix } from 'node:path'
 import process from 'node:process'
@@ -10,6 +10,7 @@ import { usageError } from '../../admin/errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
 import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/state-folder.ts'
+import { pastShells } from '../../os/past-shells.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
@@ -76,16 +77,17 @@ export const shellCommand = defineCommand({
     })
     using commands = commandsFolder()
     const shellArgs = options.run === undefined ? [] : ['-c', options.run]
-    const { file, args } = mount.commandLine(process.env['SHELL'] || '/bin/sh', shellArgs, {
-      path: posix.resolve('/', path ?? ''),
-    })
     // A command that sees this variable would return to the folder where npm was called.
     const { INIT_CWD: _, ...inherited } = process.env
     const own = { PATH: `${commands.path}${delimiter}${process.env['PATH'] ?? ''}`, CARDUMEN_MOUNT: mount.folder }
-    const shell = spawn(file, args, {
-      stdio: 'inherit',
+    const { command, env } = pastShells({
+      command: [process.env['SHELL'] || '/bin/sh', ...shellArgs],
       env: { ...inherited, ...variablesFor(stateFolderOf(options), engineAddressOf(options)), ...root.env, ...own },
     })
+    const { file, args } = mount.commandLine(command[0] as string, command.slice(1), {
+      path: posix.resolve('/', path ?? ''),
+    })
+    const shell = spawn(file, args, { stdio: 'inherit', env })
     // The terminal sends Ctrl-C to the shell itself. An interactive shell ignores SIGTERM.
     using _forwarding = onInterruption((name) => {
       if (name !== 'SIGINT') shell.kill(options.run === undefined ? 'SIGHUP' : name)
@@ -98,9 +100,11 @@ export const shellCommand = defineCommand({
 /** Scripts that start this very installation with this Node, wherever the shell goes. */
 function commandsFolder(): Disposable & { readonly path: string } {
   const path = mkdtempSync(join(tmpdir(), 'cardumen-shell-'))
+  // dash would drop exported functions. With -p, bash passes them on, and reads no startup file.
+  const interpreter = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
   for (const [name, entry] of Object.entries(commandEntries())) {
     const words = [process.execPath, fileURLToPath(entry)].map((word) => `'${word.replaceAll("'", String.raw`'\''`)}'`)
-    writeFileSync(join(path, name), `#!/bin/sh\nexec ${words.join(' ')} "$@"\n`, { mode: 0o755 })
+    writeFileSync(join(path, name), `#!${interpreter}\nexec ${words.join(' ')} "$@"\n`, { mode: 0o755 })
   }
   return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) }
 }

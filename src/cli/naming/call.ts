@@ -9,9 +9,7 @@ import { usageError } from '../../admin/errors.ts'
 import { namesOf } from '../../admin/members.ts'
 import { CardumenError, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
 import { messageBytesMax } from '../../base/frames/cells.ts'
-import { parseExactJson } from '../../base/exact-json.ts'
 import { isName } from '../../base/name.ts'
-import { messageOf } from '../../base/thrown.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { type CallOptions, defineService, type Service } from '../../kernel/service.ts'
 import type { System } from '../../services/system.ts'
@@ -19,10 +17,10 @@ import { argument, defineCommand, option, timeOption } from '../shell/command.ts
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinServed } from '../shell/joined.ts'
+import { jsonOperand } from '../shell/json-operand.ts'
 import { plain } from '../../node/plain-value.ts'
 import { clientTargetOf, targetHelp } from '../shell/target.ts'
 import { printUnredacted } from '../shell/terminal.ts'
-import { readText } from '../../admin/text-file.ts'
 
 const timeoutMsDefault = 30_000
 
@@ -49,7 +47,7 @@ export const callCommand = defineCommand({
     ['cardumen call /services/mail send', 'call the object at a path'],
   ],
   async run(options, target: string, operation: string, json?: string) {
-    const input = await inputOf(json)
+    const input = await jsonOperand('The argument', json, messageBytesMax)
     using interruption = new Interruption()
     await using system = await joinServed(options)
     const { stream = false, text: withSecrets = false, timeout, key } = options
@@ -90,20 +88,6 @@ async function durableServiceOf(
   if (service === undefined || operation in service.operations) return service
   const known = Object.keys(service.operations).join(', ')
   throw new CardumenError('operation-unknown', `${service.name} has no operation "${operation}"; it has ${known}.`)
-}
-
-async function inputOf(given: string | undefined): Promise<unknown> {
-  if (given === undefined) return undefined
-  const source = given === '-' ? await readText('-', messageBytesMax) : given
-  try {
-    return parseExactJson(source)
-  } catch (cause) {
-    const hint =
-      process.platform === 'win32'
-        ? String.raw`In cmd.exe, write "{\"who\":\"you\"}". In any shell, you can pipe it in, with - as the argument.`
-        : `Quote it for the shell: '{"who":"you"}', or '"you"' for a string.`
-    throw usageError(`The argument is not valid JSON: ${messageOf(cause)}`, hint, cause)
-  }
 }
 
 /** Returns the same error with a hint that only this command can give. */

@@ -4,10 +4,13 @@
  * A version is named only if this copy came from a registry: otherwise the registry may lack it, or have another package of that name.
  * Any other installed copy may be in a cache that npx removes, so the project gets a tarball, which also installs in a container.
  */
-import { readFileSync, realpathSync } from 'node:fs'
+import { realpathSync } from 'node:fs'
 import { findPackageJSON } from 'node:module'
 import { dirname, join, sep } from 'node:path'
+import { readTextSync } from '../../os/text-decoding.ts'
 import { tarballOf } from './tarball.ts'
+
+const manifestBytesMax = 16_777_216
 
 export interface Dependency {
   /** Its value in `dependencies`. */
@@ -44,7 +47,7 @@ function isFromRegistry(root: string): boolean {
 
 function manifestIn(folder: string): Manifest {
   try {
-    return { ...(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest) }
+    return { ...(JSON.parse(readTextSync(join(folder, 'package.json'), manifestBytesMax)) as Manifest) }
   } catch {
     return {}
   }

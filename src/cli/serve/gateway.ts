@@ -34,6 +34,7 @@ const grantCommand = defineCommand({
     argument('<path>', 'path of the service'),
     option('--rights <rights>', 'allow only these rights, such as read,modify; or all'),
     option('--operations <names>', 'allow only these operations, such as resize,list'),
+    option('--objects <rights>', 'let the service hand over objects, with at most these rights; or all'),
     option('--expires <time>', 'when it expires: 30m, 2h or 7d from now, or a date', expiryArgument),
     option('--calls <n>', 'calls in a period (default: 600)', wholeNumber(1, Number.MAX_SAFE_INTEGER)),
     option('--bytes <size>', 'bytes of arguments and results in a period (default: 100MB)', sizeArgument),
@@ -49,7 +50,8 @@ const grantCommand = defineCommand({
     if (options.rights === undefined && options.operations === undefined)
       throw usageError('Say what the partner may do: give --rights, --operations or both.')
     const { calls, bytes, per: periodMs, atOnce, address } = options
-    const given = { ...restrictionOf(options), quota: { calls, bytes, periodMs, atOnce }, address }
+    const objects = options.objects === undefined ? undefined : restrictionOf({ rights: options.objects }).rights
+    const given = { ...restrictionOf(options), objects, quota: { calls, bytes, periodMs, atOnce }, address }
     const { grant } = await import('../../gateway/grants.ts')
     await using system = await joinExisting(options)
     printUnredacted(await grant(system, partner, checkedPath(path), given))
@@ -67,7 +69,11 @@ function sizeArgument(text: string): number {
 const columns: readonly Column<Grant>[] = [
   { title: 'PARTNER', cell: ({ partner }) => partner },
   { title: 'PATH', cell: ({ path }) => path },
-  { title: 'RIGHTS', cell: ({ rights }) => rightsText(rights) },
+  {
+    title: 'RIGHTS',
+    cell: ({ rights, objects }) =>
+      rightsText(rights) + (objects === undefined ? '' : `; objects: ${rightsText(objects)}`),
+  },
   { title: 'OPERATIONS', cell: ({ operations }) => operations?.join(',') ?? 'all' },
   {
     title: 'QUOTA',

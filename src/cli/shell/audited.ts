@@ -21,8 +21,9 @@ export async function audited(
 ): Promise<number> {
   const flags = Object.entries(command.opts()).filter(([name]) => command.getOptionValueSource(name) === 'cli')
   const [action = command.name()] = flags.find(([name]) => actsByAction.has(name)) ?? []
-  const what = actsByAction.get(action)
-  if (options.command !== 'work' || what === undefined || 'dryRun' in options) return await run(options)
+  const what = actsByAction.get(`${command.name()} ${action}`) ?? actsByAction.get(action)
+  if (options.command !== 'work' || what === undefined || 'dryRun' in options || 'show' in options)
+    return await run(options)
   const details = flags.filter(([name, value]) => !unrecordedFlag.test(name) && (name !== action || value !== true))
   // With --reveal, the text that is looked for may be a hidden value, and viewers read the audit.
   if ('reveal' in options) for (const flag of details) if (['search', 'error'].includes(flag[0])) flag[1] = hiddenMark

@@ -1,9 +1,10 @@
 /**
  * Handles Ctrl-C and similar signals for commands that run until interrupted. It provides an abort signal, so that they can
- * finish cleanly, and the exit code that the shell expects. A second signal ends the process immediately, except SIGTERM, which platforms repeat.
+ * finish cleanly, and the exit code that the shell expects. A second request to stop ends the process immediately.
  */
 import { once } from 'node:events'
 import process from 'node:process'
+import { StopRequests } from '../../os/stop-requests.ts'
 import type { System } from '../../services/system.ts'
 import { signalExitCode } from './exit-code.ts'
 
@@ -17,6 +18,7 @@ export function onInterruption(listener: (name: NodeJS.Signals) => void): Dispos
 export class Interruption implements Disposable {
   readonly #controller = new AbortController()
   readonly #listening = onInterruption((name) => this.#onSignal(name))
+  readonly #requests = new StopRequests()
   #name: NodeJS.Signals | undefined
 
   get signal(): AbortSignal {
@@ -45,8 +47,9 @@ export class Interruption implements Disposable {
   }
 
   #onSignal(name: NodeJS.Signals): void {
-    if (this.#name !== undefined && name === 'SIGTERM') return
-    if (this.#name !== undefined) process.exit(signalExitCode(name))
+    const request = this.#requests.count(name)
+    if (request === 'copy') return
+    if (request === 'second') process.exit(signalExitCode(name))
     this.#name = name
     this.#controller.abort()
   }

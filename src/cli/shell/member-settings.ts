@@ -1,5 +1,5 @@
 /** Combines `--env-file` and `--import` with the `members` of the configuration file. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { usageError } from '../../admin/errors.ts'
@@ -9,6 +9,7 @@ import { messageOf } from '../../base/thrown.ts'
 import { listOfNames } from '../../node/daemons/member-environment.ts'
 import { projectFolderOf, stateFolderOf, type SystemLocation } from '../../node/state-folder.ts'
 import { resolveImport } from '../../os/node-arguments.ts'
+import { moduleBytesMax, readBytesSync } from '../../os/text-decoding.ts'
 import type { Config, MemberSettings } from '../../services/compute/keeper/interface.ts'
 import { note } from './terminal.ts'
 
@@ -36,7 +37,7 @@ async function membersIn(file: string, isGiven: boolean): Promise<MemberSettings
   try {
     loaded = await importSettings(pathToFileURL(file).href)
   } catch (error) {
-    if (isGiven || /\bmembers\b/.test(readFileSync(file, 'utf8'))) throw error
+    if (isGiven || /\bmembers\b/.test(readBytesSync(file, moduleBytesMax).toString())) throw error
     note(`${file} is ignored. ${messageOf(error)}`)
     return {}
   }

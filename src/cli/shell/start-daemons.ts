@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { byName } from '../../admin/members.ts'
 import type { DaemonInfo } from '../../node/daemons/up.ts'
 import { locationOf, type SystemLocation } from '../../node/state-folder.ts'
+import { capacityOptions, rememberCapacity } from './amounts.ts'
 import { option, type OptionsOf, repeated, wholeNumber } from './command.ts'
 import { ProgressBar } from './progress-bar.ts'
 import { note, print, styled, styledError } from './terminal.ts'
@@ -35,12 +36,14 @@ export const daemonOptions = [
   option('--env-file <file>', 'give the members the variables of this file; may be repeated', repeated),
   option('--import <module>', 'load this module first in members and their threads; may be repeated', repeated),
   option('--config <file>', 'read these two settings from this file (default: cardumen.config.ts)'),
+  ...capacityOptions,
 ]
 
 export async function startDaemons(options: DaemonOptions & SystemLocation): Promise<readonly DaemonInfo[]> {
   const { membersDefault, up } = await import('../../node/daemons/up.ts')
   const members = options.members ?? membersDefault()
   const settings = await (await import('./member-settings.ts')).memberSettingsOf(options)
+  await rememberCapacity(options)
   using bar = new ProgressBar('starting', members)
   const { threads, logFormat, disk } = options
   const given = { ...locationOf(options), ...(threads && { threads }), ...(logFormat && { logFormat }) }

@@ -29,6 +29,7 @@ import { offsetText } from '../../admin/clock-offset.ts'
 interface Options extends StandardOptions {
   readonly watch?: boolean
   readonly check?: boolean
+  readonly dueOnly?: boolean
   readonly interval: number
 }
 
@@ -63,6 +64,7 @@ export const statusCommand = defineCommand({
     'Shows the members of the system, and then its problems: each with since when, why, and what to do.\nOn several machines, members are grouped by site and host, and it says which links pass through the database.\nIt also works when the engine is out of space. With PostgreSQL, it shows the size, and says why if the server takes no commits.',
   inputs: [
     option('--check', 'exit with 1 if there is a problem').conflicts('watch'),
+    option('--due-only', 'do not report a missing worker for work that is not due yet'),
     option('--json', 'print JSON (with --watch, one line per update)'),
     option('-w, --watch', 'update the table until Ctrl-C'),
     timeOption('--interval <time>', 'time between two updates with --watch', 1_000),
@@ -70,6 +72,7 @@ export const statusCommand = defineCommand({
   examples: [
     ['cardumen status', 'a table'],
     ['cardumen status --check', 'for a monitor, or after a deployment'],
+    ['cardumen status --check --due-only', 'where workers run only at times'],
     ['cardumen status --watch', 'a table that stays up to date'],
     ['cardumen status --json | jq .members[].pid', 'process ids for a script'],
   ],
@@ -106,7 +109,9 @@ export const statusCommand = defineCommand({
       if (options.json === true) print(JSON.stringify(status))
       throw outage.error
     }
-    const hasFailed = (options.check === true && status.problems.length > 0) || status.isUnread === true
+    // A sound program may borrow a tuple any number of times.
+    const hasProblem = status.problems.some(({ kind }) => kind !== 'tuples-returning')
+    const hasFailed = (options.check === true && hasProblem) || status.isUnread === true
     const isEarlier = status.problems.some(({ kind }) => kind === 'state-older')
     const isAlone = status.members.length === 0 && (system === undefined ? isEarlier : membersOf(system).length === 0)
     if (isAlone && status.hosts === undefined && !hasFailed) {
@@ -124,7 +129,7 @@ async function openLook(system: System | undefined, options: Options, stack: Asy
   const { reportsOf, storedReportsOf } = await import('../../admin/member-reports.ts')
   const { Surveyor } = await import('../../admin/problems/survey.ts')
   const engine = system?.internals.member.engine ?? stack.use(await openExisting(options))
-  const surveyor = stack.use(new Surveyor(stateFolder, system))
+  const surveyor = stack.use(new Surveyor(stateFolder, system, { isDueOnly: options.dueOnly }))
   const store = (await system?.internals.contents.currentStore()) ?? 'disks'
   const places = { stateFolder, ...(store !== 'disks' && { contents: store }) }
   return async (earlier) => {

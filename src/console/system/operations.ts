@@ -144,8 +144,11 @@ async function jobsOf(system: System): Promise<ReadonlyMap<string, number | unde
 }
 
 /** Containers can share a state folder without being enrolled, and have process numbers of their own. */
-function locationOf(system: System, member: Pick<MemberEntry, 'host' | 'pid'>): ShownMember['location'] {
-  if (member.host !== ownHostOf(system)) return 'elsewhere'
+function locationOf(
+  system: System,
+  member: Pick<MemberEntry, 'host' | 'pid' | 'isInOtherContainer'>,
+): ShownMember['location'] {
+  if (member.host !== ownHostOf(system) || member.isInOtherContainer === true) return 'elsewhere'
   return member.pid === process.pid ? 'own' : 'here'
 }
 
@@ -177,7 +180,9 @@ async function signalMember(system: System, wanted: Target & { readonly signal: 
 async function killElsewhere(system: System, victim: MemberEntry): Promise<void> {
   const isNeighbour = ({ host, user, state, address }: MemberEntry): boolean =>
     host === victim.host && user === victim.user && state === 'live' && address !== victim.address
-  const asked = membersOf(system).find(isNeighbour) ?? victim
+  // Containers may have the same host name.
+  const candidates = membersOf(system).filter((entry) => entry.isInOtherContainer === victim.isInOtherContainer)
+  const asked = candidates.find(isNeighbour) ?? victim
   try {
     await system.open(MemberService, memberServiceName(asked.id)).kill(victim.address, { timeoutMs: 2 * answerMsMax })
   } catch (error) {

@@ -3,7 +3,7 @@ import { membersOf } from '../../admin/members.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { waitsOfMembers } from '../../admin/member-waits.ts'
 import { objectOf, optional, text } from '../../kernel/schemas.ts'
-import { isOnThisHost } from '../../node/daemons/daemon-records.ts'
+import { hasLocalPid } from '../../node/daemons/daemon-records.ts'
 import type { System } from '../../services/system.ts'
 import { statOf } from '../../os/process-life.ts'
 import { type ConsoleContext, query } from '../operation.ts'
@@ -36,7 +36,7 @@ export function waitsOperations({ system }: ConsoleContext) {
       return {
         ...shownWaits(graphs, member),
         gaps: found.flatMap((each) => each.gaps),
-        hasOtherHosts: membersOf(system).some((entry) => !isOnThisHost(system, entry)),
+        hasOtherHosts: membersOf(system).some((entry) => !hasLocalPid(system, entry)),
       }
     }),
   }
@@ -49,7 +49,7 @@ async function amongMembers(system: System): Promise<Found> {
 
 /** The user may run other programs and other systems on this host; their processes are not asked. */
 async function amongThreads(system: System): Promise<Found> {
-  const here = membersOf(system).filter((entry) => isOnThisHost(system, entry))
+  const here = membersOf(system).filter((entry) => hasLocalPid(system, entry))
   const members = new Map<number, string>(here.map(({ pid, id }) => [pid, id]))
   const owners = new Map<number, string | undefined>()
   const { reportsOfProcesses } = await import('../../threads/processes/home-report.ts')

@@ -6,7 +6,7 @@ import type { RunSummary } from '../../services/durable/types.ts'
 const functionsShownMax = 3
 /** A mail address, or a word; a number may have separators, as in 12.50 and 127.0.0.1:80. */
 const word = /[\w.+-]+@\w[\w.-]*\w|[\p{L}\p{N}_-]+(?:(?<=\d)[.,:]\d[\w-]*)*/gu
-/** It has a digit, is a mail address, or is hexadecimal that happens to have no digit. */
+/** A word varies between errors if it has a digit, is a mail address, or is hexadecimal that happens to have no digit. */
 const variable = /\p{N}|@|^[a-f]{8,}$/u
 const codeLabel =
   /(?:status|(?<!(?:zip|postal|coupon|promo|discount)[ _]?)code|errno|sqlstate|\bHTTP(?:\/[\d.]+)?)["':= ]+$/i

@@ -10,7 +10,7 @@ import { rowsPerPage, type Scanned } from './listing.ts'
 
 const foldersMax = 200
 const rowsMax = 20_000
-/** So that one large folder does not hide all others. */
+/** A search reads this many rows of a folder, so that a large one does not hide all others. */
 const rowsPerFolderMax = 5_000
 const walkMsMax = 3_000
 const statMsMax = 2_000

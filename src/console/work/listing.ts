@@ -16,7 +16,7 @@ export interface Scanned<Row> {
 }
 
 export interface Page<Row> extends Scanned<Row> {
-  /** From 1. */
+  /** The page's number, from 1. */
   readonly number: number
   readonly pages: number
   /** The number of rows before this page, and of all pages together. */

@@ -11,7 +11,7 @@ const ticketsInListMax = 8
 export function lockOperations({ system }: ConsoleContext, resources: ResourceFinder) {
   const { engine } = system.internals.member
   return {
-    /** Those with the most waiters come first. */
+    /** The locks with the most waiters come first. */
     workLocks: query(listInput, async ({ prefix, member, page }) => {
       const { rows: locks, isCut } = withPrefix(await scanLocks(engine), prefix)
       const rows = locks

@@ -16,7 +16,7 @@ export interface Outcome {
   /** Items that no longer existed, or whose state did not allow the change. */
   unchanged: number
   failed: number
-  /** Runs that a retry has skipped, because they were cancelled or forked. */
+  /** Runs that a retry or a fork has skipped, because they were cancelled or forked. */
   leftOut?: number
   /** Counts the items in `unchanged` and `leftOut` by reason. */
   reasons?: Partial<Record<Reason, number>>

@@ -30,7 +30,7 @@ interface Asked {
 export class NewestRuns {
   readonly #engine: Engine
   readonly #signal: AbortSignal
-  /** By their criteria, the least recently used first. */
+  /** The queries by their criteria, the least recently used first. */
   readonly #asked = new Map<string, Asked>()
 
   constructor(engine: Engine, signal: AbortSignal) {

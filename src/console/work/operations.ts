@@ -13,6 +13,7 @@ import { matchingQueues, queueOperations } from './queues.ts'
 import { RunFinder, runOperations } from './runs.ts'
 import { scheduleOperations } from './schedules.ts'
 import { search } from './search.ts'
+import { startOperations } from './starts.ts'
 import { topicOperations } from './topics.ts'
 
 const pausing = { kind: oneOf('queue', 'schedule'), isPaused: truth() }
@@ -31,6 +32,7 @@ export function workOperations(context: ConsoleContext) {
   return {
     ...runOperations(context, runs),
     ...oneRunOperations(context),
+    ...startOperations(context, resources),
     ...countOperations(context, { resources, runs }),
     ...queueOperations(context, resources),
     ...scheduleOperations(context, resources),

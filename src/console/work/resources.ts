@@ -32,7 +32,7 @@ export class ResourceFinder {
     this.#context = context
   }
 
-  /** In the order of their paths. */
+  /** Returns the rows in the order of their paths. */
   all(): Promise<Scanned<ResourceRow>> {
     const read = async (): Promise<Scanned<ResourceRow>> => {
       const { rows, isCut } = await scan(this.#context.system.internals.member.engine, resourceTable)
@@ -73,7 +73,7 @@ export class ResourceFinder {
   }
 }
 
-/** In the order of their paths. */
+/** Returns the rows in the order of their paths. */
 export function withPrefix<Row extends Named>({ rows, isCut }: Scanned<Row>, prefix = ''): Scanned<Row> {
   const wanted = rows.filter(({ path }) => path.startsWith(prefix))
   return { rows: wanted.sort((left, right) => compareCodePoints(left.path, right.path)), isCut }

@@ -1,17 +1,20 @@
 /** What the page can do to a run, whether it has chosen one or many. */
 import { parseExactJson } from '../../base/exact-json.ts'
-import { changeQuietly } from '../../admin/run-changes.ts'
+import { changeQuietly, exclusionsFor } from '../../admin/run-changes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
-import type { Exclusion, Runs } from '../../services/durable/types.ts'
+import type { Exclusion } from '../../services/durable/types.ts'
+import type { System } from '../../services/system.ts'
 import type { ChangeAnswer } from './many-changes.ts'
 
+export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos'] as const
+
 export const actionFields = {
-  action: oneOf('retry', 'cancel', 'send', 'fork', 'runNow'),
+  action: oneOf(...actions),
   force: optional(truth()),
   skipUnasked: optional(truth()),
-  /** The name of the message, or of the step at which the fork begins. */
+  /** The name of the message, of the step at which the fork begins, or of the step whose undo is meant. */
   name: optional(text(256)),
   /** The value of the message. An empty text sends none. */
   json: optional(text(32_768)),
@@ -20,12 +23,19 @@ export const actionFields = {
 
 export type RunAction = NonNullable<ReturnType<typeof objectOf<typeof actionFields>>['~standard']['types']>['output']
 
+/** The kinds of runs that this action leaves out when it applies to many. */
+export function exclusionsOf(action: RunAction['action'], include?: readonly Exclusion[], state?: string): Exclusion[] {
+  return exclusionsFor(include, state).filter(
+    (each) => action === 'retry' || (action === 'fork' && each === 'cancelled'),
+  )
+}
+
 /**
  * Checks the action once, and returns the function that applies it to a run.
  * @throws CardumenError `input-refused`.
  */
 export function actorOf(
-  runs: Runs,
+  { runs, internals }: System,
   given: RunAction,
   unless: readonly Exclusion[] = [],
 ): (key: string) => Promise<ChangeAnswer> {
@@ -33,9 +43,14 @@ export function actorOf(
   if (action === 'retry' || action === 'cancel')
     return (key) => changeQuietly(runs, key, { retry: action === 'retry', force, skipUnasked, unless })
   if (action === 'runNow') return (key) => changeQuietly(runs, key, { runNow: true })
+  if (action === 'retryUndos' || action === 'waiveUndos')
+    return (key) => changeQuietly(runs, key, { undos: { action, step: given.name, occurrence } })
   if (name === '')
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
-  if (action === 'fork') return async (key) => (await runs.get(key).fork(name, { occurrence })).key
+  if (action === 'fork')
+    return async (key) =>
+      (await internals.runs.previewExclusion(key, unless)) ??
+      (await runs.get(key).fork(name, { occurrence, force })).key
   const value = valueOf(json)
   return (key) =>
     runs
@@ -44,7 +59,7 @@ export function actorOf(
       .then(() => true as const, unlessEnded)
 }
 
-function valueOf(json: string): unknown {
+export function valueOf(json: string): unknown {
   try {
     return json.trim() === '' ? undefined : parseExactJson(json)
   } catch (error) {

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { exclusionsFor } from '../../admin/run-changes.ts'
-import { listOf, objectOf, oneOf, optional, wholeNumber } from '../../kernel/schemas.ts'
+import { listOf, objectOf, oneOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
 import {
   type Criteria,
@@ -12,6 +12,7 @@ import {
   type ListedRun,
   listedRunOf,
   pagesOfRuns,
+  totalOf,
 } from '../../services/durable/runs/read/inspect.ts'
 import { type Exclusion, exclusions, runStates, type RunSummary } from '../../services/durable/types.ts'
 import { refusedWrites } from '../../store/staged-rows.ts'
@@ -22,19 +23,19 @@ import { pageOf } from './listing.ts'
 import { changeMany, countUnchanged, type Outcome } from './many-changes.ts'
 import { type FoundRuns, NewestRuns } from './newest-runs.ts'
 import { idText } from './resources.ts'
-import { actionFields, actorOf, type RunAction } from './run-actions.ts'
+import { actionFields, actions, actorOf, exclusionsOf, type RunAction } from './run-actions.ts'
 import { problemText } from './value-text.ts'
 
-/** In the order of the list. A run is stuck if it has a problem, whatever its state. */
+/** The groups of runs, in the order of the list. A run is stuck if it has a problem, whatever its state. */
 const groups = ['stuck', 'running', 'failed', 'ready', 'waiting', 'ended'] as const
-const actions = ['retry', 'cancel', 'send', 'fork', 'runNow'] as const
 const answerMsMax = 500
 const keysMax = 200
 const failureGroupsMax = 20
+const owingCountedMax = 10_000
 const refusedShownMax = 5
 const unlessRemoved = recoverWith({ reason: 'removed' } as const, 'run-unknown')
 
-/** The runs that the user has asked a bulk retry not to leave out. */
+/** The runs that the user has asked a bulk retry or fork not to leave out. */
 const includeSchema = optional(listOf(oneOf(...exclusions), exclusions.length))
 
 const filterSchema = objectOf({
@@ -48,6 +49,7 @@ const filterSchema = objectOf({
   release: optional(idText),
   awaits: optional(idText),
   text: optional(idText),
+  owesUndos: optional(truth()),
   sinceMs: optional(wholeNumber()),
   untilMs: optional(wholeNumber()),
   /** A part of the error's text, and the pattern of a group of errors. */
@@ -76,6 +78,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
         const listedAtMs = Math.floor(clock.wallMs())
         const { runs, older, progress, skipped } = await finder.find(filter)
         const revision = await engine.runs.latestVersion()
+        const owingCount = totalOf(await engine.runs.count({ flag: 'owing' }, [], owingCountedMax))
         const cutStates = older.map(({ state }) => state)
         const counts: Partial<Record<NonNullable<RunFilter['state']>, number>> = {}
         for (const { state, count } of older) counts[state] = count
@@ -93,6 +96,10 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
         const retriable = wanted.filter((run) => allows(run, 'retry', filter))
         const retried = retriable.filter((run) => exclusionOf(run, unless) === undefined)
         const retriedByPattern = Map.groupBy(retried, ({ summary }) => patternOf(summary))
+        const unlessForFork = exclusionsOf('fork', include, filter.state)
+        const forkable = wanted.filter((run) => allows(run, 'fork', filter))
+        const forked = forkable.filter((run) => exclusionOf(run, unlessForFork) === undefined)
+        const forkedByPattern = Map.groupBy(forked, ({ summary }) => patternOf(summary))
         return {
           ...position,
           rows: rows.map((run) => ({
@@ -103,21 +110,28 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
             actions: actions.filter((action) => allows(run, action, {})),
           })),
           counts,
-          failures: failures
-            .slice(0, failureGroupsMax)
-            .map((group) => ({ ...group, retryCount: retriedByPattern.get(group.pattern)?.length ?? 0 })),
+          failures: failures.slice(0, failureGroupsMax).map((group) => ({
+            ...group,
+            retryCount: retriedByPattern.get(group.pattern)?.length ?? 0,
+            forkCount: forkedByPattern.get(group.pattern)?.length ?? 0,
+          })),
           unless,
           leftOut: retriable.length - retried.length,
+          unlessForFork,
+          leftOutOfFork: forkable.length - forked.length,
           excludable: exclusionsFor([], filter.state)
             .map((exclusion) => ({
               exclusion,
-              count: retriable.filter((run) => run.exclusions?.includes(exclusion)).length,
+              count: (exclusion === 'cancelled' ? forkable : retriable).filter((run) =>
+                run.exclusions?.includes(exclusion),
+              ).length,
             }))
             .filter(({ count }) => count > 0),
           skipped,
           failureCount: failures.length,
           changes: await recentChanges(engine),
           refused: await refusedOf(engine),
+          owing: { count: owingCount, isCut: owingCount === owingCountedMax },
           cutStates,
           mayHideStuck,
           uncountedStates: older.filter(({ isCut }) => isCut).map(({ state }) => state),
@@ -125,8 +139,10 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
             retry: retried.length,
             cancel: allowing('cancel'),
             send: allowing('send'),
-            fork: allowing('fork'),
+            fork: forked.length,
             runNow: allowing('runNow'),
+            retryUndos: allowing('retryUndos'),
+            waiveUndos: allowing('waiveUndos'),
           },
           progress,
           revision,
@@ -137,13 +153,13 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
     ),
 
     workChangeRun: change(objectOf({ key: idText, ...actionFields }), ({ key, ...action }) =>
-      actorOf(system.runs, action)(key),
+      actorOf(system, action)(key),
     ),
 
     workChangeListedRuns: change(
       objectOf({ keys: listOf(idText, keysMax), include: includeSchema, ...actionFields }),
       ({ keys, include, ...action }, signal) => {
-        const act = actorOf(system.runs, action, exclusionsFor(include))
+        const act = actorOf(system, action, exclusionsOf(action.action, include))
         return changeMany([...new Set(keys)], (key) => act(key).catch(unlessRemoved), signal)
       },
     ),
@@ -164,8 +180,8 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
       async ({ filter, count, revision, listedAtMs = 0, include, ...given }, signal, onContinued) => {
         if (!Object.values(filter).some(Boolean))
           throw new CardumenError('input-refused', 'Say which runs to change: give a filter, such as a state.')
-        const unless = given.action === 'retry' ? exclusionsFor(include, filter.state) : []
-        const act = actorOf(system.runs, given, unless)
+        const unless = exclusionsOf(given.action, include, filter.state)
+        const act = actorOf(system, given, unless)
         // Every step changes the version of a run that has not ended.
         const wasListed = ({ version, summary }: Match): boolean =>
           version <= revision || (!isEnd(summary.state) && summary.startedAtMs < listedAtMs)
@@ -298,7 +314,6 @@ function markExclusions(runs: Map<string, Match>): void {
     if (source !== undefined && source.startedAtMs <= summary.startedAtMs) forked.add(source.key)
   }
   for (const [key, run] of runs) {
-    if (!allows(run, 'retry', {})) continue
     const found = new Set<Exclusion>()
     const lineage = new Set([run])
     for (const { summary, awaiter } of lineage) {
@@ -335,10 +350,14 @@ function isEnd(state: RunSummary['state']): boolean {
 }
 
 function allows(
-  { summary: { state, wakeAtMs }, mayRunNow, problem, isHeldUp }: Match,
+  { summary: { state, wakeAtMs, owedUndos }, mayRunNow, problem, isHeldUp }: Match,
   action: Action,
   filter: RunFilter,
 ): boolean {
+  if (action === 'waiveUndos') return owedUndos !== undefined && state !== 'running'
+  if (action === 'retryUndos') return owedUndos !== undefined && isEnd(state)
+  // Beside the buttons for undos, one that resumes the runs themselves would be pressed by mistake.
+  if (filter.owesUndos === true) return false
   if (action === 'fork') return true
   if (action === 'runNow') return wakeAtMs !== undefined && mayRunNow === true && problem === undefined
   if (action === 'retry')
@@ -350,7 +369,7 @@ function byUrgency(left: Match, right: Match): number {
   return rankOf(left) - rankOf(right) || right.atMs - left.atMs || (left.summary.key < right.summary.key ? -1 : 1)
 }
 
-function rankOf({ summary: { state }, problem }: Match): number {
-  if (problem !== undefined || state === 'stopped') return 0
+function rankOf({ summary: { state, owedUndos }, problem }: Match): number {
+  if (problem !== undefined || state === 'stopped' || owedUndos !== undefined) return 0
   return groups.indexOf(state === 'done' || state === 'cancelled' ? 'ended' : state)
 }

@@ -17,7 +17,7 @@ export function longText(value: unknown): string | undefined {
   return cut(indented.length > lineCharactersMax / 2 ? indented : jsonOf(value), valueCharactersMax)
 }
 
-/** For a download. */
+/** The uncut text of a value, for a download. */
 export function wholeText(value: unknown): string {
   return cut(value instanceof Error ? errorText(value) : jsonOf(value, 2), Infinity)
 }
@@ -28,7 +28,7 @@ export function shortText(value: unknown): string | undefined {
     : cut(value instanceof Error ? errorLineOf(value) : jsonOf(value), lineCharactersMax)
 }
 
-/** For a text that may quote a user's error. */
+/** The shown form of a problem, which may quote a user's error. */
 export function problemText(problem: string | undefined): string | undefined {
   return problem === undefined ? undefined : cut(problem, 4 * lineCharactersMax)
 }

@@ -1,11 +1,11 @@
 /** Reads a student's file, and lets Node import it for `cardumen lab` and for replays. */
-import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { attempt } from '../../base/thrown.ts'
-import { PieceDecoder } from '../../os/text-decoding.ts'
+import { PieceDecoder, readBytesSync } from '../../os/text-decoding.ts'
 import { withLinesMoved, withoutUnusedImports, withTypeExportsMarked } from '../course/counted-script.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
 import { cleaned } from '../course/judge.ts'
@@ -25,7 +25,7 @@ export function loadSolutionAsModule(file: string): void {
   const [own, format] = [pathToFileURL(realpathSync(file)).href, file.endsWith('ts') ? 'module-typescript' : 'module']
   // If this fails, Node's own loader reports why.
   const source = attempt(() => {
-    const text = solutionText(readFileSync(file))
+    const text = solutionText(readBytesSync(file, solutionBytesMax))
     return text && withoutUnusedImports(stripTypes(withTypeExportsMarked(cleaned(text))))
   })
   nodeModule.registerHooks({

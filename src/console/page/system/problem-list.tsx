@@ -77,6 +77,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `El reloj de ${subject} está desajustado`,
     'Cardumen usa la hora de la base de datos, pero sus fechas y registros no. Revise el servicio de hora de ambas máquinas.',
   ],
+  'clock-step': () => [
+    'La hora del sistema ha saltado',
+    'Todos los miembros la siguen. Si no ajustó ese reloj, revise el servicio de hora de la base de datos.',
+  ],
   'member-unreachable': ({ subject }) => [
     `El miembro ${subject} es inalcanzable`,
     'Revise la dirección y el cortafuegos de su máquina.',
@@ -125,6 +129,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `Sin poder avanzar: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
     'Siguen solas cuando hay código que les sirve. Si la causa es otra, reinténtelas o cancélelas.',
   ],
+  'undos-owed': (each) => [
+    `Con compensaciones pendientes: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
+    'Corrija la causa y reintente las compensaciones. O deshaga los pasos por su cuenta y descártelas.',
+  ],
   'steps-failing': (each) => [
     `Con fallas repetidas: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
     'Corrija la causa. Se reintentan solas, o puede ejecutarlas ahora.',
@@ -169,6 +177,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `Con falla: ${many(each, 'tupla')} de ${each.subject}`,
     'Corrija el trabajador y reinténtelas, o descártelas.',
   ],
+  'tuples-returning': (each) => [
+    `De vuelta una y otra vez: ${many(each, 'tupla')} de ${each.subject}`,
+    'Si el trabajador falla siempre, pase { attempts } a "in". Si solo toma prestada la tupla, llame a release().',
+  ],
   'tuples-held': (each) => [
     `Sin soltar desde hace más de 10 minutos: ${many(each, 'tupla')} de ${each.subject}`,
     'Si el trabajador está colgado, termine su miembro. Sus tuplas vuelven entonces al espacio.',
@@ -193,6 +205,7 @@ export function placeOf({ kind, subject, example }: Problem): readonly [view: st
   const at = (view: string, to: Parameters) => [view, { member: undefined, id: undefined, ...to }] as const
   if (family === 'runs')
     return at('work', { kind: 'runs', state: what, function: subject === 'an unknown function' ? undefined : subject })
+  if (family === 'undos') return at('work', { kind: 'runs', function: subject, owing: 1 })
   if (family === 'steps') return at('work', { kind: 'runs', function: subject, id: example })
   if (family === 'queue' || family === 'schedule') return at('work', { kind: `${family}s`, id: subject })
   if (family === 'subscription' || family === 'messages') return at('work', { kind: 'topics', id: subject })
@@ -218,7 +231,7 @@ export function ProblemList(): JSX.Element {
             <>
               {all.map((each) => (
                 <Shown
-                  key={`${each.kind} ${each.subject} ${/^(runs|steps)-/.test(each.kind) || each.example}`}
+                  key={`${each.kind} ${each.subject} ${/^(runs|steps|undos)-/.test(each.kind) || each.example}`}
                   problem={each}
                   nowMs={nowMs}
                 />

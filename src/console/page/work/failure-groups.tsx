@@ -41,7 +41,7 @@ export function FailureGroups(props: {
   const groups = filter.state === 'failed' ? runs.failures : runs.failures.slice(0, previewMax)
   const isCut = runs.cutStates.includes('failed')
   if (groups.length === 0) return undefined
-  const button = (of: RunAction, pattern: string, count: number, leftOut = 0): JSX.Element => (
+  const button = (of: RunAction, pattern: string, count: number, leftOut: number): JSX.Element => (
     <ActionButton
       of={of}
       count={count}
@@ -58,29 +58,34 @@ export function FailureGroups(props: {
         return outcomeText(await ask('workChangeRuns', { ...chosen, ...action }))
       }}
     >
-      <LeftOut runs={runs} count={leftOut} />
+      <LeftOut of={of.action} runs={runs} count={leftOut} />
     </ActionButton>
   )
   return (
     <section class="work-failures" aria-label={t.title}>
       <ul>
-        {groups.map(({ pattern, example, key, count, retryCount, firstAtMs, lastAtMs, functionNames, step }) => (
-          <li key={pattern}>
-            <strong>{atLeast(count, isCut)}</strong>
-            <div>
-              <Link to={{ kind: 'runs', state: 'failed', pattern, page: '' }}>{count === 1 ? example : pattern}</Link>
-              <p class="quiet">
-                <Text>{functionNames.join(', ')}</Text>
-                {` · ${t.first} ${time(firstAtMs)} · ${t.last} ${time(lastAtMs)} · `}
-                <Link to={runAt(key)}>{t.latest}</Link>
-              </p>
-            </div>
-            <div class="tools">
-              {mayChange && retryCount > 0 && button({ action: 'retry' }, pattern, retryCount, count - retryCount)}
-              {mayChange && step !== undefined && button({ action: 'fork', ...step }, pattern, count)}
-            </div>
-          </li>
-        ))}
+        {groups.map(
+          ({ pattern, example, key, count, retryCount, forkCount, firstAtMs, lastAtMs, functionNames, step }) => (
+            <li key={pattern}>
+              <strong>{atLeast(count, isCut)}</strong>
+              <div>
+                <Link to={{ kind: 'runs', state: 'failed', pattern, page: '' }}>{count === 1 ? example : pattern}</Link>
+                <p class="quiet">
+                  <Text>{functionNames.join(', ')}</Text>
+                  {` · ${t.first} ${time(firstAtMs)} · ${t.last} ${time(lastAtMs)} · `}
+                  <Link to={runAt(key)}>{t.latest}</Link>
+                </p>
+              </div>
+              <div class="tools">
+                {mayChange && retryCount > 0 && button({ action: 'retry' }, pattern, retryCount, count - retryCount)}
+                {mayChange &&
+                  step !== undefined &&
+                  forkCount > 0 &&
+                  button({ action: 'fork', ...step }, pattern, forkCount, count - forkCount)}
+              </div>
+            </li>
+          ),
+        )}
       </ul>
       {groups.length < runs.failureCount && (
         <p class="quiet">

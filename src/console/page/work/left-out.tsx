@@ -1,14 +1,15 @@
-/** Says which runs a bulk retry leaves out, and lets the user ask for them. */
+/** Says which runs a bulk retry or fork leaves out, and lets the user ask for them. */
 import type { JSX } from 'preact'
 import type { ResultOf } from '../api.ts'
 import { counted, number, words } from '../language.ts'
+import type { Action } from './run-actions.tsx'
 
 type Runs = ResultOf<'workRuns'>
 export type Exclusion = Runs['unless'][number]
 
 const t = words(
   {
-    title: 'A retry leaves these out, unless you tick them:',
+    title: 'A retry leaves these out, and starting again the cancelled ones, unless you tick them:',
     cancelled: (count: number) => counted(count, 'cancelled run'),
     forked: (count: number) => `${counted(count, 'run')} already started again`,
     leftOut: 'Left out',
@@ -16,7 +17,7 @@ const t = words(
     or: ' or ',
   },
   {
-    title: 'Un reintento omite estas, salvo que las marque:',
+    title: 'Se omiten al reintentar, y las canceladas también al repetir, salvo que las marque:',
     cancelled: (count: number) => counted(count, 'ejecución cancelada', 'ejecuciones canceladas'),
     forked: (count: number) => counted(count, 'ejecución ya repetida', 'ejecuciones ya repetidas'),
     leftOut: 'Omitidas',
@@ -62,9 +63,22 @@ export function IncludeChoice(props: {
   )
 }
 
-/** The line in the confirmation of a retry. */
-export function LeftOut({ runs, count }: { readonly runs: Runs; readonly count: number }): JSX.Element | undefined {
+export function excludedFrom(action: Action, runs: Runs): readonly Exclusion[] {
+  if (action === 'fork') return runs.unlessForFork
+  return action === 'retry' ? runs.unless : []
+}
+
+/** The line in the confirmation of a retry or a fork. */
+export function LeftOut({
+  of,
+  runs,
+  count,
+}: {
+  readonly of: Action
+  readonly runs: Runs
+  readonly count: number
+}): JSX.Element | undefined {
   if (count === 0) return undefined
-  const reasons = runs.unless.filter((each) => runs.excludable.some(({ exclusion }) => exclusion === each))
+  const reasons = excludedFrom(of, runs).filter((each) => runs.excludable.some(({ exclusion }) => exclusion === each))
   return <p class="notice">{`${t.leftOut}: ${number(count)} (${reasons.map((each) => t.why[each]).join(t.or)}).`}</p>
 }

@@ -1,4 +1,4 @@
-/** The buttons that retry, cancel, message and fork runs: one, the ticked ones, a group, or all that match. */
+/** The buttons that change runs: one, the ticked ones, a group, or all that match. */
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect } from 'preact/hooks'
 import type { RunAction } from '../../work/run-actions.ts'
@@ -9,13 +9,23 @@ export type Action = RunAction['action']
 
 const t = words(
   {
-    one: { retry: 'Retry', runNow: 'Run now', cancel: 'Cancel', send: 'Send a message', fork: 'Start again from here' },
+    one: {
+      retry: 'Retry',
+      runNow: 'Run now',
+      cancel: 'Cancel',
+      send: 'Send a message',
+      fork: 'Start again from here',
+      retryUndos: 'Retry undo',
+      waiveUndos: 'Waive undo',
+    },
     many: {
       retry: (runs: string) => `Retry ${runs}`,
       runNow: (runs: string) => `Run ${runs} now`,
       cancel: (runs: string) => `Cancel ${runs}`,
       send: (runs: string) => `Send a message to ${runs}`,
       fork: (runs: string) => `Start ${runs} again`,
+      retryUndos: (runs: string) => `Retry the undos of ${runs}`,
+      waiveUndos: (runs: string) => `Waive the undos of ${runs}`,
     },
     runs: (count: number) => counted(count, 'run'),
     orMore: ' or more',
@@ -28,8 +38,14 @@ const t = words(
         'The delay, or the pause before the next attempt, ends now. The limits of a queue still apply. A run that only sleeps stays as it is.',
       send: 'The message is stored until the run receives it. It cannot be taken back.',
       fork: 'A new run begins with the results of the earlier steps. This step and all later ones run again, with their effects. The original stays as it is.',
+      retryUndos: 'Only what is owed runs again, with the same keys and new attempts. The run keeps its outcome.',
+      waiveUndos:
+        'A waived undo never runs, and is no longer reported. Waive it only if you have undone the step yourself, or its effect may stay. This cannot be taken back.',
     },
-    force: 'Force the retry of runs whose cleanup may have undone earlier steps',
+    force: {
+      retry: 'Force the retry of runs whose cleanup may have undone earlier steps',
+      fork: 'Force it, even if earlier steps may have been undone',
+    },
     message: 'Name of the message',
     value: 'Value, as JSON (optional)',
     step: 'Name of the step',
@@ -42,6 +58,8 @@ const t = words(
       cancel: 'Cancelar',
       send: 'Enviar un mensaje',
       fork: 'Repetir desde aquí',
+      retryUndos: 'Compensar',
+      waiveUndos: 'Descartar',
     },
     many: {
       retry: (runs: string) => `Reintentar ${runs}`,
@@ -49,6 +67,8 @@ const t = words(
       cancel: (runs: string) => `Cancelar ${runs}`,
       send: (runs: string) => `Enviar un mensaje a ${runs}`,
       fork: (runs: string) => `Repetir ${runs}`,
+      retryUndos: (runs: string) => `Compensar ${runs}`,
+      waiveUndos: (runs: string) => `Descartar las compensaciones de ${runs}`,
     },
     runs: (count: number) => counted(count, 'ejecución', 'ejecuciones'),
     orMore: ' o más',
@@ -61,8 +81,15 @@ const t = words(
         'El retraso, o la pausa antes del siguiente intento, termina ahora. Los límites de la cola se mantienen. Una ejecución que solo duerme queda como está.',
       send: 'El mensaje se guarda hasta que la ejecución lo reciba. No se puede retirar.',
       fork: 'Una ejecución nueva empieza con los resultados de los pasos anteriores. Este paso y los siguientes se ejecutan de nuevo, con sus efectos. La original queda como está.',
+      retryUndos:
+        'Solo se ejecuta lo pendiente de compensar, con las mismas claves y nuevos intentos. La ejecución conserva su resultado.',
+      waiveUndos:
+        'Una compensación descartada nunca se ejecuta, y deja de notificarse. Descártela solo si ya deshizo el paso por su cuenta, o si su efecto puede quedar. No hay vuelta atrás.',
     },
-    force: 'Forzar el reintento de las ejecuciones cuya limpieza pudo deshacer pasos anteriores',
+    force: {
+      retry: 'Forzar el reintento de las ejecuciones cuya limpieza pudo deshacer pasos anteriores',
+      fork: 'Forzar, aunque se hayan podido deshacer pasos anteriores',
+    },
     message: 'Nombre del mensaje',
     value: 'Valor, en JSON (opcional)',
     step: 'Nombre del paso',
@@ -77,7 +104,7 @@ export function actionTitle(action: Action, count: number | undefined): string {
 }
 
 export function ActionButton(props: {
-  /** Its `name` and `occurrence` are suggestions, unless one run is forked. */
+  /** Its `name` and `occurrence` are suggestions for a message, or for a fork of many runs. */
   readonly of: RunAction
   /** The number of selected runs. Unset on the button of a single run. */
   readonly count?: number
@@ -99,15 +126,17 @@ export function ActionButton(props: {
     <>
       {props.children}
       <p>{t.says[action]}</p>
-      {action === 'retry' && count !== undefined && <ForceField draft={draft} />}
       {(action === 'send' || (action === 'fork' && count !== undefined)) && <Fields draft={draft} />}
+      {(action === 'fork' || (action === 'retry' && count !== undefined)) && (
+        <ForceField draft={draft} label={t.force[action]} />
+      )}
     </>
   )
   return (
     <ChangeButton
       title={subject === undefined ? text : `${text}: ${subject}`}
       says={says}
-      isDangerous={action === 'cancel'}
+      isDangerous={action === 'cancel' || action === 'waiveUndos'}
       run={() => props.run(draft)}
     >
       {text}
@@ -115,7 +144,13 @@ export function ActionButton(props: {
   )
 }
 
-function ForceField({ draft }: { readonly draft: { force?: boolean | undefined } }): JSX.Element {
+function ForceField({
+  draft,
+  label,
+}: {
+  readonly draft: { force?: boolean | undefined }
+  readonly label: string
+}): JSX.Element {
   // A dialog that was closed with the box ticked may be opened again with the same draft.
   useLayoutEffect(() => {
     draft.force = false
@@ -123,7 +158,7 @@ function ForceField({ draft }: { readonly draft: { force?: boolean | undefined }
   return (
     <p>
       <label>
-        <input type="checkbox" onChange={({ currentTarget }) => (draft.force = currentTarget.checked)} /> {t.force}
+        <input type="checkbox" onChange={({ currentTarget }) => (draft.force = currentTarget.checked)} /> {label}
       </label>
     </p>
   )

@@ -9,9 +9,11 @@ import { ChangeButton } from '../change-button.tsx'
 import { duration, number, terms, time, words } from '../language.ts'
 import { Facts, Link, Text } from '../parts.tsx'
 import { JsonValue } from './json-value.tsx'
+import { OwedUndos, OwingChild } from './owed-undos.tsx'
 import { ActionButton, retrySays } from './run-actions.tsx'
 import { RunOutput } from './run-output.tsx'
-import { RunState, runWords } from './run-words.tsx'
+import { RerunButton } from './run-starts.tsx'
+import { attemptText, awaitedText, RunState, runWords } from './run-words.tsx'
 import { Timeline } from './timeline.tsx'
 import { Details, memberOr, pageNumber, reasonText, runAt, tabAt } from './work-parts.tsx'
 
@@ -26,10 +28,10 @@ const t = {
       on: 'on',
       parent: 'Started by',
       forkedFrom: 'Fork of',
+      movedFrom: 'Former key',
       heldUpBy: 'Held up by',
       continued: 'Continued as',
       continuedInput: 'Input of the continuation',
-      awaits: 'Awaited messages',
       pinnedTo: 'Pinned to',
       tags: 'Tags',
       group: 'Group',
@@ -54,10 +56,10 @@ const t = {
       on: 'en',
       parent: 'Iniciada por',
       forkedFrom: 'Bifurcación de',
+      movedFrom: 'Clave anterior',
       heldUpBy: 'Retenida por',
       continued: 'Continuada como',
       continuedInput: 'Entrada de la continuación',
-      awaits: 'Mensajes esperados',
       pinnedTo: 'Fijada a',
       tags: 'Etiquetas',
       group: 'Grupo',
@@ -119,6 +121,8 @@ export function RunDetails(): JSX.Element {
               </span>
             </p>
           )}
+          {run.owingChild !== undefined && <OwingChild of={run.owingChild} />}
+          <OwedUndos run={run} />
           <RunFacts run={run} />
           <Timeline run={run} />
           <RunValues run={run} />
@@ -141,16 +145,18 @@ function RunFacts({ run }: { readonly run: Run }): JSX.Element {
         [t.continued, continued && `${continued.functionName} (${number(continued.count)})`],
         [t.parent, linkTo(run.parent)],
         [t.forkedFrom, linkTo(run.forkedFrom)],
+        [t.movedFrom, run.movedFrom],
         [t.heldUpBy, linkTo(run.stuckChild)],
         [t.pinnedTo, run.pinnedTo],
         [t.tags, run.tags?.map((tag, at) => [at > 0 && ', ', <Link to={tabAt('runs', { id: '', tag })}>{tag}</Link>])],
+        [t.queue, run.queue && <Link to={tabAt('queues', { id: run.queue })}>{run.queue}</Link>],
         [t.group, run.group],
-        [terms.attempt, run.attempt],
+        [terms.attempt, attemptText(run)],
         [terms.started, time(startedAtMs)],
         [t.deadline, run.deadlineAtMs && time(run.deadlineAtMs)],
         [t.ended, endedAtMs && time(endedAtMs)],
         [terms.duration, duration((endedAtMs ?? nowMs) - startedAtMs)],
-        [t.awaits, run.awaitedMessages.join(', ') || undefined],
+        [t.awaiting, awaitedText(run)],
       ]}
     />
   )
@@ -196,12 +202,15 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
   const isOpen = endedAtMs === undefined
   return (
     <>
-      {(isStuck || state === 'failed' || state === 'cancelled') && button({ action: 'retry' })}
+      {(isStuck || state === 'failed' || state === 'cancelled') &&
+        run.movedFrom === undefined &&
+        button({ action: 'retry' })}
       {state === 'stopped' && lastResort(t.skip, `${t.skipSays} ${retrySays}`, { action: 'retry', skipUnasked: true })}
       {run.canRunNow && button({ action: 'runNow' })}
       {isOpen && button({ action: 'send', name: awaitedMessages[0] })}
       {isOpen && state !== 'stopped' && !isCancelling && button({ action: 'cancel' })}
       {isOpen && (isStuck || isCancelling) && lastResort(t.force, t.forceSays, { action: 'cancel', force: true })}
+      <RerunButton of={key} isOpen={isOpen} />
       {unchanged?.canForce === true &&
         lastResort(t.forceRetry, `${t.forceRetrySays} ${retrySays}`, { action: 'retry', force: true })}
       {unchanged !== undefined && <span>{reasonText(unchanged.reason)}.</span>}

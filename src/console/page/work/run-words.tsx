@@ -1,6 +1,7 @@
 /** The texts and signs that the list of runs and the card of one run share. */
 import type { JSX } from 'preact'
-import { words } from '../language.ts'
+import type { RunSummary } from '../../../services/durable/types.ts'
+import { counted, number, words } from '../language.ts'
 import { Badge, type Tone } from '../parts.tsx'
 
 export const runWords = words(
@@ -16,6 +17,16 @@ export const runWords = words(
       cancelled: 'cancelled',
     },
     until: 'until',
+    queue: 'Queue',
+    awaiting: 'Awaits',
+    awaited: {
+      message: (name: string) => `the message “${name}”`,
+      messages: 'messages',
+      children: (count: number) => counted(count, 'child run'),
+      attempt: 'its next attempt',
+      start: 'its start',
+      timer: 'a timer',
+    },
   },
   {
     states: {
@@ -29,6 +40,16 @@ export const runWords = words(
       cancelled: 'cancelada',
     },
     until: 'hasta',
+    queue: 'Cola',
+    awaiting: 'Espera',
+    awaited: {
+      message: (name: string) => `el mensaje «${name}»`,
+      messages: 'mensajes',
+      children: (count: number) => counted(count, 'ejecución hija', 'ejecuciones hijas'),
+      attempt: 'su siguiente intento',
+      start: 'su inicio',
+      timer: 'un temporizador',
+    },
   },
 )
 
@@ -45,10 +66,27 @@ export const tones: Readonly<Record<ShownState, Tone>> = {
   cancelled: 'quiet',
 }
 
+/** An unlimited number of attempts arrives as null. */
+export function attemptText({ attempt, attempts }: Pick<RunSummary, 'attempt' | 'attempts'>): string | undefined {
+  return attempt === undefined ? undefined : number(attempt) + (attempts ? `/${number(attempts)}` : '')
+}
+
+export function awaitedText(run: Pick<RunSummary, 'awaiting' | 'retrying' | 'wakeAtMs'>): string | undefined {
+  if (run.awaiting === undefined) return undefined
+  const { awaited } = runWords
+  const { messages, children, isDelayed } = run.awaiting
+  const parts = messages?.map(awaited.message) ?? [awaited.messages]
+  if (children > 0) parts.push(awaited.children(children))
+  if (run.retrying !== undefined) parts.push(awaited.attempt)
+  if (parts.length > 0) return parts.join(', ')
+  if (isDelayed) return awaited.start
+  return run.wakeAtMs === undefined ? undefined : awaited.timer
+}
+
 export function RunState(props: {
-  readonly of: { readonly state: ShownState; readonly problem: string | undefined }
+  readonly of: { readonly state: ShownState; readonly problem: string | undefined; readonly endedAtMs?: number }
 }): JSX.Element {
-  const { state, problem } = props.of
-  const shown = problem === undefined || state === 'stopped' ? state : 'stuck'
+  const { state, problem, endedAtMs } = props.of
+  const shown = problem === undefined || state === 'stopped' || endedAtMs !== undefined ? state : 'stuck'
   return <Badge tone={tones[shown]}>{runWords.states[shown]}</Badge>
 }

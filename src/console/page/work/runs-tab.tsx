@@ -7,10 +7,12 @@ import { ask, type ResultOf, useQuery, useSteady } from '../api.ts'
 import { duration, number, terms, time, words } from '../language.ts'
 import { Answered, Badge, Button, type Column, Facts, Link, MemberLink, Text, visible } from '../parts.tsx'
 import { FailureGroups } from './failure-groups.tsx'
-import { type Exclusion, IncludeChoice, includedIn, LeftOut } from './left-out.tsx'
+import { excludedFrom, type Exclusion, IncludeChoice, includedIn, LeftOut } from './left-out.tsx'
+import { owedText, OwingNotice } from './owed-undos.tsx'
 import { type Action, ActionButton, actionTitle } from './run-actions.tsx'
 import { RunDetails } from './run-details.tsx'
-import { RunState, runWords, type ShownState, tones } from './run-words.tsx'
+import { StartButton } from './run-starts.tsx'
+import { attemptText, awaitedText, RunState, runWords, type ShownState, tones } from './run-words.tsx'
 import { atLeast, Filter, List, outcomeText, pageNumber, runAt } from './work-parts.tsx'
 
 type Runs = ResultOf<'workRuns'>
@@ -31,7 +33,6 @@ const t = {
       all: 'all',
       plural: (state: string) => state,
       keyBegins: 'Key begins with',
-      queue: 'Queue',
       tag: 'Tag',
       error: 'Error contains',
       oneError: 'only the runs of one error',
@@ -68,7 +69,6 @@ const t = {
       all: 'todas',
       plural: (state: string) => (state.startsWith('en ') ? state : `${state}s`),
       keyBegins: 'La clave empieza por',
-      queue: 'Cola',
       tag: 'Etiqueta',
       error: 'El error contiene',
       oneError: 'solo las ejecuciones de un error',
@@ -103,7 +103,7 @@ const t = {
 }
 
 const states = Object.keys(tones) as ShownState[]
-const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow']
+const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos']
 /** The most runs that the server accepts in one request. */
 const ticksMax = 200
 const hourMs = 3_600_000
@@ -122,6 +122,7 @@ export function RunsTab(): JSX.Element {
     text: parameter('text'),
     release: parameter('release'),
     awaits: parameter('awaits'),
+    owesUndos: parameter('owing') === undefined ? undefined : true,
     sinceMs: pageNumber('since'),
     untilMs: pageNumber('until'),
   }
@@ -157,6 +158,7 @@ export function RunsTab(): JSX.Element {
           <button type="button" aria-expanded={wantsMore || hasMore} onClick={() => setWantsMore(!wantsMore)}>
             {t.more}
           </button>
+          <StartButton functionNames={shown.result?.rows.map(({ functionName }) => functionName) ?? []} />
         </div>
         {(wantsMore || hasMore) && (
           <div class="tools work-filters" onInput={() => setWantsMore(true)}>
@@ -175,10 +177,11 @@ export function RunsTab(): JSX.Element {
                   {t.refused} <Text>{runs.refused.join(', ')}</Text>
                 </p>
               )}
+              <OwingNotice runs={runs} isChosen={filter.owesUndos === true} />
               {runs.changes.map((each) => (
                 <Progress key={each.id} of={each} />
               ))}
-              <FailureGroups runs={runs} filter={filter} mayChange={mayChange} />
+              {filter.owesUndos !== true && <FailureGroups runs={runs} filter={filter} mayChange={mayChange} />}
               {runs.total > 0 && (
                 <div class="tools">
                   <Button onClick={() => ticks.set(runs.rows, true)}>{t.tickPage}</Button>
@@ -314,7 +317,7 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
   const all = [...ticks.runs.values()]
   const button = (action: Action): JSX.Element | false => {
     const allowing = all.filter((run) => run.actions.includes(action))
-    const unless = action === 'retry' ? runs.unless : []
+    const unless = excludedFrom(action, runs)
     const keys = allowing.filter((run) => !unless.some((each) => run.exclusions.includes(each))).map(({ key }) => key)
     return (
       keys.length > 0 && (
@@ -331,7 +334,7 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
           <p class="work-keys" tabIndex={0}>
             <Text>{keys.join(', ')}</Text>
           </p>
-          <LeftOut runs={runs} count={allowing.length - keys.length} />
+          <LeftOut of={action} runs={runs} count={allowing.length - keys.length} />
         </ActionButton>
       )
     )
@@ -383,7 +386,8 @@ function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs
           [t.queue, filter.queue],
         ]}
       />
-      {action === 'retry' && <LeftOut runs={runs} count={runs.leftOut} />}
+      {action === 'retry' && <LeftOut of={action} runs={runs} count={runs.leftOut} />}
+      {action === 'fork' && <LeftOut of={action} runs={runs} count={runs.leftOutOfFork} />}
       {runs.isCut && <p>{t.alsoOlder}</p>}
     </ActionButton>
   )
@@ -412,16 +416,18 @@ function columnsAt(nowMs: number, ticks: Ticks): readonly Column<Run>[] {
       ),
     },
     { title: terms.state, cell: (run) => <RunState of={run} /> },
-    { title: terms.function, cell: ({ functionName }) => functionName },
+    { title: terms.function, cell: ({ functionName }) => <Name text={functionName} /> },
+    { title: t.queue, cell: ({ queue }) => queue && <Name text={queue} /> },
+    { title: terms.attempt, isNumber: true, cell: attemptText },
     {
       title: terms.members,
       cell: ({ members }) => (
-        <span class="work-line">
+        <span class="work-name">
           {members.map((name, at) => [at > 0 && ' → ', <MemberLink key={name} name={name} />])}
         </span>
       ),
     },
-    { title: terms.started, isNumber: true, cell: ({ startedAtMs }) => time(startedAtMs) },
+    { title: terms.started, cell: ({ startedAtMs }) => <Name text={time(startedAtMs)} /> },
     {
       title: terms.duration,
       isNumber: true,
@@ -429,14 +435,30 @@ function columnsAt(nowMs: number, ticks: Ticks): readonly Column<Run>[] {
     },
     {
       title: t.note,
-      cell: ({ problem, failure, attempt = 1, wakeAtMs }) => {
-        const notes = [attempt > 1 && `${terms.attempt} ${attempt}`, wakeAtMs && `${t.until} ${time(wakeAtMs)}`]
-        return (
-          <span class="work-note">
-            <Text>{problem ?? failure ?? notes.filter(Boolean).join(', ')}</Text>
-          </span>
-        )
-      },
+      cell: (run) => (
+        <span class="work-note">
+          <Text>{run.problem ?? owedText(run.owedUndos) ?? run.failure ?? waitText(run)}</Text>
+        </span>
+      ),
     },
   ]
+}
+
+function Name({ text }: { readonly text: string }): JSX.Element {
+  return (
+    <span class="work-name">
+      <Text>{text}</Text>
+    </span>
+  )
+}
+
+function waitText(run: Run): string {
+  const { wakeAtMs, retrying } = run
+  const awaited = awaitedText(run)
+  const wait = [awaited && `${t.awaiting} ${awaited}`, wakeAtMs && `${t.until} ${time(wakeAtMs)}`]
+    .filter(Boolean)
+    .join(' ')
+  if (retrying === undefined) return wait
+  const failure = [retrying.step, retrying.failure].filter(Boolean).join(': ')
+  return `${wait}. ${terms.attempt} ${number(retrying.failures)}: ${failure}`
 }

@@ -50,6 +50,8 @@ const t = words(
       'ends-again': 'The run failed or stopped again: fix its code, or start it again from an earlier step',
       'not-delayed': 'The run is not waiting for a delay or for its next attempt',
       'not-pinned': 'The run is done, or has no pin',
+      'nothing-owed': 'The run owes no such undo',
+      'cannot-undo': 'The undo cannot be run: undo the step yourself, and waive it',
     },
   },
   {
@@ -89,6 +91,8 @@ const t = words(
       'ends-again': 'La ejecución volvió a fallar o a detenerse: corrija su código, o repítala desde un paso anterior',
       'not-delayed': 'La ejecución no espera un retraso ni su siguiente intento',
       'not-pinned': 'La ejecución ha terminado, o no está fijada',
+      'nothing-owed': 'La ejecución no tiene pendiente esa compensación',
+      'cannot-undo': 'La compensación no se puede ejecutar: deshaga el paso por su cuenta y descártela',
     },
   },
 )
@@ -104,6 +108,7 @@ const noFilter = {
   text: '',
   release: '',
   awaits: '',
+  owing: '',
   since: '',
   until: '',
   page: '',

@@ -1,0 +1,65 @@
+/** Starts runs for the console and the command line. Neither loads the code, and both start only what the system knows. */
+import { CardumenError } from '../base/cardumen-error.ts'
+import { abridged } from '../base/text.ts'
+import { workName as programsWork } from '../node/detached/interface.ts'
+import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
+import { existingRun, releasedModules, wholeValueOf } from '../services/durable/runs/read/inspect.ts'
+import type { StartedRun, StartOptions } from '../services/durable/types.ts'
+import type { System } from '../services/system.ts'
+import { checkText } from '../store/request.ts'
+import { editedArguments } from './edited-arguments.ts'
+
+const nameCharactersMax = 256
+const hintCharactersMax = 500
+/** Its argument is a command line. An operator of the console must not be able to run one of their own. */
+const programsModule = workModuleOf(programsWork)
+
+interface Call {
+  /** The name of a work, or a module as a run names it. */
+  readonly work: string
+  readonly functionName: string
+  readonly args: readonly unknown[]
+}
+
+/** The works that were ever served, and the modules that have had runs. */
+async function startableModules({ internals }: System): Promise<string[]> {
+  return (await releasedModules(internals.member.engine)).filter((module) => module !== programsModule)
+}
+
+export async function startableNames(system: System): Promise<string[]> {
+  return (await startableModules(system)).map((module) => workNameOf(module) ?? module)
+}
+
+/** @throws CardumenError `name-unknown`, and what a start throws. */
+export async function startRun(system: System, call: Call, options: StartOptions): Promise<StartedRun> {
+  const { work, functionName, args } = call
+  const { runs } = system.internals
+  checkText('The name of the function', functionName, nameCharactersMax)
+  const module = (await startableModules(system)).find((each) => each === work || workNameOf(each) === work)
+  if (module !== undefined) return await runs.startIn(module, functionName, args, options)
+  const known = abridged((await startableNames(system)).join(', '), hintCharactersMax)
+  throw new CardumenError('name-unknown', `This system knows no work or module ${JSON.stringify(work)}.`, {
+    hint: known === '' ? 'Start the program that serves it first.' : `Choose one of: ${known}`,
+  })
+}
+
+/** @throws CardumenError `run-unknown`, `input-refused`. */
+export async function argumentsOf({ internals }: System, key: string): Promise<unknown[]> {
+  const { member, contents, runs } = internals
+  const run = await existingRun(member.engine, runs.get(key).key)
+  if (run.row.module === programsModule)
+    throw new CardumenError('input-refused', 'This run is a detached program: start it with "cardumen exec --detach".')
+  return (await wholeValueOf(member.engine, contents, { key: run.key, part: 'input' })) as unknown[]
+}
+
+/** @param edited - undefined keeps all arguments. */
+export async function startAgain(
+  system: System,
+  key: string,
+  edited: readonly unknown[] | undefined,
+  newKey: string | undefined,
+): Promise<StartedRun> {
+  const stored = await argumentsOf(system, key)
+  const args = edited === undefined ? stored : editedArguments(stored, edited)
+  return await system.internals.runs.startAgain(key, args, { key: newKey })
+}
