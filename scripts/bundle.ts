@@ -16,6 +16,7 @@ import { isTest, layerOf, page } from './layers.ts'
 import { buildPages } from './pages.ts'
 import { sourceFiles } from './source-files.ts'
 import { root } from './tools.ts'
+import { forTracers, tracedFiles } from './traced-files.ts'
 
 /**
  * A chunk is named after the starts that import it. Each group divides only the modules that those before it have left: the
@@ -96,7 +97,13 @@ export async function bundle(folder: string, entryPoints: readonly string[], min
     ...reading,
     input,
     preserveEntrySignatures: 'allow-extension',
-    plugins: [builtPages('./pages.cjs'), ownUrls, lazyBuiltins, minifies && minifying],
+    plugins: [
+      builtPages('./pages.cjs'),
+      ownUrls,
+      lazyBuiltins(slowBuiltins),
+      minifies && minifying,
+      tracedFiles(join(root, 'src')),
+    ],
     output: {
       dir: folder,
       chunkFileNames: ({ name }) => ([...chunkNames.values()].includes(name) ? '[name].js' : 'chunks/[name].js'),
@@ -121,7 +128,7 @@ async function bundleAlone(folder: string, path: string, minifies: boolean): Pro
     ...reading,
     input: join(root, path),
     treeshake: { moduleSideEffects: false },
-    plugins: [lazyBuiltins, minifies && minifying],
+    plugins: [pureSql, lazyBuiltins(['crypto', 'events', 'fs', 'net', 'os', ...slowBuiltins]), minifies && minifying],
     output: { file: join(folder, `${nameOf(path)}.js`), codeSplitting: false, comments: false, charset: 'ascii' },
   })
 }
@@ -155,7 +162,7 @@ export async function bundleCommonJs(folder: string, entryPoints: readonly strin
         'Object.getPrototypeOf': [realms, 'prototypeOf'],
       },
     },
-    plugins: [entry, builtPages('./console/pages.cjs'), forCommonJs, lazyBuiltins, minifying],
+    plugins: [entry, builtPages('./console/pages.cjs'), forCommonJs, lazyBuiltins(slowBuiltins), minifying],
     output: {
       file: join(folder, 'commonjs.cjs'),
       format: 'cjs',
@@ -172,11 +179,13 @@ export async function bundleCommonJs(folder: string, entryPoints: readonly strin
       ].join('\n'),
     },
   })
-  // Plain properties, which `jest.spyOn` can replace.
+  // Plain properties, which `jest.spyOn` can replace. A tracer that comes here must also copy the ES module: Node
+  // loads that one, and it names the files of the threads.
   for (const name of entryPoints.map(nameOf))
     writeFileSync(
       join(folder, `${name}.cjs`),
-      `Object.defineProperty(exports, '__esModule', { value: true })\nObject.assign(exports, require('./commonjs.cjs').${name}())\n`,
+      `Object.defineProperty(exports, '__esModule', { value: true })\nObject.assign(exports, require('./commonjs.cjs').${name}())` +
+        forTracers([`__dirname + '/${name}.js'`]),
     )
 }
 
@@ -260,18 +269,40 @@ function minified(path: string, source: string): string {
   return [...lines, code.slice(lineStart)].join('\n')
 }
 
-/** An import of one of Node's modules reads all its lazy properties. For each of these, that takes over 5 ms. */
-const lazyBuiltins: Plugin = {
-  name: 'lazy-builtins',
+/** An import of each of these takes over 5 ms, as does one of `process`. */
+const slowBuiltins = ['util', 'tls']
+
+/** An import of one of Node's modules reads all its lazy properties, which load further modules. This avoids that. */
+function lazyBuiltins(names: readonly string[]): Plugin {
+  const imports = new RegExp(`^import (\\{ \\w+(?:, \\w+)* \\}) from ('node:(?:${names.join('|')})')$`, 'gm')
+  return {
+    name: 'lazy-builtins',
+    transform: {
+      filter: { code: new RegExp(`'node:(?:process|${names.join('|')})'`) },
+      handler: (code) =>
+        code
+          .replace(/^import process from 'node:process'$/m, '')
+          .replace(imports, 'const $1 = process.getBuiltinModule($2)'),
+    },
+  }
+}
+
+/** The constants of a file of SQL only build text. Unless told so, the bundler keeps all of them for one imported number. */
+const pureSql: Plugin = {
+  name: 'pure-sql',
   transform: {
-    filter: { code: /'node:(?:process|util|tls)'/ },
-    handler: (code) =>
-      code
-        .replace(/^import process from 'node:process'$/m, '')
-        .replace(
-          /^import (\{ \w+(?:, \w+)* \}) from ('node:(?:util|tls)')$/gm,
-          'const $1 = process.getBuiltinModule($2)',
-        ),
+    filter: { id: /-sql\.ts$/ },
+    handler(code) {
+      const values = this.parse(code, { lang: 'ts' })
+        .body.map((node) => (node.type === 'ExportNamedDeclaration' ? node.declaration : node))
+        .flatMap((node) => (node?.type === 'VariableDeclaration' ? node.declarations : []))
+        .flatMap(({ init }) => init ?? [])
+      return values.reduceRight(
+        (text, { start, end }) =>
+          `${text.slice(0, start)}/* @__PURE__ */ (() => (${text.slice(start, end)}))()${text.slice(end)}`,
+        code,
+      )
+    },
   },
 }
 

@@ -79,9 +79,15 @@ export const parts: Readonly<Record<string, Part>> = {
     tests: [
       faultTable,
       'src/services/durable/runs/code/duties',
-      ...['postgres-faults', 'postgres-login', 'postgres-timeouts', 'etcd-cluster', 'etcd-opening', 'failing-disk'].map(
-        (name) => `test/engines/${name}`,
-      ),
+      ...[
+        'postgres-clock',
+        'postgres-faults',
+        'postgres-login',
+        'postgres-timeouts',
+        'etcd-cluster',
+        'etcd-opening',
+        'failing-disk',
+      ].map((name) => `test/engines/${name}`),
       ...['hosts/bed', 'durable/neighbours', 'durable/kill-points', 'kernel/floods/', 'kernel/links/', 'fuzz/'].map(
         (name) => `test/${name}`,
       ),
@@ -101,6 +107,19 @@ export const parts: Readonly<Record<string, Part>> = {
       (name) => `test/${name}`,
     ),
   },
+  storage: {
+    about: 'power cuts on a loop device, and containers that share a SQLite volume',
+    tests: ['test/engines/power-cut', 'test/engines/shared-volume'],
+  },
+  sagas: {
+    about: 'thousands of generated sagas, against the ledger of their effects',
+    stages: ['2', '3', '4'].map((seed) => ({
+      name: `the sagas of seed ${seed}`,
+      npm: [...thorough, '--test-name-pattern=^generated sagas'],
+      env: { PROPERTY_SEED: seed, SEEDS: '1000' },
+      files: ['test/workflows/sagas/sagas.test.ts'],
+    })),
+  },
   hosts: {
     about: 'enrolment, migration and deployment of hosts, and services on several',
     tests: ['hosts/', 'files/copies-on-hosts', 'coordination/groups-on-hosts', 'compute/keeper-hosts'].map(
@@ -118,10 +137,20 @@ export const parts: Readonly<Record<string, Part>> = {
     tests: [
       'examples/',
       'test/install/',
-      ...['agent-template', 'apps', 'console-servers', 'tutorials', 'ways-to-install'].map(
-        (name) => `test/package/${name}`,
-      ),
+      ...[
+        'agent-providers',
+        'agent-template',
+        'apps',
+        'console-servers',
+        'observability',
+        'tutorials',
+        'ways-to-install',
+      ].map((name) => `test/package/${name}`),
     ],
+  },
+  frameworks: {
+    about: 'production builds of Next.js and Nitro, on SQLite and PostgreSQL',
+    tests: ['test/package/production-builds'],
   },
   'previous-release': {
     about: "an upgrade from the previous release, and its own tests against today's package",

@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
+import { reachableDeclarations } from './reachable-declarations.ts'
 import { withoutComments } from './source-files.ts'
 import { root } from './tools.ts'
 
@@ -39,7 +40,7 @@ export function publishedText(path: string): string {
   })
 }
 
-/** The files that the declarations of the entry points lead to, with their texts. */
+/** The declarations that those of the entry points lead to, by file. */
 export function publishedFiles(entryPoints: readonly string[]): ReadonlyMap<string, string> {
   const texts = new Map(entryPoints.map((path) => [path, publishedText(path)]))
   for (const [path, text] of texts)
@@ -47,7 +48,7 @@ export function publishedFiles(entryPoints: readonly string[]): ReadonlyMap<stri
       const target = posix.join(posix.dirname(path), from)
       if (!texts.has(target)) texts.set(target, publishedText(target))
     }
-  return texts
+  return reachableDeclarations(texts, entryPoints)
 }
 
 export function exportsOf(path: string, texts: ReadonlyMap<string, string>): Declaration[] {

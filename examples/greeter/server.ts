@@ -18,5 +18,5 @@ await system.serve(
   { name: 'greeter' },
 )
 console.log(`greeter is serving in process ${process.pid}`)
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void system.close())
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => void system.close())
 await system.ended

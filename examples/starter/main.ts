@@ -1,5 +1,4 @@
 /** Executes orders, and starts one: `node main.ts [KEY]`. */
-import { once } from 'node:events'
 import { join } from 'cardumen'
 import { orders } from './orders.ts'
 
@@ -8,7 +7,7 @@ const key = process.argv[2] ?? 'order-1'
 await using system = await join()
 await system.serve(orders, { concurrency: 20 })
 // The system closes at the end of this file, and lets running steps finish.
-const stopped = Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
+const stopped = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve))
 
 const run = await system.open(orders).order.with({ key }).start('book')
 console.log(`Process ${process.pid} ${run.isNew ? 'started' : 'found'} ${key}. To approve it: node approve.ts ${key}`)

@@ -105,7 +105,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Durable runs on the threads of a member', 'src/platform/workers.ts', 'executionsMax'],
   ['Records of a durable run', 'src/platform/journal.ts', 'entriesMax'],
   ['Size of an event', 'src/platform/run-output.ts', 'eventBytesMax'],
-  ['Bundle of a pinned function', 'src/services/durable/runs/state/bundle-rows.ts', 'storedBundleBytesMax'],
+  ['Bundle of a pinned function', 'src/services/durable/runs/code/bundle-rows.ts', 'storedBundleBytesMax'],
   ['Bundles that a member executes at a time', 'src/services/compute/jobs/sent-pools.ts', 'sentPoolsMax'],
   ['Events of a run', 'src/platform/run-output.ts', 'eventsBytesMax'],
   ['Log of a run', 'src/platform/run-output.ts', 'logBytesMax'],
@@ -118,7 +118,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Body that `tokenHandler` takes', 'src/http/token-handler.ts', 'bodyBytesMaxDefault'],
   ['Key of a run', 'src/platform/run-keys.ts', 'plainCharactersMax'],
   ['Name or key of a message', 'src/services/durable/runs/client.ts', 'nameCharactersMax'],
-  ['Messages that a run has not received', 'src/services/durable/runs/state/messages.ts', 'unreadMessagesMax'],
+  ['Messages that a run has not received', 'src/services/durable/runs/wait/messages.ts', 'unreadMessagesMax'],
   ['Size of a segment', 'src/services/memory/interface.ts', 'segmentBytesMax'],
   [
     'One read, write or update of shared memory, or all writes under one lock',
@@ -184,7 +184,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Attempts of a step in a timeline', 'src/services/durable/runs/read/timeline.ts', 'recordsPerStepMax'],
   [
     'Failed attempts of a whole run whose errors are kept',
-    'src/services/durable/runs/state/decisions.ts',
+    'src/services/durable/runs/end/decisions.ts',
     'failedAttemptsMax',
   ],
   ['Run of a seed in the console', 'src/console/traces/seed-runs.ts', 'seedRunMsMax'],

@@ -29,11 +29,35 @@ const testedElsewhere: readonly (readonly [Rows, file: string, text: string])[] 
   [{ bullmq: ['updateProgress'] }, 'test/durable/events', 'progress'],
   [{ pg: ['`stop`'] }, 'test/durable/work', '.close()'],
   [{ durable: ['converting'] }, 'src/services/durable/objects/stored-state', 'migrations'],
+  [{ bullmq: ['defaultJobOptions'] }, 'test/durable/defaults', 'the defaults give a run'],
   [{ temporal: ['pinned'] }, 'test/durable/pinned', 'stays on its release'],
   [{ temporal: ['replaying'] }, 'test/cli/work-check', 'check'],
   [{ temporal: ['time-skipping'] }, 'test/durable/job-options', 'skipped time'],
   [{ temporal: ['Web UI'], inngest: ['Dev Server'] }, 'test/console/work-operations', 'runs'],
 ]
+
+translates(
+  'compensations run in reverse with attempts, also for a step that gave no result',
+  { temporal: ['a list of compensations', 'registered before'] },
+  async ({ add }) => {
+    const undone: string[] = []
+    const failOnce = throwing(down)
+    const refund = () => {
+      failOnce()
+      undone.push('charge')
+    }
+    const trip = await add('trip', {}, async () => {
+      await step('charge', () => 1, { undo: refund, undoOptions: { attempts: 2 } })
+      await step('book', () => new Promise(() => undefined), {
+        timeoutMs: 10,
+        undo: () => 0,
+        undoUnknown: () => undone.push('book'),
+      })
+    })
+    await assert.rejects(trip.result(), /book/)
+    assert.deepEqual(undone, ['book', 'charge'])
+  },
+)
 
 translates(
   'a job is added, executed and found by its key',
@@ -256,7 +280,7 @@ it('around sees each failed attempt, and onFailed the last', async () => {
       await system.sleep(1_000)
     },
     {
-      around: (_, execute) => execute().catch(() => void log.push('attempt')),
+      middleware: { execution: (_, next) => next().catch(() => void log.push('attempt')) },
       onFailed: () => void log.push('failed'),
     },
   )
@@ -337,6 +361,22 @@ translates(
     await system.sleep(500)
     await system.runs.completeToken(token, 3)
     assert.deepEqual(await job.result(), [1, 2, 3])
+  },
+)
+
+translates(
+  'a run starts another and sends to it once, however often it is replayed',
+  { dbos: ['the same inside', 'sending from', 'isInWorkflow'] },
+  async ({ system: { runs }, add, define, work }) => {
+    const receive = (): Promise<unknown> => step.receive('n', z.int(), { timeoutMs: 9_000 }).catch(() => step.within)
+    define('peer', async () => [await receive(), await receive()])
+    const job = await add('a', {}, async () => {
+      const id = await step.with({ key: 'peer', queue: queuePath }).start('peer', work.job, 'peer')
+      await step('tell', ({ system, key }) => system.runs.get(id).send('n', 1, { key }))
+      await step.sleep('replay', 1_000)
+    })
+    await job.result()
+    assert.deepEqual(await runs.get('peer').result(), [1, 'function'])
   },
 )
 

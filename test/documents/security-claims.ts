@@ -545,7 +545,13 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
       'follows the path to a new server, and is not told why there is none',
     ],
   },
-  'No capability crosses as a value': {
+  'An object that is handed over has no more rights': {
+    'test/gateway/objects.test.ts': [
+      'an object has the rights that all three have left, in a call and when it is handed back',
+      'an object outlives both gateways, and ends with its revocation or its grant',
+    ],
+  },
+  'No other capability crosses as a value': {
     'test/gateway/calls.test.ts': ['gets no capability, and sends none'],
     'src/gateway/gateway.test.ts': ['finds one wherever the codec can put it, also in bytes that cannot be decoded'],
   },

@@ -34,6 +34,8 @@ describe('the programs in our documents', () => {
   it('include every recipe, with what it prints', () => {
     const unchecked = documents
       .filter(({ path }) => path.startsWith('docs/recipes/') && !path.endsWith('/README.md'))
+      // Its code needs Sentry, pino and OpenTelemetry, with which `package/observability.test.ts` runs it.
+      .filter(({ path }) => path !== 'docs/recipes/observability.md')
       .filter(({ path, text }) => !snippetsOf(path, text).some((each) => each.isRun && each.printed !== undefined))
     assert.deepEqual(
       unchecked.map(({ path }) => path),

@@ -70,7 +70,7 @@ it('the agent template', { ...withBrowser, ...long }, async (test) => {
     assert.ok(text.startsWith('1 2 3') && numbers.startsWith(`${text} `), text)
     await ask('Hello')
     await assertAnswer('Say "order", "count" or "fail".')
-    assert.equal(await page.locator('.assistant').nth(1).textContent(), text)
+    assert.equal(await page.locator('.assistant').nth(1).locator('p').textContent(), text)
   })
 
   await test.test('continues an answer after a reload, and has its exact text after kill -9', async () => {
@@ -80,6 +80,15 @@ it('the agent template', { ...withBrowser, ...long }, async (test) => {
     await answer.getByText(/^1 2 3 4 5 6 7 8/).waitFor()
     await crash()
     await assertAnswer(numbers)
+  })
+
+  await test.test('keeps Stop and the end of a long answer in view on a phone', async () => {
+    await using phone = await newPage(browser, { viewport: { width: 360, height: 500 } })
+    await phone.goto(`${url}/#first`)
+    for (const element of [phone.getByRole('button', { name: 'Stop' }), phone.getByText('499 500')]) {
+      const { y, height } = (await element.boundingBox()) ?? assert.fail()
+      assert.ok(y + height > 250 && y + height <= 500, `It ends at ${y + height}.`)
+    }
   })
 
   await test.test('refunds nothing if the user stops or declines', async () => {

@@ -14,7 +14,7 @@ import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { needsPooler, TestPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
-import { type AppProcess, Balancer, InstalledApp, mockServer, send, textAt } from './fixtures/installed-app.ts'
+import { type AppProcess, Balancer, InstalledApp, mockServer, send, submit, textAt } from './fixtures/installed-app.ts'
 
 /** The applications install and build at the same time. Node does not pass a suite's limit on to its tests. */
 const patient = { timeout: 900_000 }
@@ -142,8 +142,9 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
       const app = await InstalledApp.install(test, 'nestjs-queues')
       if (app === undefined) return
       cpSync(join(import.meta.dirname, 'fixtures/jest-sandbox.cjs'), join(app.folder, 'src/sandbox.spec.js'))
-      const tested = await app.run('npm test')
+      const tested = await app.run('npm test -- --detectOpenHandles')
       assert.match(tested, /Tests: +12 passed/)
+      assert.doesNotMatch(tested, /open handle/)
       assert.doesNotMatch(tested, /Warning|did not exit|failed to exit|torn down/)
       await app.run('npm run build && npx tsc --module node16 --outDir node16 --skipLibCheck false')
 
@@ -363,15 +364,3 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
     assert.equal(answers, 4)
   })
 })
-
-/** Submits the form with this button to its server action, as a browser without JavaScript does. */
-async function submit(url: string, button: string, fields: Readonly<Record<string, string>> = {}): Promise<void> {
-  const page = await textAt(url)
-  const form = page.split('<form').find((each) => each.includes(`<button>${button}<`)) ?? assert.fail(page)
-  const body = new FormData()
-  for (const [, name = '', value = ''] of form.matchAll(/type="hidden" name="([^"]+)"(?: value="([^"]*)")?/g))
-    body.set(name, value)
-  for (const [name, value] of Object.entries(fields)) body.set(name, value)
-  const response = await fetch(url, { method: 'POST', headers: { origin: url }, body })
-  assert.equal(response.status, 200, await response.text())
-}

@@ -18,6 +18,7 @@ import { exercises } from '../../src/lab/course/exercises.ts'
 import { fileNameOf, skeletonOf } from '../../src/lab/course/skeleton.ts'
 import { snippetsOf } from '../documents/snippet-extraction.ts'
 import { slow } from '../support/effort.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const timeoutMs = 240_000
@@ -101,6 +102,15 @@ for (const [key, host, { defineWork, emit, jobSignal, jobSystem, NonRetryableErr
   await system.serve(work)
   console.log(...(await system.open(work).parent.with({ key })()))
 }
+`
+
+const tracer = '@vercel/nft@1.11.23'
+/** Copies the files that a program needs to a folder, as Next.js, Nitro and Vercel do. */
+const tracing = `import { cpSync } from 'node:fs'
+import { nodeFileTrace } from '@vercel/nft'
+
+const [program, folder] = process.argv.slice(2)
+for (const file of (await nodeFileTrace([program])).fileList) cpSync(file, folder + '/' + file)
 `
 
 const vitest = 'vitest@5.1.1'
@@ -376,6 +386,49 @@ describe('the packed tarball in an empty project', () => {
     assert.match(stderr, /Cardumen was bundled into this program/)
     assert.match(stderr, /--packages=external/)
     assert.match(stderr, /serverExternalPackages/)
+  })
+
+  describe('traced by @vercel/nft', slow, () => {
+    let member: string
+
+    before(async () => {
+      const folder = join(project, 'tracer')
+      mkdirSync(folder)
+      writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'tracer', private: true, type: 'module' }))
+      writeFileSync(join(folder, 'trace.js'), tracing)
+      await runNpm(folder, ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', tracer])
+      member = tracedCopy("import 'cardumen'")
+    })
+
+    it('runs jobs on SQLite', () => {
+      assert.deepEqual(run(['main.ts'], member), { status: 0, stdout: printed, stderr: '' })
+    })
+
+    it('runs jobs on PostgreSQL', needsPostgres, async () => {
+      await using server = await TestPostgres.start()
+      const ended = start('env', [`CARDUMEN_ENGINE=${server.url}`, process.execPath, 'main.ts'], member)
+      assert.deepEqual(ended, { status: 0, stdout: printed, stderr: '' })
+      assert.notDeepEqual(await server.sql("select from pg_namespace where nspname like 'cardumen%'"), [])
+    })
+
+    it('runs threads and a process, also if the tracer has chosen the CommonJS file', () => {
+      const copy = tracedCopy("require('./node_modules/cardumen/dist/threads.cjs')")
+      assert.deepEqual(run(['sharing.ts'], copy), { status: 0, stdout: '[ 1, 2 ] true false\n', stderr: '' })
+    })
+
+    it('does not blame bundling for a file that was left out', () => {
+      rmSync(join(member, 'node_modules/cardumen/dist/engines/sqlite/writer-thread.js'))
+      assert.match(run(['main.ts'], member).stderr, /writer-thread\.js is missing: this copy of Cardumen is incomplete/)
+    })
+
+    /** A folder outside the project, with its programs and what the tracer finds from this code. */
+    function tracedCopy(code: string): string {
+      const copy = temporaryFolder().path
+      writeFileSync(join(project, 'traced.js'), code)
+      assert.deepEqual(run(['tracer/trace.js', 'traced.js', copy]), { status: 0, stdout: '', stderr: '' })
+      for (const file of globSync('*.ts', { cwd: project })) cpSync(join(project, file), join(copy, file))
+      return copy
+    }
   })
 
   it('has types that a strict program compiles against', slow, () => {

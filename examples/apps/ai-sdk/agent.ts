@@ -1,9 +1,11 @@
 /** The agent and its tools. Each answer is a run of its own, so the thousandth costs no more than the hundredth. */
-import { convertToModelMessages, isStepCount, streamText, tool, type UIMessage } from 'ai'
+import { isStepCount, streamText, tool } from 'ai'
 import { defineWork, step, type StepContext } from 'cardumen'
 import { z } from 'zod'
-import { durableModel, durableTool, shownAnswer } from './adapter.ts'
+import { durableModel, durableTool, endAnswer } from './adapter.ts'
 import { openChat } from './chat.ts'
+import { messageOf } from './errors.ts'
+import { type ChatMessage, type Ending, modelMessagesOf } from './history.ts'
 import { model } from './model.ts'
 
 const Order = z.object({ order: z.string() })
@@ -29,11 +31,12 @@ const tools = {
 export const agent = defineWork(
   'agent',
   {
-    async answer(chatId: string, questionId: string, messages: UIMessage[]): Promise<string> {
+    async answer(chatId: string, questionId: string, messages: ChatMessage[]): Promise<string> {
+      let ending: Ending = { state: 'done' }
       try {
         const result = streamText({
           model: durableModel(model),
-          messages: await convertToModelMessages(messages),
+          messages: await modelMessagesOf(messages),
           tools,
           stopWhen: isStepCount(10),
           abortSignal: step.signal,
@@ -42,12 +45,16 @@ export const agent = defineWork(
         })
         for await (const part of result.stream) if (part.type === 'error') throw part.error
         return await result.text
+      } catch (error) {
+        ending = { state: 'failed', error: messageOf(error) }
+        throw error
       } finally {
+        if (step.signal.aborted) ending = { state: 'stopped' }
         await step.cleanup(() =>
           step(
             'save',
             async ({ system }) => {
-              const answer = await shownAnswer(system.runs.get(step.run.key))
+              const answer = await endAnswer(system.runs.get(step.run.key), ending)
               await openChat(system, chatId).save({ questionId, answer })
             },
             { attempts: 10, timeoutMs: 60_000 },

@@ -1,9 +1,9 @@
 /** A chat is a durable object that holds its latest messages. `main.ts` has its handlers. */
-import type { UIMessage } from 'ai'
 import { defineService, type System } from 'cardumen'
 import { z } from 'zod'
+import type { ChatMessage } from './history.ts'
 
-const Message = z.custom<UIMessage>()
+const Message = z.custom<ChatMessage>()
 
 export const Chat = defineService(
   'chat',

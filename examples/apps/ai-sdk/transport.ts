@@ -1,23 +1,24 @@
 /** Connects `useChat` to the runs of one chat. An EventSource reconnects by itself, and continues after its last event. */
-import type { ChatTransport, UIMessage, UIMessageChunk } from 'ai'
+import type { ChatTransport, UIMessageChunk } from 'ai'
+import type { ChatMessage } from './history.ts'
 import type { Action } from './main.ts'
 
 const attemptsMax = 60
 
-export class RunTransport implements ChatTransport<UIMessage> {
+export class RunTransport implements ChatTransport<ChatMessage> {
   readonly #chatUrl: string
   /** The question that is being answered. */
   #questionId: string | undefined
   #asked: Promise<void> | undefined
 
-  constructor(chatUrl: string, messages: readonly UIMessage[]) {
+  constructor(chatUrl: string, messages: readonly ChatMessage[]) {
     const last = messages.at(-1)
     this.#chatUrl = chatUrl
     this.#questionId = last?.role === 'user' ? last.id : undefined
   }
 
   /** Sends only the new question, since the server has the rest. */
-  async sendMessages({ messages }: { messages: UIMessage[] }): Promise<ReadableStream<UIMessageChunk>> {
+  async sendMessages({ messages }: { messages: ChatMessage[] }): Promise<ReadableStream<UIMessageChunk>> {
     const question = messages.at(-1)
     const text = question?.parts.find((part) => part.type === 'text')?.text ?? ''
     this.#questionId = question?.id
@@ -56,7 +57,9 @@ export class RunTransport implements ChatTransport<UIMessage> {
       start(controller) {
         const end = (hasFailed: boolean): void => {
           source.close()
-          controller.enqueue(hasFailed ? { type: 'error', errorText: 'The answer has failed.' } : { type: 'finish' })
+          controller.enqueue(
+            hasFailed ? { type: 'error', errorText: 'The server has given no reason.' } : { type: 'finish' },
+          )
           controller.close()
         }
         source.addEventListener('message', ({ data }) => {

@@ -27,7 +27,7 @@ function stop(): void {
   setInterval(() => server.closeIdleConnections(), 50).unref()
   setTimeout(() => void system.close(), requestsTimeoutMs).unref()
 }
-process.on('SIGTERM', stop).once('SIGINT', stop)
+process.on('SIGTERM', stop).on('SIGINT', stop)
 system.onStop(stop)
 
 // A member that has ended never returns, and all its calls fail. Only a new process helps.
