@@ -18,12 +18,13 @@ import { durableSuite } from './durable/suite.ts'
 import { engineSuite } from './engine/suite.ts'
 import { filesSuite } from './files/suite.ts'
 import { floodsSuite } from './floods/suite.ts'
+import { gangsSuite } from './gangs/suite.ts'
 import { gradeSuite } from './grade/suite.ts'
 import { growthSuite } from './growth/suite.ts'
 import { compare } from './harness/losses.ts'
 import { coreToPin, machineLine, thisMachine } from './harness/machine.ts'
 import { helpText, type Options, parseOptions } from './harness/options.ts'
-import { recordFigures } from './harness/record.ts'
+import { type Pages, recordFigures } from './harness/record.ts'
 import { printSuite, printSummary } from './harness/report.ts'
 import type { Progress } from './harness/rounds.ts'
 import { type Bounded, type Part, partsOf, type Run, type Suite, type SuiteResult, verdict } from './harness/suite.ts'
@@ -38,6 +39,7 @@ import { scaleSuite } from './scale/suite.ts'
 import { servicesSuite } from './services/suite.ts'
 import { simSuite } from './sim/suite.ts'
 import { startSuite } from './start/suite.ts'
+import { sweepsSuite } from './sweeps/suite.ts'
 import { tasksSuite } from './tasks/suite.ts'
 
 const SUITES: readonly Suite[] = [
@@ -58,17 +60,22 @@ const SUITES: readonly Suite[] = [
   locksSuite,
   poolsSuite,
   processesSuite,
+  sweepsSuite,
   consoleSuite,
   servicesSuite,
   filesSuite,
   memorySuite,
   postgresSuite,
+  gangsSuite,
   gradeSuite,
 ]
 
 const PARTS = SUITES.flatMap(partsOf)
 const LONG_PARTS = new Set(SUITES.filter(({ isLong }) => isLong).flatMap(partsOf))
-const DOCUMENT = fileURLToPath(new URL('../docs/reference/benchmarks.md', import.meta.url))
+const PAGES: Pages = {
+  manual: fileURLToPath(new URL('../docs/reference/benchmarks.md', import.meta.url)),
+  baselines: fileURLToPath(new URL('baselines.md', import.meta.url)),
+}
 
 /** In a folder that no tool looks into and git ignores. */
 const DISK_FOLDER_PREFIX = fileURLToPath(new URL('../node_modules/.bench-', import.meta.url))
@@ -158,7 +165,7 @@ async function runSuite(suite: Part, options: Options): Promise<SuiteResult> {
 async function save(run: Run, { jsonFile, record }: Options): Promise<void> {
   if (jsonFile !== undefined) await writeFile(jsonFile, `${JSON.stringify(run, withVerdict, 2)}\n`)
   const names = PARTS.map(({ name }) => name)
-  if (record) await recordFigures(DOCUMENT, run, names)
+  if (record) await recordFigures(PAGES, run, names)
 }
 
 function withVerdict(_key: string, value: unknown): unknown {

@@ -12,7 +12,9 @@ import { printSummary } from './report.ts'
 import { type Row, type Run, verdict } from './suite.ts'
 import { withFigures } from './table.ts'
 
-const document = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8')
+const documents = ['../../docs/reference/benchmarks.md', '../baselines.md'].map((path) =>
+  readFileSync(new URL(path, import.meta.url), 'utf8'),
+)
 const rounds = new Map(Object.entries({ ours: [10, 40, 30], bare: [20, 50, 100], peer: [5, 20, 15] }))
 const calls = figure(rounds, 'ours', {
   what: 'calls',
@@ -53,7 +55,7 @@ describe('a bound', () => {
   })
 
   it('holds for every recorded figure', () => {
-    const broken = document.match(/^\|.*\*\*broken.*/gm)
+    const broken = documents.join('').match(/^\|.*\*\*broken.*/gm)
     assert.equal(broken, null)
   })
 })
@@ -99,13 +101,15 @@ describe('the table', () => {
     ])
   })
 
-  it('keeps the parts of two benches that record at once', async () => {
+  it('keeps the parts of benches that record at once, each on one page', async () => {
     using folder = temporaryFolder()
-    const file = join(folder.path, 'figures.md')
-    const names = ['a', 'b']
-    writeFileSync(file, page())
-    await Promise.all(names.map((name) => recordFigures(file, runOf(name, [calls]), names)))
-    assert.deepEqual(readFileSync(file, 'utf8').match(/^\*\*.\*\*/gm), ['**a**', '**b**'])
+    const pages = { manual: join(folder.path, 'manual.md'), baselines: join(folder.path, 'baselines.md') }
+    const names = ['a', 'b', 'c']
+    writeFileSync(pages.manual, page('**b**', '| stale |'))
+    writeFileSync(pages.baselines, page())
+    await Promise.all(names.map((name) => recordFigures(pages, runOf(name, [calls]), names)))
+    const recorded = Object.values(pages).map((file) => readFileSync(file, 'utf8').match(/^\*\*.\*\*(?= \(2026)/gm))
+    assert.deepEqual(recorded, [['**b**'], ['**a**', '**c**']])
   })
 
   it('names a machine that the document does not', () => {
@@ -113,9 +117,11 @@ describe('the table', () => {
     assert.match(withFigures(page(), run, ['a']), /\*\*a\*\* .*Z80, 8 cores/)
   })
 
-  it('leaves our document as it is if a part measured nothing', () => {
-    const names = Array.from(document.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
-    assert.equal(withFigures(document, runOf('hosts/etcd', [], ['no etcd']), names), document)
+  it('leaves our documents as they are if a part measured nothing', () => {
+    for (const document of documents) {
+      const names = Array.from(document.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
+      assert.equal(withFigures(document, runOf('hosts/etcd', [], ['no etcd']), names), document)
+    }
   })
 
   it('refuses a document without it, and the figures of a quick run', () => {

@@ -1,4 +1,4 @@
-/** Writes figures into the manual. Benches that run at the same time take turns, so that none loses another's tables. */
+/** Writes figures into their pages. Benches that run at the same time take turns, so that none loses another's tables. */
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Run } from './suite.ts'
@@ -8,14 +8,30 @@ const RETRY_MS = 20
 /** A lock that is held for this long was left by a bench that was killed. */
 const HELD_MS_MAX = 10_000
 
-export async function recordFigures(file: string, run: Run, names: readonly string[]): Promise<void> {
+export interface Pages {
+  readonly manual: string
+  readonly baselines: string
+}
+
+/** A part goes to the manual if that has its table, and otherwise to the baselines. */
+export async function recordFigures({ manual, baselines }: Pages, run: Run, names: readonly string[]): Promise<void> {
+  let others: readonly string[] = []
+  await rewrite(manual, (text) => {
+    const shown = names.filter((name) => text.includes(`\n**${name}**`))
+    others = names.filter((name) => !shown.includes(name))
+    return withFigures(text, run, shown)
+  })
+  await rewrite(baselines, (text) => withFigures(text, run, others))
+}
+
+async function rewrite(file: string, change: (text: string) => string): Promise<void> {
   const lock = `${file}.lock`
   for (let waitedMs = 0; waitedMs < HELD_MS_MAX; waitedMs += RETRY_MS) {
     if (await tryLock(lock)) break
     await delay(RETRY_MS)
   }
   try {
-    await writeFile(file, withFigures(await readFile(file, 'utf8'), run, names))
+    await writeFile(file, change(await readFile(file, 'utf8')))
   } finally {
     await rmdir(lock)
   }

@@ -1,5 +1,5 @@
 /**
- * Rewrites the figures of docs/reference/benchmarks.md. Each part has a table there, under its name in bold, and a run
+ * Rewrites the figures of a page. Each part has a table there, under its name in bold, and a run
  * replaces only the tables that it measured.
  */
 import { machineLine } from './machine.ts'
@@ -13,7 +13,7 @@ const MARKS: Partial<Record<Verdict, string>> = { 'goal missed': ', *missed*', B
 /** The title of a column, and then its cell in each row. */
 type Column = readonly string[]
 
-/** `names` are all parts that exist, in order; the sections of others are dropped. */
+/** `names` are all parts that belong on the page, in order; the sections of others are dropped. */
 export function withFigures(document: string, run: Run, names: readonly string[]): string {
   const [before = '', rest = ''] = document.split(START)
   const end = rest.indexOf(END)
