@@ -23,22 +23,37 @@ const en = {
   overview: 'What it promises, and when not to use it',
   ways: [
     {
-      title: 'Build',
+      title: 'Jobs and workflows',
       action: 'Build a workflow',
       about: 'For teams who would otherwise run a job queue, a workflow engine, Redis locks and cron side by side.',
       links: [
         ['tutorials/first-workflow.html', 'Your first workflow', 'Five minutes, with a crash and a test'],
+        [
+          'contents.html#jobs-and-workflows-in-an-application',
+          'Your first week',
+          'Ten pages, from a laptop to production',
+        ],
         ['contents.html#recipes', 'Recipes', 'An outbox, a saga, a webhook, a nightly job'],
         ['contents.html#coming-from', 'Coming from another tool', 'BullMQ, Temporal, Inngest, DBOS and more'],
-        ['reference/api/', 'API reference', 'By task, with signatures and examples'],
       ],
     },
     {
-      title: 'Learn',
+      title: 'A pool of machines',
+      action: 'Join your machines',
+      about: 'For anyone with several Linux machines: share their files and their cores, through one database.',
+      links: [
+        ['tutorials/three-machines.html', 'Three machines', 'One command on each'],
+        ['guides/files/mount.html', 'Shared files', 'The same folders on every machine'],
+        ['guides/compute/exec.html', 'Any program, anywhere', 'Run an executable on another host'],
+        ['guides/compute/parallel-make.html', 'Parallel make', 'One build on all of them'],
+      ],
+    },
+    {
+      title: 'The course',
       action: 'Learn distributed systems',
       about: 'For students and teachers: run the algorithms of the textbooks in your browser, and break them.',
       links: [
-        ['course/', 'The course', 'Twelve lessons, from threads to consensus'],
+        ['course/', 'The lessons', 'Twelve, from threads to consensus'],
         ['course/playground.html', 'The playground', 'You are the network: deliver, delay or lose each message'],
         ['course/exercises/all.html', 'Graded exercises', 'Write an algorithm, and see the run that breaks it'],
         ['lab/', 'The lab', "From Lamport's clocks to Raft"],
@@ -69,22 +84,38 @@ const es: typeof en = {
   overview: 'Qué promete y cuándo no usarlo (en inglés)',
   ways: [
     {
-      title: 'Construye',
+      title: 'Tareas y flujos',
       action: 'Construye (en inglés)',
       about: 'Para equipos que hoy combinan una cola, un motor de flujos, Redis y cron. Estas páginas están en inglés.',
       links: [
         ['tutorials/first-workflow.html', 'Tu primer flujo de trabajo', 'Cinco minutos, con una caída y una prueba'],
+        [
+          'contents.html#jobs-and-workflows-in-an-application',
+          'Tu primera semana',
+          'Diez páginas, de tu computadora a producción',
+        ],
         ['contents.html#recipes', 'Recetas', 'Una saga, una aprobación, una tarea nocturna'],
         ['contents.html#coming-from', 'Si vienes de otra herramienta', 'BullMQ, Temporal, Inngest, DBOS y más'],
-        ['reference/api/', 'Referencia de la API', 'Por tarea, con firmas y ejemplos'],
       ],
     },
     {
-      title: 'Aprende',
+      title: 'Varias máquinas',
+      action: 'Une tus máquinas (en inglés)',
+      about:
+        'Para quien tiene varias máquinas con Linux y quiere compartir archivos y núcleos. Las guías están en inglés.',
+      links: [
+        ['tutorials/three-machines.es.html', 'Tres máquinas', 'Un comando en cada una'],
+        ['guides/files/mount.html', 'Archivos compartidos', 'Las mismas carpetas en cada máquina'],
+        ['guides/compute/exec.html', 'Cualquier programa, donde sea', 'Ejecútalo en otra máquina'],
+        ['guides/compute/parallel-make.html', 'Make en paralelo', 'Una compilación entre todas'],
+      ],
+    },
+    {
+      title: 'El curso',
       action: 'Aprende sistemas distribuidos',
       about: 'Para estudiantes y docentes: ejecuta los algoritmos de los libros en tu navegador, y rómpelos.',
       links: [
-        ['course/README.es.html', 'El curso', 'Doce lecciones, de los hilos al consenso'],
+        ['course/README.es.html', 'Las lecciones', 'Doce, de los hilos al consenso'],
         [
           'course/playground.es.html',
           'El simulador interactivo',
