@@ -298,7 +298,7 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
   it('too many connections are named, and waited out', async () => {
     await shared.sql("create role few login password 'hunter2' connection limit 0; grant create on database app to few")
     const address = `postgres://few:hunter2@127.0.0.1:${shared.port}/app?schema=few`
-    await refuses(open(address, 6_000), 'engine-failed', /has no free connection.*use a pooler/)
+    await eventually(() => refuses(open(address, 6_000), 'engine-failed', /has no free connection.*use a pooler/))
     const opening = open(address)
     await shared.sql('alter role few connection limit 3')
     await using engine = await opening

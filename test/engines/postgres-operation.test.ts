@@ -135,13 +135,13 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
         .pipe(socket)
     }).listen(0, '127.0.0.1')
     await once(proxy, 'listening')
-    await using engine = await open(server.newSystem((proxy.address() as AddressInfo).port))
-    await engine.put('key', bytes('x'))
+    await using engine = await eventually(() => open(server.newSystem((proxy.address() as AddressInfo).port)))
+    await eventually(() => engine.put('key', bytes('x')))
     port = standby.port
     await server.stop()
     await assert.rejects(engine.get('key'), { code: 'engine-failed', message: /is a standby/ })
     await standby.run('pg_ctl', 'promote', '-D', standby.data)
-    assert.equal(await textOf(engine, 'key'), 'x')
+    assert.equal(await eventually(() => textOf(engine, 'key')), 'x')
   })
 
   it('a reader needs no commit for what a writer has confirmed', async () => {

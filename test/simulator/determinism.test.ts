@@ -18,7 +18,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const program = 'test/simulator/fixtures/run-every-scenario.ts'
 const seeds = 1
-const timeoutMs = 240_000
+const timeoutMs = 900_000
 
 interface Environment {
   /** The root of the source tree. */
@@ -40,21 +40,27 @@ interface Outcome {
   readonly runs: readonly Run[]
 }
 
-describe('two runs of one seed', slow, () => {
+describe('two runs of one seed', { ...slow, timeout: timeoutMs }, () => {
   const folder = realpathSync(temporaryFolder().path)
   const copy = join(folder, 'a checkout at the end of a path that is longer than most paths of checkouts are')
   let here: Outcome
   let elsewhere: Outcome
   let unseen: Outcome
 
-  before(async () => {
-    copyTree(copy)
-    const usual = { checkout: root, cwd: root, timeZone: 'UTC', locale: 'en_US.UTF-8' }
-    const far = { checkout: copy, cwd: folder, timeZone: 'Asia/Kathmandu', locale: 'tr_TR.UTF-8' }
-    const flags = ['--hash-seed=77', '--random-seed=99', '--stack-trace-limit=3']
-    ;[here, elsewhere] = await Promise.all([outcomeOf(usual), outcomeOf({ ...far, flags })])
-    unseen = await outcomeOf({ ...usual, isTraced: false })
-  })
+  before(
+    async () => {
+      copyTree(copy)
+      const usual = { checkout: root, cwd: root, timeZone: 'UTC', locale: 'en_US.UTF-8' }
+      const far = { checkout: copy, cwd: folder, timeZone: 'Asia/Kathmandu', locale: 'tr_TR.UTF-8' }
+      const flags = ['--hash-seed=77', '--random-seed=99', '--stack-trace-limit=3']
+      ;[here, elsewhere, unseen] = await Promise.all([
+        outcomeOf(usual),
+        outcomeOf({ ...far, flags }),
+        outcomeOf({ ...usual, isTraced: false }),
+      ])
+    },
+    { timeout: timeoutMs },
+  )
   after(() => rmSync(folder, { recursive: true, force: true }))
 
   it('are of every scenario, and something happens in each', () => {

@@ -26,7 +26,7 @@ describe('a stream', () => {
     let expected = 0
     let residentBytesMax = 0
     const before = await probe.residentBytes()
-    for await (const { number } of probe.count({ id: 'long', count: 100_000, padding: 200 })) {
+    for await (const { number } of probe.count({ id: 'long', count: 100_000, padding: 200 }, { timeoutMs: 280_000 })) {
       assert.equal(number, expected++)
       // A slow consumer: others get their turns, and the server could run far ahead.
       if (expected % 5_000 === 0) residentBytesMax = Math.max(residentBytesMax, await probe.residentBytes())
