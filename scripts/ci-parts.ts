@@ -83,14 +83,15 @@ export const parts: Readonly<Record<string, Part>> = {
         'postgres-clock',
         'postgres-faults',
         'postgres-login',
+        'postgres-operation',
         'postgres-timeouts',
         'etcd-cluster',
         'etcd-opening',
         'failing-disk',
+        'stopped',
       ].map((name) => `test/engines/${name}`),
-      ...['hosts/bed', 'durable/neighbours', 'durable/kill-points', 'kernel/floods/', 'kernel/links/', 'fuzz/'].map(
-        (name) => `test/${name}`,
-      ),
+      ...['neighbours', 'kill-points', 'outages', 'blocked-member'].map((name) => `test/durable/${name}`),
+      ...['hosts/bed', 'kernel/floods/', 'kernel/links/', 'fuzz/'].map((name) => `test/${name}`),
     ],
   },
   'run-stores': {
@@ -151,6 +152,10 @@ export const parts: Readonly<Record<string, Part>> = {
   frameworks: {
     about: 'production builds of Next.js and Nitro, on SQLite and PostgreSQL',
     tests: ['test/package/production-builds'],
+  },
+  package: {
+    about: 'the packed package, its types, and the programs of the manual',
+    tests: ['package/packed-tarball', 'package/declarations', 'documents/snippets'].map((name) => `test/${name}`),
   },
   'previous-release': {
     about: "an upgrade from the previous release, and its own tests against today's package",
