@@ -537,6 +537,11 @@ export function openEngine(folder: string, host: HostFile | undefined, options: 
   })
 }
 
+async function poolerVariablesFor({ database }: PostgresEngine): Promise<Record<string, string>> {
+  const { poolerVariablesOf } = await import('./hosts/pooler-location.ts')
+  return await poolerVariablesOf(database.address)
+}
+
 async function openAsStored(folder: string, host: HostFile | undefined, options: EngineOptions): Promise<Engine> {
   const { signal, create: creates = createsByDefault(), password, ...location } = options
   const address = engineAddressOf(location) ?? host?.engine.address
@@ -640,12 +645,7 @@ function processesOf(
         isPostgres && (isConfinedProgram || password !== undefined)
           ? await (await import('./hosts/postgres-login.ts')).loginOfProgram(address, password)
           : undefined
-      const pooler =
-        isPostgres &&
-        isConfinedProgram &&
-        (await (
-          await import('./hosts/pooler-location.ts')
-        ).poolerVariablesOf((engine as PostgresEngine).database.address))
+      const pooler = isPostgres && isConfinedProgram && (await poolerVariablesFor(engine as PostgresEngine))
       if (isConfinedProgram) nodeArguments.push(...(login?.files ?? []).map((path) => `--allow-fs-read=${path}`))
       return await childProcesses.start(
         {

@@ -55,6 +55,8 @@ export interface StepLocation {
   readonly hasUndo?: true
   /** It was asked for inside `step.cleanup`. */
   readonly isCleanup?: true
+  /** This cleanup has ended while an earlier step was still under way, as after a failed `Promise.all`. That step may never get an entry. */
+  readonly overtakes?: true
 }
 
 /**
@@ -175,6 +177,7 @@ export type StepEntry = StepIdentity &
         readonly isResumable?: true
         readonly hasOpenUndos?: true
         readonly keepsResults?: true
+        readonly hasUndone?: true
         /** The key that `undoUnknown` gets. A fork could not derive it. */
         readonly stepKey?: string
         /** The note `delivered`, or a rehearsal, has removed `abort`. */
@@ -221,6 +224,8 @@ export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
       /** As in the child's `Outcome`. */
       readonly hasOpenUndos?: true
       readonly keepsResults?: true
+      /** The child has not succeeded, and it or a descendant may have run an undo. The parent remembers that after its removal. */
+      readonly hasUndone?: true
     }
 )
 

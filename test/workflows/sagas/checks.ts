@@ -20,6 +20,7 @@ export class Checks {
   readonly #ledger: SagaLedger
   /** The effects of the runs that have succeeded, including runs that are gone. */
   readonly #used = new Set<string>()
+  readonly #owingKeys = new Set<string>()
   /** A rewritten release has recorded a step, so the first code no longer fits that run. */
   #isRewritten = false
 
@@ -32,6 +33,7 @@ export class Checks {
   observe(run: RunDescription): void {
     for (const effect of this.#ledger.standing) effect.isNamed ||= names(run, effect)
     this.#ledger.onOwed(run.owedUndos ?? [])
+    if (run.owedUndos !== undefined) this.#owingKeys.add(run.key)
     if (run.steps.some(({ name }) => name === 'other')) this.#onRewritten(run)
     if (run.state === 'done' && run.movedFrom === undefined) this.onSuccess(run.key, run.result as SagaResult)
   }
@@ -74,6 +76,8 @@ export class Checks {
     if (reason !== 'cleaned-up' && reason !== 'child-cleaned-up') return
     const ledger = this.#ledger
     ledger.expect(/".+"/.test(message), 'a refusal names its step', message)
+    const removed = /"(.+)" has been removed/.exec(message)?.[1]
+    if (removed !== undefined) return ledger.expect(this.#mayHaveUndone(removed), 'a safe retry is accepted', message)
     const undone = ledger.effects.filter(({ undo }) => undo !== undefined)
     const answers = steps.filter(({ type, state }) => state === 'done' && (type === 'receive' || type === 'call'))
     const answersAtMs = [...answers.map(({ atMs }) => atMs), ...messages.map(({ sentAtMs }) => sentAtMs)]
@@ -82,7 +86,6 @@ export class Checks {
       // A child may have taken the message, or an undone call may have had no effect that the ledger knows.
       (ledger.hasSentMessage && hasPart(this.#saga, 'child') && message.includes('the undone step')) ||
       this.#hasEdit ||
-      (message.includes('has been removed') && flat(this.#saga.program).some(({ hasUndo }) => hasUndo)) ||
       (message.includes('ignored its signal') && flat(this.#saga.program).some(isOverdue)) ||
       // An operator who waives an undo may have done it by hand.
       this.#hasTaken('fork', 'waiveUndos') ||
@@ -147,6 +150,11 @@ export class Checks {
     for (const effect of this.#ledger.standing)
       if ((effect.undo ?? effect.role) === undefined && steps.some(({ result }) => result === effect.key))
         this.#used.add(effect.key)
+  }
+
+  /** Whether this run or a descendant has begun an undo, or has left one to an operator. */
+  #mayHaveUndone(runKey: string): boolean {
+    return [...this.#ledger.undoingKeys, ...this.#owingKeys].some((key) => `${key}/`.startsWith(`${runKey}/`))
   }
 
   #hasTaken(...kinds: Action['kind'][]): boolean {

@@ -52,6 +52,8 @@ export class SagaLedger {
   readonly questions: Question[] = []
   /** The runs that `onUndoOwed` was called for. */
   readonly alertedKeys = new Set<string>()
+  /** The runs that have begun an undo. */
+  readonly undoingKeys = new Set<string>()
   /** For each run that is cancelled, the ordinary steps that it has begun since. */
   readonly lateLabels = new Map<string, string[]>()
   /** Counts the events that may cost a body its record: crashes, shutdowns and forced cancellations. */
@@ -116,6 +118,7 @@ export class SagaLedger {
 
   async undo(clock: Clock, result: string, { key }: StepContext): Promise<void> {
     this.history.push(`the undo of ${result} begins as ${key}`)
+    this.undoingKeys.add(step.run.key)
     const effect = this.#effects.get(result)
     if (effect === undefined) return this.expect(false, 'an undo gets its result', result)
     this.#onUndoBegin(effect, key)
@@ -130,11 +133,13 @@ export class SagaLedger {
   async undoUnknown(clock: Clock, stepKey: string, context: StepContext): Promise<void> {
     if (this.#effects.has(stepKey)) return await this.undo(clock, stepKey, context)
     this.history.push(`the undo of ${stepKey} finds nothing`)
+    this.undoingKeys.add(step.run.key)
   }
 
   /** Undoes, in one request, what a child and its children have left in force. */
   async undoChild(clock: Clock, child: SagaResult, { key }: StepContext): Promise<void> {
     this.history.push(`the undo of the child ${child.key} begins as ${key}`)
+    this.undoingKeys.add(step.run.key)
     for (const effect of this.effects.toReversed()) {
       const isOfChild = `${effect.runKey}/`.startsWith(`${child.key}/`)
       if (!isOfChild || !child.seen.includes(effect.key)) continue

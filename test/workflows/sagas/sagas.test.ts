@@ -245,6 +245,27 @@ const found: Record<string, Saga> = {
       around('Promise.all', flaky, around('child', act({ durationMs: 3_000 }), act({ durationMs: 3_000 }))),
     ],
   },
+  'the removal of a child whose sibling has run an undo': {
+    program: [around('swallow', around('child', book(), flaky)), act(), around('child', flaky)],
+    actions: [{ kind: 'deleteChildren' }, retry],
+  },
+  'the removal of a child that had nothing to undo yet': {
+    program: [around('child', book({ fails: 'once' }))],
+    actions: [{ kind: 'deleteChildren' }, retry],
+  },
+  'a fork at a cleanup that has overtaken a body': {
+    program: [around('rental', around('Promise.all', act({ durationMs: 6_200 }), flaky))],
+    actions: [{ kind: 'fork' }],
+  },
+  'a scope that only a release without undos has run': {
+    program: [book(), message, around('rental', around('step.all', book(), flaky))],
+    actions: [{ ...after(450, 'canary'), edit: 'without undos' }],
+  },
+  'a swallowed deadline that is ended beside a body': {
+    program: [around('swallow', act({ answerMs: 3_000 })), { kind: 'fetch' }],
+    actions: [retry],
+    options: { deadlineMs: 2_000 },
+  },
   'the deletion of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'delete' }] },
   'the replacement of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'replace' }] },
   'the retention of a run that owes an undo': { program: lostRefund, expires: true },

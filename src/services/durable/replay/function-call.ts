@@ -25,7 +25,7 @@ import {
 import { PendingSteps } from './pending-steps.ts'
 import { type AwaitClocks, PlainAwaits, subjectOf } from './plain-awaits.ts'
 import { PlainWrites } from './plain-writes.ts'
-import { RaceTracker, unwatched, wrapRaces } from './races.ts'
+import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
 import type { KnownClasses } from './step-errors.ts'
@@ -54,6 +54,8 @@ export interface Caller extends LiveContext {
   recorded(): RecordedSteps
   /** Whether the function could soon be replayed without cutting off a body. */
   mayReplay(): boolean
+  /** False while older code has records left to replay. */
+  mayAddSteps(): boolean
   patched(name: string): boolean
   nowMs(): number
   onAsked(step: PendingStep): void
@@ -421,7 +423,7 @@ export class FunctionCall {
 
   /** Asks for the undo of the latest step that has succeeded in these branches. Returns false if there is none. */
   undoLatestIn(branches: readonly Branch[], from: number, areLosers: boolean): boolean {
-    const undoable = this.undos?.nextIn(new Set(branches), from)
+    const undoable = this.undos?.nextIn(new Set(branches), from, this.#caller.mayAddSteps())
     if (undoable === undefined) return false
     undoable.scope = branches
     this.undo(undoable, areLosers)
@@ -507,6 +509,16 @@ export class FunctionCall {
     this.locations.onAsked(step)
     this.#caller.onAsked(step)
     return { step, promise }
+  }
+
+  /** Whether this is a cleanup, and an ordinary step that it may concern has no outcome yet. */
+  isOvertaking({ location, branch, number }: PendingStep): boolean {
+    if (location.isCleanup !== true) return false
+    for (const step of (branch?.steps ?? this.pending).values()) {
+      if (step.number >= number) return false
+      if (step.cleanupDepth === undefined && hasEffect(step.identity) && !mayHaveLost(step.tracked)) return true
+    }
+    return false
   }
 
   /** Refuses a key in use: a child's outcome reaches only one step, and a second start would discard it. */

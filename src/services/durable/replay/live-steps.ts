@@ -681,6 +681,7 @@ export class LiveSteps {
       ...(outcome.isResumable && { isResumable: true }),
       ...(outcome.hasOpenUndos && { hasOpenUndos: true }),
       ...(outcome.keepsResults && { keepsResults: true }),
+      ...(outcome.hasUndone && { hasUndone: true }),
     })
   }
 
@@ -741,7 +742,7 @@ export class LiveSteps {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity
     if (step.cancellation !== undefined) {
-      const { attempt = 1, arrival, token, isResumable, keepsResults } = details ?? {}
+      const { attempt = 1, arrival, token, isResumable, keepsResults, hasUndone } = details ?? {}
       const error = encode(this.#context.errors.recordOf(step.cancellation.error))
       const kept = this.#messages.get(arrival ?? '')
       if (kept !== undefined) kept.isTaken = false
@@ -755,6 +756,7 @@ export class LiveSteps {
         details = type === 'call' && arrival !== undefined ? { attempt, arrival } : { attempt }
         if (isResumable) details = { ...details, isResumable }
         if (keepsResults) details = { ...details, keepsResults }
+        if (hasUndone) details = { ...details, hasUndone }
         kind = 'failed'
         value = error
       }

@@ -206,6 +206,7 @@ export class Replayer {
       thread: () => this.#thread,
       recorded: () => this.#recorded,
       mayReplay: () => this.#mayReplay(),
+      mayAddSteps: () => this.#history.code !== 'older' || this.#recorded.unasked === undefined,
       patched: (name) => this.#patched(name),
       nowMs: () => (this.#nowMs ??= this.#beganAtMs()),
       onAsked: (step) => this.#onAsked(step),
@@ -698,7 +699,7 @@ export class Replayer {
 
   #record(step: PendingStep, outcome: Outcome): void {
     this.#live.onDelivered(step, outcome)
-    this.#writer.append(outcome)
+    this.#writer.append(this.#call.isOvertaking(step) ? { ...outcome, overtakes: true } : outcome)
     // Otherwise a crash could let the step run again after its undo.
     if (this.#pending.isStraggler(step) || step.cancellation !== undefined)
       for (const each of this.#live.waiting) each.needsLength = this.#writer.length
@@ -786,6 +787,12 @@ export class Replayer {
   #cutShort(remark?: string): void {
     const cleanup = this.#cleanup ?? this.#beginCleanup([])
     cleanup.cutShort = { remark: remark ?? cleanup.cutShort?.remark }
+    // As after a failure, the bodies that are under way get their grace, so that a retry does not repeat a success.
+    if (this.#pending.size > 0) {
+      this.#live.cutOff(endOf(this.#history.key), () => false)
+      if (this.#deliverSuccess()) return
+      if (this.#live.isRunning) return this.#writer.flush()
+    }
     this.#call.leave()
     this.#turnSoon()
   }
@@ -829,6 +836,7 @@ export class Replayer {
 
   #advance(): void {
     if (this.#isStopping()) return this.#waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
+    if (this.#cleanup?.cutShort !== undefined && !this.#call.isLeft) return this.#cutShort()
     if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
       const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
       return this.#end(failedEndOf(this.#situation, new CardumenError('too-large', message, { executed: 'yes' })))

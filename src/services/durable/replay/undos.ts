@@ -70,7 +70,7 @@ export class Undos {
   readonly #undone = new Map<Undoable, number>()
   readonly #followers = new Map<string, Follower>()
   /** These wait until the code has been found to fit the journal. */
-  readonly #notes = new Map<StepIdentity, UndoNote>()
+  readonly #notes = new Map<StepIdentity, Set<UndoNote>>()
   readonly #writer: JournalWriter
   readonly #call: UndoneCall
 
@@ -111,7 +111,7 @@ export class Undos {
     const undoable: Undoable = { ...effect, request }
     this.#open.push(undoable)
     this.offered.set(step.id, undoable)
-    if (!isRecorded && (ledger?.get(step.id)?.reason ?? 'child') === 'child') this.#notes.set(step.identity, 'open')
+    if (!isRecorded && (ledger?.get(step.id)?.reason ?? 'child') === 'child') this.#note(step.identity, 'open')
   }
 
   /** A point of no return in `branch`. The branches beside it keep their undos. */
@@ -124,17 +124,21 @@ export class Undos {
         this.#leftToOperator.add(effect)
         continue
       }
-      this.#notes.set(effect.step.identity, 'dropped')
+      this.#note(effect.step.identity, 'dropped')
       this.offered.delete(effect.step.id)
     }
-    if (this.#writer.ledger?.hasPointOfNoReturn !== true) this.#notes.set(pointOfNoReturn, 'dropped')
+    if (this.#writer.ledger?.hasPointOfNoReturn !== true) this.#note(pointOfNoReturn, 'dropped')
     this.#open = this.#open.filter(stays)
     this.#unoffered = this.#unoffered.filter(stays)
   }
 
+  #note(step: StepIdentity, note: UndoNote): void {
+    this.#notes.set(step, new Set(this.#notes.get(step)).add(note))
+  }
+
   writeNotes(atMs: number): void {
     if (this.#notes.size === 0) return
-    for (const [identity, note] of this.#notes) this.#writer.note(identity, note, atMs)
+    for (const [identity, notes] of this.#notes) for (const note of notes) this.#writer.note(identity, note, atMs)
     this.#notes.clear()
     this.#writer.barrier = this.#writer.length
   }
@@ -142,16 +146,24 @@ export class Undos {
   /**
    * The next undo of branches that have failed or lost. After the last, their steps without one are noted as due.
    * @param from - how many steps the function had asked for before it entered these branches.
+   * @param mayAddSteps - if false, the scope ends without the undos that the code which ran its steps has lacked.
    */
-  nextIn(branches: ReadonlySet<Branch>, from: number): Undoable | undefined {
+  nextIn(branches: ReadonlySet<Branch>, from: number, mayAddSteps: boolean): Undoable | undefined {
+    const { ledger } = this.#writer
     const isInside = ({ step }: Effect): boolean => step.branch?.lineage.some((each) => branches.has(each)) === true
+    if (!mayAddSteps) {
+      const recent = this.#open.slice(this.#open.findLastIndex(({ askedCount }) => askedCount <= from) + 1)
+      for (const { step } of recent.filter(isInside))
+        if (this.#notes.get(step.identity)?.has('open') === true) this.#note(step.identity, 'due')
+    }
     // The records that follow a skipped undo would not fit if it ran here. It stays open until the run ends.
-    const isSkipped = ({ step }: Effect): boolean => this.#writer.ledger?.skipped.has(step.id) === true
+    const isSkipped = ({ step }: Effect): boolean =>
+      this.#notes.get(step.identity)?.has('due') === true || ledger?.skipped.has(step.id) === true
     const found = this.#open.findLast((each) => each.askedCount <= from || (isInside(each) && !isSkipped(each)))
     if (found !== undefined && found.askedCount > from) return found
-    const skipped = [...(this.#writer.ledger?.skipped ?? [])].flatMap((id) => this.offered.get(id) ?? [])
+    const skipped = [...(ledger?.skipped ?? [])].flatMap((id) => this.offered.get(id) ?? [])
     for (const { step } of [...this.#unoffered, ...skipped].filter(isInside))
-      if (this.#writer.ledger?.get(step.id)?.isDue !== true) this.#notes.set(step.identity, 'due')
+      if (ledger?.get(step.id)?.isDue !== true) this.#note(step.identity, 'due')
     this.#unoffered = this.#unoffered.filter((each) => !isInside(each))
     return undefined
   }

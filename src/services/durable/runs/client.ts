@@ -83,8 +83,7 @@ import { Starter } from './start/starter.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
 import { retryWhileCancelling } from './control/cancelling.ts'
-import { judgedForRetry } from './undos/owed-undos.ts'
-import { undoneChildOf } from './wait/children.ts'
+import { judgeRetry } from './undos/kept-by-retry.ts'
 import { heldUntilMsOf, type Message, storeMessage } from './wait/messages.ts'
 import {
   existingRun,
@@ -650,9 +649,8 @@ export class DurableClient implements Runs {
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return 'under-way'
       const exclusion = await exclusionOf(member.engine, run, options.unless ?? [])
       if (exclusion !== undefined) return exclusion
-      const undoneChild = await undoneChildOf(member.engine, run)
+      const { judged, undoneChild } = await judgeRetry(member.engine, run)
       const hasUndoneChild = undoneChild !== undefined
-      const judged = await judgedForRetry(member.engine, run)
       const needsForce = hasUndoneChild || (await mayBeUndone(member.engine, judged))
       if (needsForce && options.force !== true) return refusedRetry(key, judged, undoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))

@@ -121,6 +121,7 @@ function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[]
   for (const entry of entries) {
     row.recorded = { atMs: entry.atMs, members: withLatest(row.recorded?.members ?? [], entry.member) }
     if (concernsUndo(entry)) row.hasUndos = true
+    if ((entry.kind === 'undo' && entry.note === 'undoing') || 'hasUndone' in entry) row.hasUndone = true
     if (entry.kind === 'undo' && entry.note === 'dropped') row.earlierUndos = undefined
     if (entry.kind === 'done' && entry.token !== undefined) {
       parts.push(tokenWriteOf(entry.token, { kind: 'open', runId: runIdOf(row) }))

@@ -150,7 +150,7 @@ async function repairOf(
   if (!name.startsWith(outcomePrefix)) return undefined
   const child = await readRun(engine, name.slice(outcomePrefix.length)).catch(unlessUnreadable)
   if (child === undefined || !hasEnded(child.row.state)) return undefined
-  return await outcomeFor({ engine, contents }, run, child.key, child.row.state)
+  return await outcomeFor({ engine, contents }, run, child.key, child.row.state, child.row)
 }
 
 /** A child's key begins with its parent's. */

@@ -5,9 +5,8 @@
  *     journal/bell    the inbox has changed, so the owner must read it before it suspends the run
  *     inbox/ID        a message, a child's outcome, or a request to cancel
  *
- * `../output/output-rows.ts`, `../wait/tokens.ts`, `../wait/messages.ts`, `../wait/children.ts`,
- * `fork-notes.ts` and `../undos/shared-steps.ts` have the others. Each
- * part below `journal/` is a list of items with a `kind`.
+ * `../output/output-rows.ts`, `../wait/tokens.ts`, `../wait/messages.ts`, `fork-notes.ts` and `../undos/shared-steps.ts`
+ * have the others. Each part below `journal/` is a list of items with a `kind`.
  */
 import { malformed } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'

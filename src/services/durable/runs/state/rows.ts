@@ -209,6 +209,8 @@ export interface RunRow extends RunSpec {
   readonly unreadStarts?: string
   /** An entry of the journal concerns an undo. */
   readonly hasUndos?: true | undefined
+  /** It has begun an undo, or recorded that a failed child may have. A new run with its key would reuse the keys of undone steps. */
+  readonly hasUndone?: true
   /** The first undos that the run owes (`../undos/owed-undos.ts`). Never empty. */
   readonly owedUndos?: readonly OwedUndo[] | undefined
   /** The undos that were open at a `step.continueAs`. The run owes them unless it succeeds. */

@@ -61,11 +61,11 @@ export function undosKeptByFork(
 
 /**
  * As for a retry, a `step.cleanup` may have undone any earlier effect. That matters if the fork would keep such an effect, and
- * repeat something that came before the cleanup.
+ * repeat something that began before the cleanup.
  */
 function checkCleanups(kept: readonly Recorded[], rest: readonly StoredEntry[]): void {
-  const from = rest.findIndex((entry) => entry.kind !== 'undo' && !('isCleanup' in entry))
-  const cleanup = rest.find((entry, index) => from >= 0 && index > from && 'isCleanup' in entry && hasEffect(entry))
+  const from = rest.findIndex((entry) => entry.kind !== 'undo' && (!('isCleanup' in entry) || 'overtakes' in entry))
+  const cleanup = rest.find((entry, index) => from >= 0 && index >= from && 'isCleanup' in entry && hasEffect(entry))
   if (cleanup === undefined || !('name' in cleanup)) return
   const undone = fatesIn(kept.map(({ entry }) => entry))
   for (const { id, entry } of kept) {

@@ -3,23 +3,14 @@
  * first few, which gives the run the flag `owing` and keeps it from being removed.
  */
 import type { Engine } from '../../../../platform/engine.ts'
-import type { Entry, RetryObstacle, RetryVerdict, UndoNote } from '../../../../platform/journal.ts'
+import type { RetryObstacle, RetryVerdict, UndoNote } from '../../../../platform/journal.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { identityOf, idOf, recordsInForce } from '../../replay/recorded-steps.ts'
-import { hasEffect } from '../../replay/step-requests.ts'
+import { identityOf, idOf } from '../../replay/recorded-steps.ts'
 import { type OpenUndo, UndoLedger } from '../../replay/undo-ledger.ts'
 import type { OwedUndo, RunSummary } from '../../types.ts'
 import { failureTextOf } from '../end/failure-text.ts'
-import { readableJournal, readJournal } from '../state/parts.ts'
-import {
-  type EndedState,
-  hasEnded,
-  readRun,
-  type InboxItem,
-  type RunRow,
-  type StoredEntry,
-  type StoredRun,
-} from '../state/rows.ts'
+import { readJournal } from '../state/parts.ts'
+import { type EndedState, hasEnded, readRun, type InboxItem, type RunRow, type StoredEntry } from '../state/rows.ts'
 
 const listedMax = 20
 const wordedMax = 3
@@ -125,14 +116,6 @@ export function newlyOwed({ owedUndos = [], endedAs }: RunRow, before: RunRow | 
   return owedUndos.filter(({ message }) => !known.some((undo) => undo.message === message))
 }
 
-/** The run as a retry must see it: its end also has the obstacle that only its journal shows. */
-export async function judgedForRetry(engine: Engine, run: StoredRun): Promise<StoredRun> {
-  const { state } = run.row
-  if (!hasEnded(state) || state.kind === 'done' || state.needsForce === true) return run
-  const obstacle = unjudgedCleanupIn(await readableJournal(engine, run))
-  return { ...run, row: { ...run.row, state: withObstacle(state, obstacle) } }
-}
-
 /** With an obstacle, the end of a run whose steps may no longer be in force. */
 export function withObstacle(end: EndedState, retryObstacle: RetryObstacle | undefined): EndedState {
   return retryObstacle === undefined ? end : withVerdict(end, { mayBeUndone: true, needsForce: true, retryObstacle })
@@ -151,29 +134,6 @@ export function withVerdict(end: EndedState, { mayBeUndone, needsForce, retryObs
     ...(needsForce && { needsForce }),
     ...(retryObstacle && { retryObstacle }),
   }
-}
-
-/**
- * A cleanup after a cancellation that no replay has judged, as when the run was then ended by force or met other code. It
- * may have released any effect that a retry keeps. A replay that allows the retry notes the cleanup as `voided`.
- */
-function unjudgedCleanupIn(journal: Journal): RetryObstacle | undefined {
-  const latest = journal.slice(journal.findLastIndex(({ kind }) => kind === 'cancelled' || kind === 'retried'))
-  if (latest[0]?.kind !== 'cancelled' || latest.some((entry) => isNote(entry, 'voided'))) return undefined
-  const cleanup = latest.filter(isEffect).find(({ isCleanup }) => isCleanup)
-  if (cleanup === undefined) return undefined
-  const effects = recordsInForce(journal as readonly Entry[])
-    .map(({ entry }): StoredEntry => entry)
-    .filter(isEffect)
-  const undone = new Set(effects.map(({ undoes }) => undoes))
-  const keepsEffect = effects.some(
-    (entry) => (entry.isCleanup ?? entry.undoes) === undefined && !undone.has(idOf(entry)),
-  )
-  return keepsEffect ? { reason: 'cleanup', step: cleanup.name } : undefined
-}
-
-function isEffect(entry: StoredEntry): entry is Extract<StoredEntry, { kind: 'done' | 'failed' }> {
-  return entry.kind === 'done' && hasEffect(entry)
 }
 
 /** An obstacle that no replay has judged: a step was given up, or the run was ended in the middle of its undos. */

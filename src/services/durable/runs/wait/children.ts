@@ -12,12 +12,11 @@ import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execu
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
-import { encodeRow } from '../../../../store/rows.ts'
 import { idOf } from '../../replay/recorded-steps.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from '../start/starts.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
-import { judgedForRetry, listOfOwed, notesOf, isNote, owingText } from '../undos/owed-undos.ts'
+import { listOfOwed, notesOf, isNote, owingText } from '../undos/owed-undos.ts'
 import { isOverdue } from '../control/cancelling.ts'
 import {
   changeOfRun,
@@ -38,7 +37,7 @@ import {
 import { withNotes } from '../end/decisions.ts'
 import { type Claim, isOver, type RunStores, vacate, withInstance } from '../start/key-reuse.ts'
 import { sentPrefix } from './messages.ts'
-import { inboxPrefix, readableJournal, readPart } from '../state/parts.ts'
+import { inboxAmong, inboxPrefix, partsBelow, readableJournal, readPart } from '../state/parts.ts'
 import {
   cancelItem,
   type EndedState,
@@ -58,15 +57,6 @@ import {
 } from '../state/rows.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
 import { enter } from '../state/transitions.ts'
-
-/** An empty part of a parent. It outlives the children, and says that one of them or of theirs may have run undos. */
-const undoneChildrenPart = 'children/undone'
-
-/** Without `row`, the child has been removed. A retry would start it again, and its undone steps would get their old keys. */
-export interface UndoneChild {
-  readonly key: string
-  readonly row?: RunRow
-}
 
 type ChildEntry = Extract<Entry, { kind: 'child' }>
 
@@ -166,14 +156,16 @@ export async function startOfChild(
     const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
     return startOf(key, claimed ?? row)
   }
+  const isOwn = child.row.startId === undefined && (child.row.parent ?? link).key === parent.key
   const decision = decideChild(parent.key, entry, {
-    isOwn: child.row.startId === undefined && (child.row.parent ?? link).key === parent.key,
+    isOwn,
     isSameCall: isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)),
     end: endOf(child.row),
   })
   if (decision.kind === 'stop') throw decision.error
   if (decision.kind === 'leave') return noChange
-  if (decision.kind === 'report') return await outcomeFor(stores, parent, key, decision.end)
+  if (decision.kind === 'report')
+    return await outcomeFor(stores, parent, key, decision.end, isOwn ? child.row : undefined)
   if (decision.kind === 'retry')
     return retryOf({ ...child, row: { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs } }, atMs)
   if (child.row.parent?.awaits === true) return unchanged(child)
@@ -186,14 +178,14 @@ async function isReplaced(
   engine: Engine,
   child: RunRow,
   parent: StoredRun,
-  { isKeyChosen, atMs }: ChildEntry,
+  { key, isKeyChosen, atMs }: ChildEntry,
 ): Promise<boolean> {
   if (isKeyChosen === true) return isOver(child, atMs)
   if (isOfEarlierParent(child, parent)) return isOver(child, atMs, ['ended'])
   if (!isOver(child, atMs)) return false
   // An undone child continues even after its retention, since only its journal says which step keys are used up.
   const isRetried = child.parent?.key === parent.key && child.state.kind !== 'done' && child.isBeingRemoved !== true
-  return !(isRetried && (await hasUndoneChildren(engine, parent.key)))
+  return !(isRetried && (await mayHaveUndone(engine, key, child)))
 }
 
 /** Whether the child was started by an earlier run with the key of `parent`. Earlier releases stored no `id`. */
@@ -220,24 +212,29 @@ export async function reportToParent(
   ])
   if (entry === undefined) return noChange
   const parent = readableRunOf(entry)
-  const item = await outcomeItemOf(stores, row.parent.key, key, end, row.owedUndos)
+  const item = await outcomeItemOf(stores, row.parent.key, key, end, row)
   if (parent !== undefined) {
     const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
     const noNewMessage = claimed === undefined ? noChange : partUnchanged(parent.key, sentPrefix, counter)
     const isLeftBehind = end.hasOpenUndos === true && hasEnded(parent.row.state) && parent.row.state.kind !== 'done'
     const owing = isLeftBehind ? await owingForChild(engine, parent, key, end.atMs) : noChange
-    const isUndone = end.kind !== 'done' && (row.hasUndos ?? (await hasUndoneChildren(engine, key)))
-    const mark = isUndone
-      ? changeOfRun({ key: parent.key, parts: [{ name: undoneChildrenPart, value: encodeRow([]) }] })
-      : noChange
-    return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage, owing, mark)
+    return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage, owing)
   }
   // The parent's row is unreadable. The outcome waits in its inbox in case the row is repaired.
   return together(settingAsideOf(entry), changeOfRun({ key: entry.key, parts: [inboxWriteOf(item)] }))
 }
 
-async function hasUndoneChildren(engine: Engine, key: string): Promise<boolean> {
-  return (await readPart(engine, key, undoneChildrenPart)) !== undefined
+/** Whether a run that has not succeeded, or one of its descendants, has begun an undo or left one to an operator. */
+async function mayHaveUndone(engine: Engine, key: string, row: RunRow): Promise<boolean> {
+  return (row.hasUndone ?? row.owedUndos) !== undefined || (await unreadUndoneChildren(engine, key)).length > 0
+}
+
+/** The keys of the children that have reported `hasUndone` in an outcome that the run has not recorded. */
+export async function unreadUndoneChildren(engine: Engine, key: string): Promise<string[]> {
+  const outcomes = await partsBelow(engine, key, inboxPrefix + outcomeIdOf(''))
+    .then((parts) => inboxAmong(key, parts))
+    .catch(unlessUnreadable)
+  return (outcomes ?? []).flatMap((item) => (item.kind === 'child' && item.hasUndone === true ? item.key : []))
 }
 
 /** A parent that has already failed owes the undos of a child that succeeds after all. */
@@ -272,7 +269,7 @@ export async function* awaitedChildren(
   }
 }
 
-function awaitedKeysIn(journal: readonly StoredEntry[], which: 'all' | 'needed'): string[] {
+export function awaitedKeysIn(journal: readonly StoredEntry[], which: 'all' | 'needed'): string[] {
   const keys = new Map<string, string>()
   for (const entry of which === 'all' ? journal : asRetried(journal)) {
     if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
@@ -283,51 +280,11 @@ function awaitedKeysIn(journal: readonly StoredEntry[], which: 'all' | 'needed')
 }
 
 /** The function's entries, without the starts of children that an undo has voided. A retry makes those calls again. */
-function asRetried(journal: readonly StoredEntry[]): StoredEntry[] {
+export function asRetried(journal: readonly StoredEntry[]): StoredEntry[] {
   const voidedAt = new Map(journal.flatMap((entry, index) => (isNote(entry, 'voided') ? [[idOf(entry), index]] : [])))
   return journal.filter((entry, index) =>
     entry.kind === 'child' ? index > (voidedAt.get(idOf(entry)) ?? -1) : isOfFunction(entry),
   )
-}
-
-/** A descendant that has cleaned up, and whose error a retry of the run would only repeat. */
-export async function undoneChildOf(engine: Engine, parent: StoredRun): Promise<UndoneChild | undefined> {
-  if (!hasEnded(parent.row.state)) return undefined
-  for await (const child of awaitedChildren(engine, parent, 'needed')) {
-    const judged = await judgedForRetry(engine, child)
-    const undone = endOf(judged.row)?.needsForce === true ? judged : await undoneChildOf(engine, child)
-    if (undone !== undefined) return undone
-  }
-  const journal = asRetried(await readableJournal(engine, parent))
-  const keys = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry.key]] : [])))
-  for (const entry of journal.toReversed()) {
-    if (entry.kind !== 'threw') break
-    const key = entry.type === 'call' ? keys.get(idOf(entry)) : undefined
-    const child = key === undefined ? undefined : await readRun(engine, key).catch(unlessUnreadable)
-    if (child?.row.parent?.key !== parent.key) continue
-    const judged = await judgedForRetry(engine, child)
-    const undone = endOf(judged.row)?.mayBeUndone === true ? judged : await undoneChildOf(engine, child)
-    if (undone !== undefined) return undone
-  }
-  return await removedChildOf(engine, parent)
-}
-
-/** A removed child that may have run undos, and that a retry would call again. */
-async function removedChildOf(engine: Engine, parent: StoredRun): Promise<UndoneChild | undefined> {
-  if (parent.row.state.kind === 'done' || !(await hasUndoneChildren(engine, parent.key))) return undefined
-  const journal = await readableJournal(engine, parent)
-  const latest = journal.slice(journal.findLastIndex(({ kind }) => kind === 'retried') + 1)
-  const repeated = latest.flatMap((entry) => (entry.kind === 'threw' || isNote(entry, 'voided') ? idOf(entry) : []))
-  const calls = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry.key]] : [])))
-  const succeeded = new Set(latest.flatMap((entry) => (entry.kind === 'done' ? idOf(entry) : [])))
-  const failed = repeated.flatMap((id) => (succeeded.has(id) ? [] : (calls.get(id) ?? [])))
-  for (const key of [...failed, ...awaitedKeysIn(journal, 'all')]) {
-    const child = await readRun(engine, key).catch(unlessUnreadable)
-    if (child === undefined || child.row.isBeingRemoved === true) return { key }
-    const removed = child.row.parent?.key === parent.key ? await removedChildOf(engine, child) : undefined
-    if (removed !== undefined) return removed
-  }
-  return undefined
 }
 
 /**
@@ -374,8 +331,9 @@ export async function outcomeFor(
   parent: StoredRun,
   key: string,
   end: EndedState,
+  child?: RunRow,
 ): Promise<RunChange> {
-  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end), end.atMs)
+  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end, child), end.atMs)
 }
 
 async function outcomeItemOf(
@@ -383,8 +341,9 @@ async function outcomeItemOf(
   parent: string,
   key: string,
   end: EndedState,
-  owed?: RunRow['owedUndos'],
+  child: RunRow | undefined,
 ): Promise<InboxItem> {
+  const owed = child?.owedUndos
   const id = outcomeIdOf(key)
   let bytes = await stores.contents.load(end.value)
   if (owed !== undefined && end.kind !== 'done') {
@@ -392,5 +351,6 @@ async function outcomeItemOf(
     if (isCardumenError(error)) bytes = encode(restated(error, { message: `${error.message} (It ${owingText(owed)})` }))
   }
   const value = await stores.contents.store(bytes, rowNameOf(parent, inboxPrefix + id))
-  return { ...reportOf(key, end), value }
+  const hasUndone = end.kind !== 'done' && child !== undefined && (await mayHaveUndone(stores.engine, key, child))
+  return { ...reportOf(key, end), ...(hasUndone && { hasUndone }), value }
 }
