@@ -64,7 +64,13 @@ export class Checks {
       // Several runs may owe a step of this name, and one report does not cover the others.
       const count = this.#owed.filter(({ label }) => label === effect.label).length
       this.#ledger.expect(runs.filter((run) => names(run, effect)).length >= count, claim, effect.key)
-      this.#ledger.expect(isOverdue(effect) || !this.#canBeUndone(effect), 'an undo that can run does run', effect.key)
+      // A success is not handed to older code, so an operator asks for the undo that its own release has lacked.
+      const isLeftBySuccess = this.#hasEdit && runs.some((run) => run.state === 'done' && names(run, effect))
+      this.#ledger.expect(
+        isOverdue(effect) || isLeftBySuccess || !this.#canBeUndone(effect),
+        'an undo that can run does run',
+        effect.key,
+      )
     }
   }
 

@@ -111,7 +111,7 @@ export class SagaLedger {
     if (!isOverdue(act)) this.expectStanding(effect.uses, key)
     this.#effects.set(key, effect)
     if (act.answerMs !== undefined) await sleep(clock, act.answerMs, signal)
-    if (act.losesAnswer === true) throw new Error('A proxy has answered 503.')
+    if (act.losesAnswer === true && act.hasUndo === true) throw new Error('A proxy has answered 503.')
     effect.isAnswered = true
     return key
   }
@@ -176,9 +176,11 @@ export class SagaLedger {
     for (const effect of this.standing) effect.mustStay ||= seen.includes(effect.key)
   }
 
-  /** A retry that repeats a step must also repeat the sleep after it. */
+  /** A retry that repeats an undone step must also repeat the sleep after it. */
   expectSlept(clock: Clock, name: string, seen: readonly string[]): void {
-    const recent = this.effects.find(({ key, begunAtMs }) => seen.includes(key) && clock.wallMs() < begunAtMs + sleepMs)
+    const undone = new Set(this.effects.filter(isUndone).map(({ label }) => label))
+    const repeated = this.effects.filter(({ label }) => undone.has(label))
+    const recent = repeated.find(({ key, begunAtMs }) => seen.includes(key) && clock.wallMs() < begunAtMs + sleepMs)
     this.expect(
       recent === undefined,
       'nothing builds on an undone effect',

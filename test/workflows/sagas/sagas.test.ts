@@ -266,6 +266,45 @@ const found: Record<string, Saga> = {
     actions: [retry],
     options: { deadlineMs: 2_000 },
   },
+  'a fork of a step that a release without undos has completed': {
+    program: [slowBooking, act({ fails: 'always' })],
+    actions: [{ ...after(450, 'canary'), edit: 'without undos' }, after(900, 'crash'), fork(150)],
+  },
+  'a late result that a release without undos has delivered': {
+    program: [
+      book(),
+      around('step.race', act({ fails: 'once' }), around('block', book(), act())),
+      act({ fails: 'always' }),
+    ],
+    actions: [{ ...after(450, 'canary'), edit: 'without undos' }],
+    options: { attempts: 2 },
+  },
+  'a booking that succeeds while a cancelled run waits for its child': {
+    program: [
+      around(
+        'step.race',
+        book({ durationMs: 3_000, heedsSignal: true, attempts: 2 }),
+        book({ durationMs: 3_000 }),
+        around('child', act({ answerMs: 3_000 })),
+      ),
+    ],
+    options: { deadlineMs: 2_000 },
+  },
+  'a child that succeeds while its parent commits a failure': {
+    program: [
+      around(
+        'Promise.all',
+        act({ durationMs: 3_000, heedsSignal: true }),
+        book({ fails: 'once', hasUndoUnknown: true }),
+        around('child', book()),
+      ),
+    ],
+  },
+  'a retry of the work that has followed a swallowed deadline': {
+    program: [around('swallow', slowBooking), around('rental', book())],
+    actions: [retry],
+    options: { deadlineMs: 2_000 },
+  },
   'the deletion of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'delete' }] },
   'the replacement of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'replace' }] },
   'the retention of a run that owes an undo': { program: lostRefund, expires: true },
@@ -277,3 +316,12 @@ describe('no undo is lost or built on after', () => {
       for (const isDeclared of [false, true]) await assertKeepsRules({ ...saga, isDeclared })
     })
 })
+
+for (const kind of ['cancel', 'force'] as const)
+  it(`a child that succeeds at the moment of its parent's ${kind} is reported`, slow, async () => {
+    const program = [
+      around('Promise.all', act({ durationMs: 3_000, heedsSignal: true }), around('child', book({ durationMs: 300 }))),
+    ]
+    for (let afterMs = 300; afterMs < 312; afterMs += 0.5)
+      await assertKeepsRules({ program, actions: [after(afterMs, kind)] })
+  })

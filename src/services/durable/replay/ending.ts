@@ -230,7 +230,8 @@ export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd
 function verdictOfCancellation(situation: Situation): RetryVerdict {
   const { call, cleanup, cancelReason, exceeded } = situation
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
-  const { obstacle, voided = [] } = call.undos?.retry(from, call.live.latestUnread) ?? {}
+  const until = call.hasSwallowed ? call.askedCount : from
+  const { obstacle, voided = [] } = call.undos?.retry(from, call.live.latestUnread, until) ?? {}
   if (obstacle !== undefined) return refusalOf(obstacle)
   const marked = steps.find(({ identity }) => hasEffect(identity))
   if (marked !== undefined && call.keepsEffectBefore({ number: from, branch: undefined }))

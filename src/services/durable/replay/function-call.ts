@@ -112,6 +112,8 @@ export class FunctionCall {
   readonly remarks: string[] = []
   /** Whether the function or one of its branches has read `step.signal`. */
   hasSignal = false
+  /** Its code has caught the run's cancellation and gone on, so its later steps may be ordinary work. */
+  hasSwallowed = false
   readonly #root: Cancellable = {}
   #writes: PlainWrites | undefined
   #refusals = 0
@@ -258,9 +260,12 @@ export class FunctionCall {
   }
 
   /** Reports code that swallowed its cancellation. If the code rethrows it, the later steps count as a cleanup. */
-  #noteSwallowed(subject: string, { wentOnWith }: Cancellable, end: Returned): void {
-    if (wentOnWith === undefined) return
+  #noteSwallowed(subject: string, cancellable: Cancellable, end: Returned): void {
+    const { wentOnWith } = cancellable
     if ('error' in end && this.#isCancellation(end.error)) return
+    if (this.#root.cancellation !== undefined && !this.live.areCleanupsDeclared)
+      this.hasSwallowed ||= cancellable === this.#root || wentOnWith !== undefined
+    if (wentOnWith === undefined) return
     this.remarks.push(
       `${subject} caught its cancellation and went on with ${labelOf(wentOnWith)}: put its cleanup in step.cleanup, and give its work the option cleanups: 'declared'.`,
     )
@@ -571,7 +576,7 @@ export class FunctionCall {
     if (cancellation !== undefined && cancellable.cancellation !== undefined)
       cancellable.hasLateSuccess = !isFailure(outcome)
     this.#noteEffect(step, outcome)
-    if (hasResult && branch?.cancellation !== undefined && cancellation !== undefined && !hasUndo(step)) {
+    if (hasResult && branch?.cancellation !== undefined && cancellation !== undefined) {
       if (outcome.isLate === true) branch.hasLateResult = true
       else if (isWithheld(step, outcome)) {
         branch.withheld ??= []

@@ -834,8 +834,20 @@ export class Replayer {
     )
   }
 
+  /** A suspension would lose the outcomes that wait for another cancelled step, so that step fails first. */
+  #awaitStop(): void {
+    const live = this.#live
+    const unbegun = [...live.waiting].filter(
+      ({ cancellation, mustResume }) => cancellation?.isOfRun === true && mustResume !== true,
+    )
+    if (live.ended.size === 0 || unbegun.length === 0)
+      return this.#waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
+    for (const step of unbegun) live.advance(step, this.#thread.clock.wallMs())
+    this.#turnSoon()
+  }
+
   #advance(): void {
-    if (this.#isStopping()) return this.#waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
+    if (this.#isStopping()) return this.#awaitStop()
     if (this.#cleanup?.cutShort !== undefined && !this.#call.isLeft) return this.#cutShort()
     if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
       const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`

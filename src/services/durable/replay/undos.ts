@@ -214,15 +214,16 @@ export class Undos {
   /**
    * @param from - how many steps the function had asked for before its failure.
    * @param unread - the latest unread message. It may be the answer to an undone step.
+   * @param until - the steps from this number on are reactions to the failure, which a retry does not ask for.
    */
-  retry(from: number, unread: Message | undefined): RetryPlan {
+  retry(from: number, unread: Message | undefined, until: number = from): RetryPlan {
     const undone = this.#undoneSince(from)
     const own = new Set(undone.map(({ step }) => step.identity))
     // Their undos may precede the failure in the journal, and a retry would then keep them.
     const voided = undone.flatMap(({ scope, step }) => (scope === undefined ? [] : step.identity))
     let obstacle = this.#obstacleAmong(undone, unread)
     for (const each of this.#followers.values()) {
-      if (obstacle !== undefined || each.number >= from) break
+      if (obstacle !== undefined || each.number >= until) break
       const earlier = own.has(each.identity) ? undefined : undone.find((undoable) => follows(each, undoable))
       if (earlier === undefined) continue
       const reason = this.#reasonAgainstVoiding(each)

@@ -10,7 +10,7 @@ import { isDelayed, openAttemptsOf } from '../read/backoffs.ts'
 import type { Endings } from '../end/endings.ts'
 import { cancellingRun } from './cancelling.ts'
 import { changeOfRun, deliveryOf, noChange, notificationOf, retryOf, together, updateOf } from '../state/changes.ts'
-import { awaitedChildren, reportToParent, withdrawalFromParent } from '../wait/children.ts'
+import { awaitedChildren, owingForChild, reportToParent, withdrawalFromParent } from '../wait/children.ts'
 import type { DeadlineParts } from '../end/deadlines.ts'
 import { appended, commitBytesMax, withNotes } from '../end/decisions.ts'
 import { untilRead } from '../claim/fresh-claims.ts'
@@ -18,6 +18,7 @@ import type { MessageParts } from '../wait/messages.ts'
 import { isCancelAsked, readableJournal, readInbox, readJournal } from '../state/parts.ts'
 import {
   cancelItem,
+  endOf,
   existingRun,
   hasEnded,
   hasRecords,
@@ -60,7 +61,10 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
     const { state } = run.row
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
     if (state.kind === 'cancelled')
-      for await (const child of awaitedChildren(engine, run)) await cancelRun(parts, child.key, isForced, guard)
+      for await (const child of awaitedChildren(engine, run)) {
+        if (endOf(child.row)?.hasOpenUndos === true) await oweForChild(parts.member, key, child.key, guard)
+        else await cancelRun(parts, child.key, isForced, guard)
+      }
     if (hasEnded(state)) return state.kind === 'cancelled'
     if (run.row.endedAs !== undefined && !isForced) return run.row.endedAs.kind === 'cancelled'
     const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
@@ -71,6 +75,21 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
         await untilRead(parts.member, [notificationPrefixOf(state.owner) + key], guard.signal)
       return true
     }
+  }
+}
+
+/** The child may have succeeded after `endAtOnce` read the inbox, and before it ended the run. */
+async function oweForChild(
+  { engine, clock }: Participant,
+  key: string,
+  child: string,
+  guard: WriteGuard,
+): Promise<void> {
+  for (;;) {
+    const run = await existingRun(engine, key)
+    const change =
+      run.row.state.kind === 'cancelled' ? await owingForChild(engine, run, child, clock.wallMs()) : noChange
+    if (change === noChange || (await guard.transact(change)).succeeded) return
   }
 }
 

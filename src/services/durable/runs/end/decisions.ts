@@ -120,6 +120,7 @@ function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[]
   let arrivals: Set<string> | undefined
   for (const entry of entries) {
     row.recorded = { atMs: entry.atMs, members: withLatest(row.recorded?.members ?? [], entry.member) }
+    if (entry.kind === 'child' && entry.type === 'call') row.hasCalls = true
     if (concernsUndo(entry)) row.hasUndos = true
     if ((entry.kind === 'undo' && entry.note === 'undoing') || 'hasUndone' in entry) row.hasUndone = true
     if (entry.kind === 'undo' && entry.note === 'dropped') row.earlierUndos = undefined

@@ -258,8 +258,8 @@ export class RunRecord {
   }
 
   /**
-   * Appends entries, and with `release` gives the run up. Returns false if the run cannot become waiting, stopped or
-   * done because its inbox has changed. The entries are appended even then.
+   * Appends entries, and with `release` gives the run up. Returns false if the run cannot wait, stop or end
+   * because its inbox has changed. The entries are appended even then.
    */
   write(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
     if (release === undefined && entries.length === 0) return Promise.resolve(true)
@@ -289,14 +289,23 @@ export class RunRecord {
     const { state } = fields
     if (state.kind === 'ready') return this.write(entries, { ...fields, state: interruptedState(this.#row) })
     if (end.kind === 'suspended' || !hasEnded(state)) return this.#writeWithUndos(entries, fields, false)
+    if (state.kind === 'done') return this.#writeEnd(end, fields, isWithoutCode)
+    return this.#writeFailure(end, fields, isWithoutCode)
+  }
+
+  /** A child may succeed with open undos until this commit, so the run ends only with its whole inbox read. */
+  async #writeFailure(end: Outcome, fields: ReleaseFields, isWithoutCode: boolean): Promise<true> {
+    let { entries } = end
     // A function that is gone, or no longer fits its journal, has not cancelled its children.
-    const isAborted = end.kind === 'cancelled' || (end.kind === 'failed' && this.cancelReason !== undefined)
+    const isAborted = end.kind === 'cancelled' || this.cancelReason !== undefined
     if (isAborted && !entries.some(({ kind }) => kind === 'cancelled'))
-      return this.context
-        .retry(() => this.#cancelAwaited())
-        .then(() => noteUnreadChildren(this, entries))
-        .then(() => this.#writeEnd(end, fields, isWithoutCode))
-    return this.#writeEnd(end, fields, isWithoutCode)
+      await this.context.retry(() => this.#cancelAwaited())
+    for (;;) {
+      await noteUnreadChildren(this, entries)
+      if (await this.#writeEnd({ ...end, entries }, fields, isWithoutCode)) return true
+      entries = []
+      await this.refreshInbox()
+    }
   }
 
   #writeEnd(end: Outcome, fields: ReleaseFields, isWithoutCode: boolean): Promise<boolean> {
@@ -570,7 +579,8 @@ export class RunRecord {
 }
 
 /** Whether the row may be written only if the owner has read the whole inbox. */
-function needsFreshInbox({ state, startId }: RunRow): boolean {
+function needsFreshInbox({ state, startId, hasCalls }: RunRow): boolean {
+  if (state.kind === 'failed' || state.kind === 'cancelled') return hasCalls === true
   // Only a run whose key was chosen can get the message of a start.
   const mayBeginAgain = state.kind === 'done' && startId !== undefined
   return state.kind === 'waiting' || state.kind === 'stopped' || mayBeginAgain

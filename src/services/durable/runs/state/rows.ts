@@ -207,6 +207,8 @@ export interface RunRow extends RunSpec {
   readonly hasTokens?: true
   /** The messages of starts that were unread when the function last began (`start-with-message.ts`). */
   readonly unreadStarts?: string
+  /** The run has called a child, whose outcome may arrive while the run fails. */
+  readonly hasCalls?: true
   /** An entry of the journal concerns an undo. */
   readonly hasUndos?: true | undefined
   /** It has begun an undo, or recorded that a failed child may have. A new run with its key would reuse the keys of undone steps. */

@@ -45,11 +45,14 @@ export function undosKeptByFork(
   // A run that is repeating its undos has an owner, and keeps all that it owes.
   const open = source.row.endedAs === undefined ? openUndosOf(journal) : []
   const ids = open.flatMap(({ id, reason, isDue }) => (usable.has(id) && reason !== 'failed' && !isDue ? id : []))
-  const dropped = new Set([...lost, ...openUndosOf(kept.map(({ entry }) => entry))].map(({ id }) => id))
+  const marked = new Set(openUndosOf(kept.map(({ entry }) => entry)).map(({ id }) => id))
+  // A fork copies no notes, and for some steps only a note says that they have an undo.
+  const unmarked = ids.filter((id) => !marked.has(id))
+  const dropped = new Set([...lost.map(({ id }) => id), ...marked])
   for (const entry of journal) if (isNote(entry, 'dropped') && usable.has(idOf(entry))) dropped.add(idOf(entry))
   for (const id of ids) dropped.delete(id)
   return {
-    notes: notesOf([...dropped], 'dropped', nowMs),
+    notes: [...notesOf(unmarked, 'open', nowMs), ...notesOf([...dropped], 'dropped', nowMs)],
     async changeFor(engine, fork) {
       if ((endOf(source.row)?.kind ?? 'done') !== 'done')
         return ids.length === 0 ? noChange : changeWithNotes(source, journal, notesOf(ids, 'passed', nowMs))

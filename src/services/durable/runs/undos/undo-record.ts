@@ -48,7 +48,7 @@ export async function passShared(record: UndoRecord, ids: readonly string[]): Pr
   }
 }
 
-/** Call this before a cancelled run ends whose function may not have got to the outcomes of its children. */
+/** Call this before a run ends without success, since its function may not have got to the outcomes of its children. */
 export async function noteUnreadChildren(record: UndoRecord, entries: readonly Entry[]): Promise<void> {
   const consumed = new Set(entries.map(arrivalOf))
   const children = unreadChildrenOf([...record.inbox.values()].filter(({ id }) => !consumed.has(id)))

@@ -238,10 +238,12 @@ export async function unreadUndoneChildren(engine: Engine, key: string): Promise
 }
 
 /** A parent that has already failed owes the undos of a child that succeeds after all. */
-async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
+export async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
   const journal = await readableJournal(engine, parent)
   const call = journal.findLast((entry) => entry.kind === 'child' && entry.key === key)
   if (call?.kind !== 'child' || parent.row.isBeingRemoved === true) return noChange
+  const latest = journal.findLast((entry) => 'type' in entry && idOf(entry) === idOf(call))
+  if (latest?.kind === 'undo' && ['child', 'waived', 'passed'].includes(latest.note)) return noChange
   const notes = notesOf([idOf(call)], 'child', nowMs)
   const { row, parts } = withNotes(parent.row, notes)
   const owing = { ...row, owedUndos: listOfOwed([...journal, ...notes], row) }
