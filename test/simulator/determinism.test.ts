@@ -40,7 +40,7 @@ interface Outcome {
   readonly runs: readonly Run[]
 }
 
-describe('two runs of one seed', { ...slow, timeout: timeoutMs }, () => {
+describe('two runs of one seed', slow, () => {
   const folder = realpathSync(temporaryFolder().path)
   const copy = join(folder, 'a checkout at the end of a path that is longer than most paths of checkouts are')
   let here: Outcome

@@ -20,6 +20,7 @@ export class Checks {
   readonly #ledger: SagaLedger
   /** The effects of the runs that have succeeded, including runs that are gone. */
   readonly #used = new Set<string>()
+  readonly #states = new Map<string, RunSummary['state']>()
   readonly #owingKeys = new Set<string>()
   /** A rewritten release has recorded a step, so the first code no longer fits that run. */
   #isRewritten = false
@@ -33,6 +34,7 @@ export class Checks {
   observe(run: RunDescription): void {
     for (const effect of this.#ledger.standing) effect.isNamed ||= names(run, effect)
     this.#ledger.onOwed(run.owedUndos ?? [])
+    this.#states.set(run.key, run.state)
     if (run.owedUndos !== undefined) this.#owingKeys.add(run.key)
     if (run.steps.some(({ name }) => name === 'other')) this.#onRewritten(run)
     if (run.state === 'done' && run.movedFrom === undefined) this.onSuccess(run.key, run.result as SagaResult)
@@ -57,7 +59,11 @@ export class Checks {
     if (!runs.every(hasEnded)) return
     for (const use of this.#ledger.lateUses) {
       const isReported = use.split(/[/@]/).some((name) => this.#ledger.reportedCalls.has(name))
-      this.#ledger.expect(isReported && hasPart(this.#saga, 'Promise.all'), 'nothing builds on an undone effect', use)
+      this.#ledger.expect(
+        isReported && hasPart(this.#saga, 'Promise.all', 'swallow'),
+        'nothing builds on an undone effect',
+        use,
+      )
     }
     for (const effect of this.#owed) {
       const claim = effect.isNamed === true ? 'an owed undo stays in view' : 'an effect is in force, undone or reported'
@@ -78,7 +84,7 @@ export class Checks {
     return this.#hasEdit && !hasEnded(run) && run.problem !== undefined
   }
 
-  onRetryRefused({ steps, messages }: RunDescription, { reason, message }: UnchangedRun): void {
+  onRetryRefused({ key, steps, messages }: RunDescription, { reason, message }: UnchangedRun): void {
     if (reason !== 'cleaned-up' && reason !== 'child-cleaned-up') return
     const ledger = this.#ledger
     ledger.expect(/".+"/.test(message), 'a refusal names its step', message)
@@ -99,6 +105,12 @@ export class Checks {
       (this.#hasTaken('force') && (message.includes('interrupted') || hasPart(this.#saga, 'child'))) ||
       // A parent judges a child by what it knew when it ended itself.
       ledger.reportedCalls.size > 0 ||
+      // It cannot tell that a child has succeeded without any effect, nor resume one that has failed by itself.
+      steps.some(
+        ({ type, name }) =>
+          type === 'call' && message.includes(`keep step "${name}"`) && this.#states.get(`${key}/${name}`) === 'done',
+      ) ||
+      this.#states.get(/child "(.+)" cannot continue/.exec(message)?.[1] ?? '') === 'failed' ||
       undone.some(({ isNamed, runKey }) => isNamed === true && isChild(runKey)) ||
       (this.#hasOtherCleanups && !this.#hasHarmlessCleanups) ||
       hasPart(this.#saga, 'step.race') ||
@@ -169,6 +181,8 @@ export class Checks {
 
   #canBeUndone({ undo, isAnswered, runKey, heedsSignal, hasUndoUnknown, losesAnswer, label }: Effect): boolean {
     if (labelled(this.#saga.program).some(([name, { kind }]) => kind === 'continueAs' && label < name)) return false
+    // The journal does not say that a step has an `undoUnknown`, so the run seeks no other release for it.
+    if (this.#hasEdit && isAnswered !== true) return false
     const mayLackCode = this.#isRewritten || (this.#hasEdit && this.#hasTaken('deploy', 'crash', 'shutdown'))
     const mayBeUnknown = isAnswered !== true && heedsSignal === true && hasUndoUnknown !== true && losesAnswer !== true
     return undo === undefined && !mayLackCode && !mayBeUnknown && !isChild(runKey) && !this.#hasTaken('force')
@@ -186,7 +200,12 @@ export class Checks {
     const mayBeLost = this.#hasTaken('crash', 'shutdown', 'deploy')
     ledger.expect(run.owedUndos === undefined || isHeard || mayBeLost, 'the hook hears of an owed undo', summary)
     const late = ledger.lateLabels.get(key)?.splice(0) ?? []
-    if (this.#hasEdit) return
+    // After a swallowed cancellation, a retry may call a child with other arguments than it has.
+    if (
+      this.#hasEdit ||
+      (hasPart(this.#saga, 'swallow') && this.#hasTaken('retry') && summary.includes('has that key'))
+    )
+      return
     const isPlanned = failure === undefined || /503|timed-out|cancel|deadline|\d ms/.test(failure)
     ledger.expect(isPlanned && !summary.includes('could not clean up'), 'unchanged code fits its records', summary)
     ledger.expect(

@@ -38,8 +38,9 @@ export interface Effect extends Act {
 }
 
 /** A run's request for a message. The message answers the effects in `seen`, as a payment answers an invoice. */
-interface Question {
+export interface Question {
   readonly runKey: string
+  readonly runStartedAtMs: number
   readonly name: string
   readonly seen: readonly string[]
 }
@@ -148,6 +149,12 @@ export class SagaLedger {
       effect.undo = undo
     }
     await sleep(clock, undoMs, undefined)
+  }
+
+  ask(name: string, seen: readonly string[]): void {
+    const isRehearsal = seen.some((key) => typeof key !== 'string')
+    if (!isRehearsal)
+      this.questions.push({ runKey: step.run.key, runStartedAtMs: step.run.startedAtMs, name, seen: [...seen] })
   }
 
   release(key: string): void {

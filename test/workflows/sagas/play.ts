@@ -14,7 +14,7 @@ import { memberScenario } from '../../../src/simulator/members/member-scenario.t
 import type { World } from '../../../src/simulator/members/world.ts'
 import { nodeSurroundings } from '../../../src/simulator/node/surroundings.ts'
 import { Checks, hasEnded } from './checks.ts'
-import { SagaLedger } from './ledger.ts'
+import { type Question, SagaLedger } from './ledger.ts'
 import { type Action, depthMax, type Edit, type Saga, simplerThan } from './programs.ts'
 import type { SagaResult } from './source.ts'
 import { type Functions, type Release, serve } from './worker.ts'
@@ -252,15 +252,15 @@ class Simulation {
       await this.#world.sleep(pollMs)
       const latest = new Map(this.#ledger.questions.splice(0).map((each) => [`${each.runKey} ${each.name}`, each]))
       if (latest.size > 0) await this.#world.sleep(closeCallMs)
-      for (const { runKey, name, seen } of latest.values())
-        await this.#answer(this.#client.runs.get(runKey), name, seen).catch(
-          this.#allow('run-ended', 'run-unknown', 'run-cancelling'),
-        )
+      for (const question of latest.values())
+        await this.#answer(question).catch(this.#allow('run-ended', 'run-unknown', 'run-cancelling'))
     }
   }
 
-  async #answer(run: RunHandle, name: string, seen: readonly string[]): Promise<void> {
-    const { steps, messages, isCancelling, continued } = await run.describe()
+  async #answer({ runKey, runStartedAtMs, name, seen }: Question): Promise<void> {
+    const run = this.#client.runs.get(runKey)
+    const { steps, messages, isCancelling, continued, startedAtMs } = await run.describe()
+    if (Math.abs(startedAtMs - runStartedAtMs) > 1) return
     const state = steps.findLast((each) => each.name.split('.').at(-1) === name)?.state
     // The message would reach the run that takes over the key.
     if (isCancelling && state !== 'pending') return

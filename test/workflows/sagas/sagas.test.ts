@@ -6,7 +6,7 @@ import { isThorough, slow } from '../../support/effort.ts'
 import { fc } from '../../support/seeded-properties.ts'
 import { shown } from '../source.ts'
 import { play, shrink } from './play.ts'
-import { type Body, type Action, type Part, type Saga, sagas } from './programs.ts'
+import { type Body, type Action, overdueBody, type Part, type Saga, sagas } from './programs.ts'
 import { sourceOf } from './source.ts'
 
 async function assertKeepsRules(saga: Saga): Promise<void> {
@@ -159,6 +159,12 @@ describe('the rules hold after', () => {
 
 const message: Part = { kind: 'message' }
 const fork = (afterMs: number): Action => ({ kind: 'fork', afterMs })
+const loopWithFlakyUndo: Part[] = [
+  book({ undoFails: 'once', undoAttempts: 2 }),
+  around('swallow', act({ durationMs: 3_000 })),
+  { kind: 'sleep' },
+]
+const canaryWithoutUndos: Action = { ...after(450, 'canary'), edit: 'without undos' }
 const lostRefund = [book({ undoFails: 'always' }), flaky]
 
 /** Each of these has broken a rule before. */
@@ -259,7 +265,7 @@ const found: Record<string, Saga> = {
   },
   'a scope that only a release without undos has run': {
     program: [book(), message, around('rental', around('step.all', book(), flaky))],
-    actions: [{ ...after(450, 'canary'), edit: 'without undos' }],
+    actions: [canaryWithoutUndos],
   },
   'a swallowed deadline that is ended beside a body': {
     program: [around('swallow', act({ answerMs: 3_000 })), { kind: 'fetch' }],
@@ -268,7 +274,7 @@ const found: Record<string, Saga> = {
   },
   'a fork of a step that a release without undos has completed': {
     program: [slowBooking, act({ fails: 'always' })],
-    actions: [{ ...after(450, 'canary'), edit: 'without undos' }, after(900, 'crash'), fork(150)],
+    actions: [canaryWithoutUndos, after(900, 'crash'), fork(150)],
   },
   'a late result that a release without undos has delivered': {
     program: [
@@ -276,7 +282,7 @@ const found: Record<string, Saga> = {
       around('step.race', act({ fails: 'once' }), around('block', book(), act())),
       act({ fails: 'always' }),
     ],
-    actions: [{ ...after(450, 'canary'), edit: 'without undos' }],
+    actions: [canaryWithoutUndos],
     options: { attempts: 2 },
   },
   'a booking that succeeds while a cancelled run waits for its child': {
@@ -303,6 +309,53 @@ const found: Record<string, Saga> = {
   'a retry of the work that has followed a swallowed deadline': {
     program: [around('swallow', slowBooking), around('rental', book())],
     actions: [retry],
+    options: { deadlineMs: 2_000 },
+  },
+  'the second attempt of an undo, after a swallowed cancellation was ended at a wait': {
+    program: loopWithFlakyUndo,
+    options: { deadlineMs: 2_000 },
+  },
+  'the same in a release without undos': {
+    program: loopWithFlakyUndo,
+    actions: [canaryWithoutUndos, after(150, 'cancel')],
+  },
+  'the undo of a call that has succeeded after its cancellation': {
+    program: [book(), { ...around('child', around('step.race', book({ answerMs: 700 }), book())), hasUndo: true }],
+    actions: [after(900, 'cancel')],
+  },
+  'the undos of a child that already owes one': {
+    program: [
+      around('child', around('step.race', { ...book({ undoFails: 'always' }), kind: 'map' }, act()), book()),
+      flaky,
+    ],
+    actions: [canaryWithoutUndos],
+  },
+  'a child that is left when a swallowed cancellation is ended at a wait': {
+    program: [
+      book(),
+      around('swallow', { kind: 'sleep' }),
+      around('Promise.all', around('child', act()), { kind: 'sleep' }),
+    ],
+    actions: [after(450, 'cancel')],
+  },
+  'a fork that would keep a loser whose undo is owed': {
+    program: [around('step.race', { kind: 'sleep' }, around('Promise.all', book(), { kind: 'map', answerMs: 700 }))],
+    actions: [canaryWithoutUndos, { kind: 'fork', stepsBack: 1 }],
+  },
+  'a fork of steps of which only some have recorded an undo': {
+    program: [book(), { kind: 'sleep' }, book(), act(), act({ durationMs: 3_000, fails: 'always' })],
+    actions: [canaryWithoutUndos, fork(1_500)],
+  },
+  'a retry of a loser that has outlived its undo': {
+    program: [around('swallow', act({ durationMs: 3_000 })), around('step.race', { kind: 'sleep' }, act(overdueBody))],
+    actions: [retry],
+    options: { deadlineMs: 2_000 },
+  },
+  'a failure beside a child, after a swallowed deadline': {
+    program: [
+      around('swallow', book(), act({ durationMs: 3_000 })),
+      around('Promise.all', act({ fails: 'always' }), around('child', { kind: 'map' })),
+    ],
     options: { deadlineMs: 2_000 },
   },
   'the deletion of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'delete' }] },

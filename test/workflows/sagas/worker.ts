@@ -34,7 +34,7 @@ export async function serve(system: System, saga: Saga, release: Release, ledger
     undoUnknown: hasUndos ? ledger.undoUnknown.bind(ledger, clock) : undefined,
     undoChild: hasUndos ? ledger.undoChild.bind(ledger, clock) : undefined,
     mustKeep: ledger.mustKeep.bind(ledger),
-    ask: (name: string, seen: string[]) => ledger.questions.push({ runKey: step.run.key, name, seen: [...seen] }),
+    ask: ledger.ask.bind(ledger),
     release: ledger.release.bind(ledger),
     mayKeep: ledger.mayKeep.bind(ledger),
     expectSlept: ledger.expectSlept.bind(ledger, clock),

@@ -143,8 +143,10 @@ function nextAttemptOf(
 
 /** The cancelled function has ended or was left, and its bodies and children have stopped. */
 export function afterCleanup(situation: Situation): Decision {
-  if (undoNext(situation)) return undefined
   const { call, errors, cleanup, cancelReason } = situation
+  call.noteLeftOvers()
+  call.noteLeftChildren()
+  if (undoNext(situation)) return undefined
   const remark = cleanup?.cutShort?.remark ?? cleanupFailureOf(call, errors, cancelReason)
   return stopForUndos(situation) ?? cancelledEndOf(situation, remark)
 }

@@ -224,7 +224,7 @@ export class FunctionCall {
     return !this.isLeft && this.#leftCalls?.some(isAwaited) === true ? this.#latestOutcomeAtMs + graceMs : 0
   }
 
-  /** Notes the children that a failed run leaves behind: those with undos, and those that may build on its undone steps. */
+  /** Notes the children that a failed or cancelled run leaves behind: those with undos, and those that may build on its undone steps. */
   noteLeftChildren(): void {
     const { writer, clock } = this.#caller
     for (const step of this.#leftCalls ?? []) {

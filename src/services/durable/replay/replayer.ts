@@ -520,6 +520,8 @@ export class Replayer {
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
     const { unasked, isStrict } = this.#recorded
+    // An earlier execution may have ended the loop here, and begun the undos.
+    if (unasked?.undoes !== undefined) for (const step of this.#live.waiting) if (this.#endsLoopAt(step)) return
     const mismatch =
       unasked !== undefined && (isStrict || this.#history.code === 'older')
         ? { step: unasked }
@@ -783,6 +785,16 @@ export class Replayer {
     return this.#cleanup
   }
 
+  /** Otherwise a loop that catches every error would never end. */
+  #endsLoopAt(step: PendingStep): boolean {
+    const repeated = this.#cleanup?.repeated
+    if (repeated === undefined || hasEffect(step.identity) || isCleanup(step)) return false
+    this.#cutShort(
+      `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
+    )
+    return true
+  }
+
   /** Ends the run as soon as the cancelled code has stopped, and takes no more steps. */
   #cutShort(remark?: string): void {
     const cleanup = this.#cleanup ?? this.#beginCleanup([])
@@ -792,6 +804,7 @@ export class Replayer {
       this.#live.cutOff(endOf(this.#history.key), () => false)
       if (this.#deliverSuccess()) return
       if (this.#live.isRunning) return this.#writer.flush()
+      this.#call.noteLeftOvers()
     }
     this.#call.leave()
     this.#turnSoon()
@@ -868,12 +881,7 @@ export class Replayer {
     for (const step of live.waitingByTime()) {
       const isDropped = this.#hasThrown && !isCleanup(step) && step.cancellation === undefined
       if (wouldOvertake(step) || (isDropped && !this.#resumesAfterFailure(step))) continue
-      const repeated = this.#cleanup?.repeated
-      // Otherwise a loop that catches every error would never end.
-      if (repeated !== undefined && !hasEffect(step.identity) && !isCleanup(step))
-        return this.#cutShort(
-          `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
-        )
+      if (this.#endsLoopAt(step)) return
       const isUndoableCall = step.request.type === 'call' && step.cancellation !== undefined && hasUndo(step)
       if (this.#call.returned !== undefined && mayHaveLost(step.tracked) && !isUndoableCall) continue
       const isHeld = this.#isShielding && !isShielded(step, this.#recorded.unasked !== undefined)

@@ -5,7 +5,6 @@ import { messageOf, withoutStack } from '../../../base/thrown.ts'
 import type { CancelReason, CodeRelation, Outcome, StepIdentity } from '../../../platform/journal.ts'
 import type { NextAttempt } from './failed-steps.ts'
 import type { FunctionCall } from './function-call.ts'
-import type { PendingStep } from './live-steps.ts'
 import { subjectOf } from './plain-awaits.ts'
 import { hasLost, mayHaveLost } from './races.ts'
 import type { Mismatch } from './record-match.ts'
@@ -79,8 +78,9 @@ export function mismatchText(key: string, code: CodeRelation, { step, doubt }: M
 }
 
 function latestActOf({ returned, pending }: FunctionCall): string {
+  const latest = [...pending.values()].at(-1)
   if (returned === undefined)
-    return `now asks for ${labelOf(([...pending.values()].at(-1) as PendingStep).identity)} instead`
+    return latest === undefined ? 'was ended without asking for it' : `now asks for ${labelOf(latest.identity)} instead`
   return `${'error' in returned ? `threw "${messageOf(returned.error)}"` : 'returned'} without asking for it`
 }
 

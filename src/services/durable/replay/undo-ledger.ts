@@ -115,7 +115,7 @@ export class UndoLedger<Value = Uint8Array> {
 
   #onNote(id: string, note: UndoNote): void {
     const undo = this.#open.get(id)
-    if (note === 'due') this.skipped.add(id)
+    if (note === 'due' && undo?.isDue !== true) this.skipped.add(id)
     if (note === 'undoing') {
       if (this.#undoing.has(id)) this.restarted.add(id)
       this.#undoing.add(id)

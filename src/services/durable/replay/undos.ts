@@ -178,7 +178,8 @@ export class Undos {
   onUndoing(undoable: Undoable, askedCount: number, isLoser: boolean): void {
     this.#open.splice(this.#open.lastIndexOf(undoable), 1)
     this.setKept(undoable.step, false)
-    if (!isLoser) this.#undone.set(undoable, askedCount)
+    // An overdue step stays owed under its key, so it must stop a retry that would give it another.
+    if (!isLoser || this.#writer.ledger?.overdue.has(undoable.step.id) === true) this.#undone.set(undoable, askedCount)
   }
 
   followsOpen(step: PendingStep): boolean {

@@ -10,12 +10,13 @@ import { isNote, notesOf, openUndosOf } from './owed-undos.ts'
 import { changeWithNotes } from './retry-and-waive.ts'
 import { sharingOf } from './shared-steps.ts'
 
-/** The records of releases before 0.4.0 do not say which steps have an undo, so this many are shared in any case. */
+/** Other code may give a step an undo, and records from before 0.4.0 name none. So this many further steps are shared. */
 const unmarkedStepsMax = 256
 
 const fates: Partial<Record<UndoNote, string>> = {
   undoing: 'whose undo has begun',
   requested: 'whose undo has begun',
+  due: 'whose undo is owed',
   waived: 'whose undo was waived',
   passed: 'whose undo another run has taken over',
 }
@@ -47,17 +48,19 @@ export function undosKeptByFork(
   const ids = open.flatMap(({ id, reason, isDue }) => (usable.has(id) && reason !== 'failed' && !isDue ? id : []))
   const marked = new Set(openUndosOf(kept.map(({ entry }) => entry)).map(({ id }) => id))
   // A fork copies no notes, and for some steps only a note says that they have an undo.
-  const unmarked = ids.filter((id) => !marked.has(id))
+  const noted = ids.filter((id) => !marked.has(id))
   const dropped = new Set([...lost.map(({ id }) => id), ...marked])
   for (const entry of journal) if (isNote(entry, 'dropped') && usable.has(idOf(entry))) dropped.add(idOf(entry))
   for (const id of ids) dropped.delete(id)
   return {
-    notes: [...notesOf(unmarked, 'open', nowMs), ...notesOf([...dropped], 'dropped', nowMs)],
+    notes: [...notesOf(noted, 'open', nowMs), ...notesOf([...dropped], 'dropped', nowMs)],
     async changeFor(engine, fork) {
       if ((endOf(source.row)?.kind ?? 'done') !== 'done')
         return ids.length === 0 ? noChange : changeWithNotes(source, journal, notesOf(ids, 'passed', nowMs))
-      if (ids.length > 0) return together(unchanged(source), await sharingOf(engine, source, fork, ids, true))
-      return await sharingOf(engine, source, fork, [...usable].slice(0, unmarkedStepsMax), false)
+      const listed = new Set(open.map(({ id }) => id))
+      const further = [...usable].filter((id) => !listed.has(id)).slice(0, unmarkedStepsMax)
+      const sharing = await sharingOf(engine, source, fork, [...ids, ...further], ids.length > 0)
+      return ids.length > 0 ? together(unchanged(source), sharing) : sharing
     },
   }
 }

@@ -94,11 +94,21 @@ export function unreadChildrenOf(inbox: Iterable<InboxItem>): string[] {
   return [...inbox].flatMap((item) => (item.kind === 'child' && item.hasOpenUndos === true ? item.key : []))
 }
 
-/** The notes by which a run that ends without its code owes the undos of these children. */
+/** The notes by which a run owes the undos of those of these children that its code has not dealt with. */
 export function notesOfChildren(journal: Journal, keys: readonly string[], atMs: number): StoredEntry[] {
-  const calls = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[entry.key, idOf(entry)]] : [])))
+  const calls = new Map<string, string>()
+  // A success that comes after a cancellation is recorded, and yet stays in the inbox.
+  const unrecorded = new Set<string>()
+  for (const entry of journal) {
+    if (entry.kind === 'done') unrecorded.delete(idOf(entry))
+    if (entry.kind !== 'child') continue
+    calls.set(entry.key, idOf(entry))
+    unrecorded.add(idOf(entry))
+  }
   const ledger = new UndoLedger<StoredValue>(journal)
-  const ids = keys.flatMap((key) => calls.get(key) ?? []).filter((id) => ledger.get(id) === undefined)
+  const ids = keys
+    .flatMap((key) => calls.get(key) ?? [])
+    .filter((id) => unrecorded.has(id) && ledger.get(id) === undefined)
   return notesOf(ids, 'child', atMs)
 }
 

@@ -53,7 +53,9 @@ export async function noteUnreadChildren(record: UndoRecord, entries: readonly E
   const consumed = new Set(entries.map(arrivalOf))
   const children = unreadChildrenOf([...record.inbox.values()].filter(({ id }) => !consumed.has(id)))
   if (children.length === 0) return
-  const { row, parts } = withNotes(record.row, notesOfChildren(await journalOf(record), children, record.nowMs))
+  const notes = notesOfChildren([...(await journalOf(record)), ...entries], children, record.nowMs)
+  if (notes.length === 0) return
+  const { row, parts } = withNotes(record.row, notes)
   await record.update(row, changeOfRun({ key: record.key, parts }))
 }
 
