@@ -10,7 +10,7 @@ import { isDelayed, openAttemptsOf } from '../read/backoffs.ts'
 import type { Endings } from '../end/endings.ts'
 import { cancellingRun } from './cancelling.ts'
 import { changeOfRun, deliveryOf, noChange, notificationOf, retryOf, together, updateOf } from '../state/changes.ts'
-import { awaitedChildren, owingForChild, reportToParent, withdrawalFromParent } from '../wait/children.ts'
+import { awaitedChildren, owingOf, reportToParent, withdrawalFromParent } from '../wait/children.ts'
 import type { DeadlineParts } from '../end/deadlines.ts'
 import { appended, commitBytesMax, withNotes } from '../end/decisions.ts'
 import { untilRead } from '../claim/fresh-claims.ts'
@@ -60,11 +60,7 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
     const run = await existingRun(engine, key)
     const { state } = run.row
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
-    if (state.kind === 'cancelled')
-      for await (const child of awaitedChildren(engine, run)) {
-        if (endOf(child.row)?.hasOpenUndos === true) await oweForChild(parts.member, key, child.key, guard)
-        else await cancelRun(parts, child.key, isForced, guard)
-      }
+    if (state.kind === 'cancelled' && !(await endChildren(parts, run, isForced, guard))) continue
     if (hasEnded(state)) return state.kind === 'cancelled'
     if (run.row.endedAs !== undefined && !isForced) return run.row.endedAs.kind === 'cancelled'
     const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
@@ -78,19 +74,19 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
   }
 }
 
-/** The child may have succeeded after `endAtOnce` read the inbox, and before it ended the run. */
-async function oweForChild(
-  { engine, clock }: Participant,
-  key: string,
-  child: string,
-  guard: WriteGuard,
-): Promise<void> {
-  for (;;) {
-    const run = await existingRun(engine, key)
-    const change =
-      run.row.state.kind === 'cancelled' ? await owingForChild(engine, run, child, clock.wallMs()) : noChange
-    if (change === noChange || (await guard.transact(change)).succeeded) return
+/** Resolves to false if the run has changed since it was read. */
+async function endChildren(parts: Parts, run: StoredRun, isForced: boolean, guard: WriteGuard): Promise<boolean> {
+  const { engine, clock } = parts.member
+  const succeeded: string[] = []
+  for await (const child of awaitedChildren(engine, run)) {
+    if (endOf(child.row)?.hasOpenUndos === true) succeeded.push(child.key)
+    else await cancelRun(parts, child.key, isForced, guard)
   }
+  if (succeeded.length === 0) return true
+  // One may have succeeded after `endAtOnce` read the inbox, and before it ended the run.
+  const journal = await readableJournal(engine, run)
+  const change = owingOf(run, journal, notesOfChildren(journal, succeeded, clock.wallMs()))
+  return change === noChange || (await guard.transact(change)).succeeded
 }
 
 async function endAtOnce({ member, contents, reports }: Parts, run: StoredRun, guard: WriteGuard): Promise<void> {

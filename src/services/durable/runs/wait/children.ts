@@ -238,13 +238,15 @@ export async function unreadUndoneChildren(engine: Engine, key: string): Promise
 }
 
 /** A parent that has already failed owes the undos of a child that succeeds after all. */
-export async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
+async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
   const journal = await readableJournal(engine, parent)
   const call = journal.findLast((entry) => entry.kind === 'child' && entry.key === key)
-  if (call?.kind !== 'child' || parent.row.isBeingRemoved === true) return noChange
-  const latest = journal.findLast((entry) => 'type' in entry && idOf(entry) === idOf(call))
-  if (latest?.kind === 'undo' && ['child', 'waived', 'passed'].includes(latest.note)) return noChange
-  const notes = notesOf([idOf(call)], 'child', nowMs)
+  return owingOf(parent, journal, call?.kind === 'child' ? notesOf([idOf(call)], 'child', nowMs) : [])
+}
+
+/** Adds the notes by which an ended run owes the undos of children, and has that reported. */
+export function owingOf(parent: StoredRun, journal: readonly StoredEntry[], notes: readonly StoredEntry[]): RunChange {
+  if (notes.length === 0 || parent.row.isBeingRemoved === true) return noChange
   const { row, parts } = withNotes(parent.row, notes)
   const owing = { ...row, owedUndos: listOfOwed([...journal, ...notes], row) }
   return together(updateOf(parent, owing), changeOfRun({ key: parent.key, parts }), noticeOfOwed(parent, owing))
