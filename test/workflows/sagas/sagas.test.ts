@@ -358,6 +358,10 @@ const found: Record<string, Saga> = {
     ],
     options: { deadlineMs: 2_000 },
   },
+  'a crash in the first undo, after bookings were aborted': {
+    program: [book(), around('Promise.all', { ...slowBooking, kind: 'map', heedsSignal: true }, flaky)],
+    actions: [after(300, 'crash')],
+  },
   'the deletion of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'delete' }] },
   'the replacement of a run that owes an undo': { program: lostRefund, actions: [{ kind: 'replace' }] },
   'the retention of a run that owes an undo': { program: lostRefund, expires: true },

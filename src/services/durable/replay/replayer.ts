@@ -622,6 +622,9 @@ export class Replayer {
   /** Whether a crash may have cut the body off while the failed function waited for its result, to undo it. */
   #resumesAfterFailure({ mustResume, number, tracked }: PendingStep): boolean {
     if (mustResume !== true || number >= this.#call.askedAtReturn || mayHaveLost(tracked)) return false
+    // The undos begin only when all bodies have ended, and this one must not build on a step that they have reached.
+    const latest = this.#call.undos?.latest
+    if (latest !== undefined && this.#writer.ledger?.isUndoing(latest.step.id) === true) return false
     return this.#recorded.unasked === undefined && this.#thread.standIns === undefined
   }
 

@@ -81,6 +81,11 @@ export class UndoLedger<Value = Uint8Array> {
     return this.#open.get(id)
   }
 
+  /** Whether the step's undo has begun since the last retry, and has left no record. */
+  isUndoing(id: string): boolean {
+    return this.#undoing.has(id) && this.#open.get(id)?.isDue === true
+  }
+
   add(entry: EntryWith<Value>): void {
     if (entry.kind === 'retried') return this.#onRetried()
     if ('undoes' in entry) this.#undoing.delete(entry.undoes)
