@@ -10,6 +10,7 @@ import type { Restored } from '../../../src/engines/sqlite/backup.ts'
 import { backUpServer } from '../../../src/node/hosts/moving/server-backup.ts'
 import { openEtcdEngine } from '../../../src/engines/etcd/etcd-engine.ts'
 import { slowWithEtcd, startEtcd } from '../../engines/fixtures/etcd.ts'
+import { eventually } from '../../support/eventually.ts'
 import { MovingMachine } from './fixtures/moving-machine.ts'
 
 /** Enrols the others through the first, and leaves all of them down. */
@@ -78,9 +79,11 @@ describe('a backup of etcd', slowWithEtcd, () => {
     assert.ok((await b.fill(1)) > revision)
     await assert.rejects(expelled.engine(), { code: 'engine-refused' })
     await b.member('m1').then(async (again) => {
-      assert.deepEqual(
-        (await a.members()).map(({ name, state }) => [name, state]),
-        [['m1', 'live']],
+      await eventually(async () =>
+        assert.deepEqual(
+          (await a.members()).map(({ name, state }) => [name, state]),
+          [['m1', 'live']],
+        ),
       )
       await again.close()
     })
