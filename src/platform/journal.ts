@@ -66,6 +66,7 @@ export interface StepLocation {
  * - `overdue`: its aborted body has outlived the grace, and so may take effect after an `undoUnknown`.
  * - `withdrawn`: it has had no effect after all.
  * - `voided`: the next retry begins the step again, because it has followed an undone step or was a cleanup.
+ * - `stale`: it has followed an undone step after a swallowed cancellation, and cannot begin again. A retry must not ask for it.
  * - `delivered`: its cancelled branch gets its result instead of `abort`, so that the function can undo it.
  * - `open`: the step has an undo, although the entry of its success does not say so.
  * - `child`: the run has failed without the outcome of this call, whose child was not undone.
@@ -81,6 +82,7 @@ export type UndoNote =
   | 'overdue'
   | 'withdrawn'
   | 'voided'
+  | 'stale'
   | 'delivered'
   | 'open'
   | 'child'
@@ -208,8 +210,14 @@ export type Entry =
    * With `skipsUnasked`, the code need not ask for the steps that were recorded so far. An automatic attempt leaves the
    * field out; a retry by an operator or a parent always sets it.
    * `hasCleanup` is for a fork: some of the recorded steps followed a failure that is not in the fork's journal.
+   * With `isForced`, the steps noted as `stale` count as sound.
    */
-  | (EntryBase & { readonly kind: 'retried'; readonly skipsUnasked?: boolean; readonly hasCleanup?: true })
+  | (EntryBase & {
+      readonly kind: 'retried'
+      readonly skipsUnasked?: boolean
+      readonly hasCleanup?: true
+      readonly isForced?: true
+    })
 
 /** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
 export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
@@ -316,6 +324,7 @@ export interface ExecutionRequest extends RunHistory {
 export interface RetryObstacle {
   readonly reason:
     | 'kept'
+    | 'stale'
     | 'unknown'
     | 'unread'
     | 'cleanup'

@@ -72,8 +72,10 @@ export class Checks {
       this.#ledger.expect(runs.filter((run) => names(run, effect)).length >= count, claim, effect.key)
       // A success is not handed to older code, so an operator asks for the undo that its own release has lacked.
       const isLeftBySuccess = this.#hasEdit && runs.some((run) => run.state === 'done' && names(run, effect))
+      // A retry that stops at a stale step undoes nothing, so that `force` can go on from there.
+      const isLeftByRetry = runs.some((run) => run.failure?.includes('would keep') === true && names(run, effect))
       this.#ledger.expect(
-        isOverdue(effect) || isLeftBySuccess || !this.#canBeUndone(effect),
+        isOverdue(effect) || isLeftByRetry || isLeftBySuccess || !this.#canBeUndone(effect),
         'an undo that can run does run',
         effect.key,
       )

@@ -204,8 +204,9 @@ export class SagaLedger {
     const reached = new Set(keys)
     for (const key of reached) {
       const effect = this.#effects.get(key)
-      const isOfAncestor = user.split('/').length > key.split('/').length
-      if (isOfAncestor && isUndone(effect)) this.lateUses.push(`${user} uses ${key}`)
+      // A child gets the results of its ancestors, and of the children that those have called before it.
+      const isInherited = user.split('/').length > 2 && !key.startsWith(user.slice(0, user.lastIndexOf('/') + 1))
+      if (isInherited && isUndone(effect)) this.lateUses.push(`${user} uses ${key}`)
       else this.expect(!isUndone(effect), 'nothing builds on an undone effect', `${user} uses ${key}`)
       for (const used of effect?.uses ?? []) reached.add(used)
     }

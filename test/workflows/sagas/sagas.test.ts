@@ -311,6 +311,15 @@ const found: Record<string, Saga> = {
     actions: [retry],
     options: { deadlineMs: 2_000 },
   },
+  'a retry that swallows another cancellation, and gets to the same work': {
+    program: [around('swallow', { kind: 'sleep' }, { kind: 'message' }), book(), act(), flaky],
+    actions: [retry, after(150, 'cancel')],
+    options: { deadlineMs: 2_000 },
+  },
+  'the retry of a cleanup that was cut off after its effect': {
+    program: [around('cleanup', book({ durationMs: 300 }))],
+    actions: [after(450, 'force'), { kind: 'retryUndos' }, retry],
+  },
   'the second attempt of an undo, after a swallowed cancellation was ended at a wait': {
     program: loopWithFlakyUndo,
     options: { deadlineMs: 2_000 },

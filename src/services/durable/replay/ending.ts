@@ -23,7 +23,7 @@ import { isOnce } from './live-steps.ts'
 import { identityOf, idOf, isCoveredByRetry, type RecordedSteps } from './recorded-steps.ts'
 import type { Rehearsals, StandIns } from './rehearsal.ts'
 import { missingUndoText, type RequestedUndos } from './requested-undos.ts'
-import { cleanupFailureOf, divergenceOf, failureOf, unstoredJobEndOf } from './run-ends.ts'
+import { cleanupFailureOf, divergenceOf, failureOf, staleStepError, unstoredJobEndOf } from './run-ends.ts'
 import type { StepErrors } from './step-errors.ts'
 import { hasEffect, listOf } from './step-requests.ts'
 import type { OpenUndo } from './undo-ledger.ts'
@@ -230,15 +230,16 @@ export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd
  * If a retry keeps none, the cleanup may run again.
  */
 function verdictOfCancellation(situation: Situation): RetryVerdict {
-  const { call, cleanup, cancelReason, exceeded } = situation
+  const { call, writer, thread, cleanup, cancelReason, exceeded } = situation
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
   const until = call.hasSwallowed ? call.askedCount : from
-  const { obstacle, voided = [] } = call.undos?.retry(from, call.live.latestUnread, until) ?? {}
+  const { obstacle, voided = [], stale = [] } = call.undos?.retry(from, call.live.latestUnread, until) ?? {}
   if (obstacle !== undefined) return refusalOf(obstacle)
   const marked = steps.find(({ identity }) => hasEffect(identity))
   if (marked !== undefined && call.keepsEffectBefore({ number: from, branch: undefined }))
     return refusalOf({ reason: 'cleanup', step: marked.identity.name })
   noteVoided(situation, [...voided, ...steps.filter((step) => !isOnce(step)).map(({ identity }) => identity)])
+  for (const step of stale) writer.note(step, 'stale', thread.clock.wallMs())
   const isRetriedByCall = cancelReason !== 'timed-out' || exceeded !== undefined
   if (!isRetriedByCall) return {}
   if (firstEffect !== undefined)
@@ -251,6 +252,17 @@ function verdictOfCancellation(situation: Situation): RetryVerdict {
 export function failedEndOf({ call, writer }: Situation, error: CardumenError): ReplayEnd {
   call.noteNotUndone()
   return { kind: 'failed', entries: writer.takeUnsent(), value: encode(error) }
+}
+
+/** A retry has asked for a stale step. Nothing is undone, so a forced retry goes on from here. */
+export function staleEndOf(situation: Situation, step: StepIdentity): ReplayEnd {
+  return {
+    kind: 'failed',
+    entries: situation.writer.takeUnsent(),
+    value: encode(staleStepError(situation.history.key, step)),
+    ...refusalOf({ reason: 'stale', step: step.name }),
+    ...keptBefore(situation, 0, true),
+  }
 }
 
 function refusalOf(retryObstacle: RetryObstacle): RetryVerdict {

@@ -114,6 +114,8 @@ export class FunctionCall {
   hasSignal = false
   /** Its code has caught the run's cancellation and gone on, so its later steps may be ordinary work. */
   hasSwallowed = false
+  /** A step that it has asked for after a retry, although that has followed an undone one. */
+  staleStep: StepIdentity | undefined
   readonly #root: Cancellable = {}
   #writes: PlainWrites | undefined
   #refusals = 0
@@ -346,9 +348,12 @@ export class FunctionCall {
       void Promise.resolve().then(() => (late.hasLateResult = false))
       return this.#refuse(name, cancellation)
     }
+    const isStale = this.#isStale(name, request)
+    if (cancellation !== undefined && isStale) return this.#refuse(name, cancellation)
     const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
+    if (isStale) this.staleStep ??= step.identity
     if (hasEffect(step.identity)) for (const each of cancelled) each.wentOnWith ??= step.identity
     if (this.returned === undefined) this.failed.onAsked()
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
@@ -357,6 +362,12 @@ export class FunctionCall {
     this.askedCount++
     this.progress++
     return promise
+  }
+
+  #isStale(name: string, { type }: StepRequest): boolean {
+    return (
+      this.#caller.writer.ledger?.stale.has(idOf({ type, name, occurrence: this.locations.countOf(name) })) === true
+    )
   }
 
   /** Rejects a cancelled branch's next step, with a remark: without declared cleanups, it may belong to a `finally`. */

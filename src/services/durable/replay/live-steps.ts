@@ -279,9 +279,9 @@ export class LiveSteps {
   }
 
   /** In a run with undos, notes whether a body without one may have taken effect although it has given no result. */
-  noteDoubt({ id, identity, location, cleanupDepth }: PendingStep, isInDoubt: boolean): void {
+  noteDoubt({ id, identity, location }: PendingStep, isInDoubt: boolean): void {
     const { writer, clock } = this.#context
-    if (writer.ledger === undefined || identity.type !== 'step' || (location.hasUndo ?? cleanupDepth) !== undefined)
+    if (writer.ledger === undefined || identity.type !== 'step' || (location.hasUndo ?? location.undoes) !== undefined)
       return
     if (writer.ledger.doubtful.has(id) !== isInDoubt)
       writer.note(identity, isInDoubt ? 'doubtful' : 'withdrawn', clock.wallMs())

@@ -29,6 +29,7 @@ import {
   type ReplayEnd,
   type RunHistory,
   type RunOrigin,
+  type StepIdentity,
   type Suspension,
 } from '../../../platform/journal.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
@@ -48,6 +49,7 @@ import {
   failedEndOf,
   isUndoing,
   type Situation,
+  staleEndOf,
   undoNext,
 } from './ending.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
@@ -497,7 +499,9 @@ export class Replayer {
     const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
-    const { plainAwaits, scopes, progress } = this.#call
+    const { plainAwaits, scopes, progress, staleStep } = this.#call
+    if (staleStep !== undefined && (this.#requested ?? this.#thread.standIns) === undefined)
+      return this.#stopAt(staleStep)
     const { next } = this.#recorded
     plainAwaits.look()
     if (plainAwaits.hasSeenAny) this.#writer.reached = progress
@@ -533,6 +537,22 @@ export class Replayer {
     if (this.#needsPin) return this.#end({ kind: 'again', entries: [], needsPin: true })
     if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
     this.#advance()
+  }
+
+  #stopAt(staleStep: StepIdentity): void {
+    if (this.#recorded.unasked === undefined) this.#call.undos?.writeNotes(this.#thread.clock.wallMs())
+    if (this.#stopBodies()) this.#end(staleEndOf(this.#situation, staleStep))
+  }
+
+  /**
+   * As after a failure, the bodies that are under way get their grace, so that a retry does not repeat a success. Returns
+   * whether all are recorded. If not, another turn follows.
+   */
+  #stopBodies(): boolean {
+    this.#live.cutOff(endOf(this.#history.key), () => false)
+    if (this.#deliverSuccess()) return false
+    if (this.#live.isRunning) this.#writer.flush()
+    return !this.#live.isRunning
   }
 
   #mayReplay(): boolean {
@@ -802,11 +822,8 @@ export class Replayer {
   #cutShort(remark?: string): void {
     const cleanup = this.#cleanup ?? this.#beginCleanup([])
     cleanup.cutShort = { remark: remark ?? cleanup.cutShort?.remark }
-    // As after a failure, the bodies that are under way get their grace, so that a retry does not repeat a success.
     if (this.#pending.size > 0) {
-      this.#live.cutOff(endOf(this.#history.key), () => false)
-      if (this.#deliverSuccess()) return
-      if (this.#live.isRunning) return this.#writer.flush()
+      if (!this.#stopBodies()) return
       this.#call.noteLeftOvers()
     }
     this.#call.leave()

@@ -39,9 +39,12 @@ export class UndoLedger<Value = Uint8Array> {
   readonly skipped = new Set<string>()
   /** The ids of the steps whose undo has begun again after an attempt that left no record, since the last retry. */
   readonly restarted = new Set<string>()
+  /** The ids of the steps that the retried function must not build on, until a retry is forced. */
+  readonly stale = new Set<string>()
   /** A step whose undo was waived or passed on since the last retry, so that it may have been undone elsewhere. */
   givenUp: StepIdentity | undefined
   readonly #open = new Map<string, OpenUndo<Value>>()
+  readonly #staleAfterRetry: string[] = []
   readonly #undoing = new Set<string>()
   readonly #errors = new Map<string, Value>()
 
@@ -87,7 +90,7 @@ export class UndoLedger<Value = Uint8Array> {
   }
 
   add(entry: EntryWith<Value>): void {
-    if (entry.kind === 'retried') return this.#onRetried()
+    if (entry.kind === 'retried') return this.#onRetried(entry.isForced === true)
     if ('undoes' in entry) this.#undoing.delete(entry.undoes)
     if (entry.kind === 'attempt' && entry.hasUndo === true && entry.isInDoubt !== true && entry.untilMs > 0)
       return this.#close(idOf(entry))
@@ -111,7 +114,9 @@ export class UndoLedger<Value = Uint8Array> {
     else this.#close(id)
   }
 
-  #onRetried(): void {
+  #onRetried(isForced: boolean): void {
+    for (const id of this.#staleAfterRetry.splice(0)) this.stale.add(id)
+    if (isForced) this.stale.clear()
     this.requested.clear()
     this.restarted.clear()
     this.givenUp = undefined
@@ -138,6 +143,9 @@ export class UndoLedger<Value = Uint8Array> {
       case 'withdrawn':
         this.doubtful.delete(id)
         return this.#close(id)
+      case 'stale':
+        this.#staleAfterRetry.push(id)
+        return
       case 'voided':
       case 'delivered':
         return

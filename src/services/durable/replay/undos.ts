@@ -48,6 +48,8 @@ interface RetryPlan {
   readonly undone: readonly StepIdentity[]
   /** The steps that it begins again only if the journal notes them. */
   readonly voided: readonly StepIdentity[]
+  /** The steps after the failure that are obstacles only if the retry asks for them. */
+  readonly stale: readonly StepIdentity[]
 }
 
 interface Follower extends StepPosition, Pick<PendingStep, 'id' | 'identity'> {
@@ -222,16 +224,19 @@ export class Undos {
     const own = new Set(undone.map(({ step }) => step.identity))
     // Their undos may precede the failure in the journal, and a retry would then keep them.
     const voided = undone.flatMap(({ scope, step }) => (scope === undefined ? [] : step.identity))
+    const stale: StepIdentity[] = []
     let obstacle = this.#obstacleAmong(undone, unread)
     for (const each of this.#followers.values()) {
       if (obstacle !== undefined || each.number >= until) break
       const earlier = own.has(each.identity) ? undefined : undone.find((undoable) => follows(each, undoable))
       if (earlier === undefined) continue
       const reason = this.#reasonAgainstVoiding(each)
-      if (reason !== undefined) obstacle = { reason, step: each.identity.name, undone: earlier.step.identity.name }
-      else if (!each.isOnce) voided.push(each.identity)
+      if (reason === undefined) {
+        if (!each.isOnce) voided.push(each.identity)
+      } else if (each.number >= from && !each.isCleanup) stale.push(each.identity)
+      else obstacle = { reason, step: each.identity.name, undone: earlier.step.identity.name }
     }
-    return { obstacle, undone: [...own], voided: obstacle === undefined ? voided : [] }
+    return { obstacle, undone: [...own], voided: obstacle === undefined ? voided : [], stale }
   }
 
   /** The undos of one scope count all or none. With only some steps repeated, an undone branch could win its race. */
@@ -257,7 +262,7 @@ export class Undos {
   #reasonAgainstVoiding(follower: Follower): RetryObstacle['reason'] | undefined {
     const { id, identity, isCleanup, isKept } = follower
     // A cleanup can run again, unless it may have released something that the repeated steps need.
-    if (isCleanup) return isKept && this.#call.keepsEffectBefore(follower) ? 'cleanup' : undefined
+    if (isCleanup && isKept) return this.#call.keepsEffectBefore(follower) ? 'cleanup' : undefined
     if (isKept) return 'kept'
     // Its old key could return what was built on the undone step, and a new key could double its effect.
     const { ledger } = this.#writer

@@ -654,7 +654,11 @@ export class DurableClient implements Runs {
       const needsForce = hasUndoneChild || (await mayBeUndone(member.engine, judged))
       if (needsForce && options.force !== true) return refusedRetry(key, judged, undoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))
-      await retryRun(member, this.#endings, run, options.skipUnasked === true, guard)
+      const mode = {
+        skipsUnasked: options.skipUnasked === true,
+        ...(options.force === true && { isForced: options.force }),
+      }
+      await retryRun(member, this.#endings, run, mode, guard)
       // If the run lacks a worker or is running, the retry has an effect only if it has adopted other code.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined))
         return isAdopted || 'no-worker'

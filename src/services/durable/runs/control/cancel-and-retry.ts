@@ -9,13 +9,31 @@ import type { WriteGuard } from '../../../../store/request.ts'
 import { isDelayed, openAttemptsOf } from '../read/backoffs.ts'
 import type { Endings } from '../end/endings.ts'
 import { cancellingRun } from './cancelling.ts'
-import { changeOfRun, deliveryOf, noChange, notificationOf, retryOf, together, updateOf } from '../state/changes.ts'
-import { awaitedChildren, owingOf, reportToParent, withdrawalFromParent } from '../wait/children.ts'
+import {
+  changeOfRun,
+  deliveryOf,
+  noChange,
+  notificationOf,
+  partUnchanged,
+  type RetryMode,
+  retryOf,
+  type RunChange,
+  together,
+  updateOf,
+} from '../state/changes.ts'
+import { awaitedChildren, reportToParent, withdrawalFromParent } from '../wait/children.ts'
 import type { DeadlineParts } from '../end/deadlines.ts'
 import { appended, commitBytesMax, withNotes } from '../end/decisions.ts'
 import { untilRead } from '../claim/fresh-claims.ts'
 import type { MessageParts } from '../wait/messages.ts'
-import { isCancelAsked, readableJournal, readInbox, readJournal } from '../state/parts.ts'
+import {
+  isCancelAsked,
+  readableJournal,
+  readInbox,
+  readJournal,
+  readPart,
+  undoableChildrenPart,
+} from '../state/parts.ts'
 import {
   cancelItem,
   endOf,
@@ -60,7 +78,9 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
     const run = await existingRun(engine, key)
     const { state } = run.row
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
-    if (state.kind === 'cancelled' && !(await endChildren(parts, run, isForced, guard))) continue
+    if (state.kind === 'cancelled')
+      for await (const child of awaitedChildren(engine, run))
+        if (endOf(child.row)?.kind !== 'done') await cancelRun(parts, child.key, isForced, guard)
     if (hasEnded(state)) return state.kind === 'cancelled'
     if (run.row.endedAs !== undefined && !isForced) return run.row.endedAs.kind === 'cancelled'
     const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
@@ -74,21 +94,6 @@ export async function cancelRun(parts: Parts, key: string, isForced: boolean, gu
   }
 }
 
-/** Resolves to false if the run has changed since it was read. */
-async function endChildren(parts: Parts, run: StoredRun, isForced: boolean, guard: WriteGuard): Promise<boolean> {
-  const { engine, clock } = parts.member
-  const succeeded: string[] = []
-  for await (const child of awaitedChildren(engine, run)) {
-    if (endOf(child.row)?.hasOpenUndos === true) succeeded.push(child.key)
-    else await cancelRun(parts, child.key, isForced, guard)
-  }
-  if (succeeded.length === 0) return true
-  // One may have succeeded after `endAtOnce` read the inbox, and before it ended the run.
-  const journal = await readableJournal(engine, run)
-  const change = owingOf(run, journal, notesOfChildren(journal, succeeded, clock.wallMs()))
-  return change === noChange || (await guard.transact(change)).succeeded
-}
-
 async function endAtOnce({ member, contents, reports }: Parts, run: StoredRun, guard: WriteGuard): Promise<void> {
   const { engine, clock } = member
   const message = `The run ${JSON.stringify(run.key)} was cancelled${isUntouched(run.row) ? '' : ' without cleaning up'}.`
@@ -100,8 +105,7 @@ async function endAtOnce({ member, contents, reports }: Parts, run: StoredRun, g
   const atMs = clock.wallMs()
   const keepsResults = run.row.parent?.awaits === true && hasRecords(run.row)
   const end = endedAs ?? { kind: 'cancelled', atMs, value, ...(keepsResults && { keepsResults }) }
-  const inbox = hasRecords(run.row) ? await readInbox(engine, key).catch(unlessUnreadable) : []
-  const children = unreadChildrenOf(inbox ?? [])
+  const { children, noFurtherChild } = await readUndoableChildren(engine, run)
   const recorded = mayOwe(run.row) || children.length > 0 ? await readableJournal(engine, run) : []
   const owedIds = owedIn(recorded, end).map(({ id }) => id)
   const passing = await passingOf(engine, run, owedIds)
@@ -115,8 +119,27 @@ async function endAtOnce({ member, contents, reports }: Parts, run: StoredRun, g
   const before = run.row.state
   const notification = before.kind === 'running' ? notificationOf(run.key, before.owner) : noChange
   const notice = (reports ?? endedAs) === undefined ? noticeOfOwed(run, row) : noChange
-  const change = together(updateOf(run, row), changeOfRun({ key, parts }), passing.change, report, notification, notice)
+  const change = together(
+    updateOf(run, row),
+    changeOfRun({ key, parts }),
+    passing.change,
+    report,
+    notification,
+    notice,
+    noFurtherChild,
+  )
   if ((await guard.transact(change)).succeeded && endedAs === undefined) reports?.onStoredWithoutOwner(key, row)
+}
+
+/** The unread children that have succeeded with open undos, and a condition that fails once another has. */
+async function readUndoableChildren(
+  engine: Engine,
+  { key, row }: StoredRun,
+): Promise<{ children: string[]; noFurtherChild: RunChange }> {
+  if (!hasRecords(row)) return { children: [], noFurtherChild: noChange }
+  const noFurtherChild = partUnchanged(key, undoableChildrenPart, await readPart(engine, key, undoableChildrenPart))
+  const inbox = await readInbox(engine, key).catch(unlessUnreadable)
+  return { children: unreadChildrenOf(inbox ?? []), noFurtherChild }
 }
 
 /** Reads the run after newly deployed code has tried it. A retry during that attempt would find nothing to do. */
@@ -168,7 +191,7 @@ export async function retryRun(
   member: Participant,
   endings: Endings,
   run: StoredRun,
-  skipsUnasked: boolean,
+  mode: RetryMode,
   guard: WriteGuard,
 ): Promise<void> {
   const { engine, clock } = member
@@ -182,17 +205,17 @@ export async function retryRun(
   if (hasEnded(state))
     for await (const child of awaitedChildren(engine, run, 'needed')) {
       const settled = await afterCleanup(engine, endings, child, guard)
-      if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, skipsUnasked, guard)
+      if (settled.row.state.kind === 'cancelled') await retryRun(member, endings, settled, mode, guard)
     }
   const nowMs = clock.wallMs()
   const change =
     state.kind === 'waiting' && state.isMisfit !== true
       ? updateOf(run, { state: enter.ready('retry', nowMs) })
-      : together(retryOf(run, nowMs, skipsUnasked), withdrawalFromParent(run))
+      : together(retryOf(run, nowMs, mode), withdrawalFromParent(run))
   if ((await guard.transact(change)).succeeded) return
-  const later = skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
+  const later = mode.skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()
-  if (skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, true, guard)
+  if (mode.skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, mode, guard)
 }
 
 /** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */

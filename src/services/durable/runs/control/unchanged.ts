@@ -51,6 +51,7 @@ function obstacleText({ reason, step, undone }: RetryObstacle): string {
   const earlier = `the undone step ${JSON.stringify(undone)}`
   return {
     kept: `A retry would keep step ${name}, which followed ${earlier}.`,
+    stale: `A retry would keep step ${name}, which followed an undone step.`,
     unknown: `The step ${name} followed ${earlier}, and may have taken effect.`,
     unread: `The unread message ${name} may be the answer to ${earlier}.`,
     cleanup: `Its cleanup includes step ${name}.`,

@@ -58,7 +58,7 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
     const kept = fork.input === undefined ? recordsBefore(journal, from) : []
     const undos = undosKeptByFork(source, journal, kept, fork.isForced, clock.wallMs())
-    const entries = [...entriesOf(kept, journal, clock.wallMs()), ...undos.notes]
+    const entries = entriesOf(kept, undos.notes, journal, clock.wallMs())
     if (fork.input === undefined) await guard.write(() => versions.adopt(source.row.module))
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
     if (await copy(parts, fork, source, entries, undos, guard)) return { isNew: true, runId: startId }
@@ -91,9 +91,14 @@ function recordsBefore(journal: readonly StoredEntry[], { step, occurrence }: Fo
   return before.filter(({ id }) => ended.has(id))
 }
 
-function entriesOf(kept: readonly Recorded[], journal: readonly StoredEntry[], nowMs: number): StoredEntry[] {
+function entriesOf(
+  kept: readonly Recorded[],
+  notes: readonly StoredEntry[],
+  journal: readonly StoredEntry[],
+  nowMs: number,
+): StoredEntry[] {
   const ended = new Set(kept.map(({ id }) => id))
-  const entries: StoredEntry[] = kept.map(({ entry }) => entry)
+  const entries: StoredEntry[] = [...kept.map(({ entry }) => entry), ...notes]
   // The code need not ask for some records, such as those of the cleanup after a failure that was retried.
   if (kept.some(({ isOptional }) => isOptional)) {
     const cleanup = kept.some(({ isCleanup }) => isCleanup) && ({ hasCleanup: true } as const)

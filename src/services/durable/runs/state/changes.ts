@@ -188,12 +188,18 @@ export function readyToCleanUp(run: StoredRun, nowMs: number): RunChange {
   return updateOf(run, { ...outOfQueue(run.row), state: enter.ready('requeue', nowMs) })
 }
 
+/** What a retry was asked with. Its journal entry has these fields. */
+export interface RetryMode {
+  readonly skipsUnasked: boolean
+  readonly isForced?: true
+}
+
 /** Continues a run that has failed, was cancelled or is stopped. A deadline that has passed no longer applies. */
-export function retryOf(run: StoredRun, atMs: number, skipsUnasked = false): RunChange {
+export function retryOf(run: StoredRun, atMs: number, mode: RetryMode = { skipsUnasked: false }): RunChange {
   const { tail, deadlineAtMs = 0, formerJob } = run.row
   const retry = updateOf(run, {
     state: enter.ready('retry', atMs),
-    tail: [...tail, { kind: 'retried', atMs, skipsUnasked }],
+    tail: [...tail, { kind: 'retried', atMs, ...mode }],
     deadlineAtMs: deadlineAtMs > atMs ? deadlineAtMs : undefined,
     losses: 0,
     failures: undefined,

@@ -2,8 +2,10 @@
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { UndoNote } from '../../../../platform/journal.ts'
+import type { StoredValue } from '../../../contents/interface.ts'
 import { idOf, type Recorded } from '../../replay/recorded-steps.ts'
 import { hasEffect } from '../../replay/step-requests.ts'
+import { UndoLedger } from '../../replay/undo-ledger.ts'
 import { noChange, type RunChange, together, unchanged } from '../state/changes.ts'
 import { endOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { isNote, notesOf, openUndosOf } from './owed-undos.ts'
@@ -52,8 +54,14 @@ export function undosKeptByFork(
   const dropped = new Set([...lost.map(({ id }) => id), ...marked])
   for (const entry of journal) if (isNote(entry, 'dropped') && usable.has(idOf(entry))) dropped.add(idOf(entry))
   for (const id of ids) dropped.delete(id)
+  const { stale } = new UndoLedger<StoredValue>(isForced ? [] : journal)
+  const keptStale = new Set(kept.flatMap(({ id }) => (stale.has(id) ? id : [])))
   return {
-    notes: [...notesOf(noted, 'open', nowMs), ...notesOf([...dropped], 'dropped', nowMs)],
+    notes: [
+      ...notesOf([...keptStale], 'stale', nowMs),
+      ...notesOf(noted, 'open', nowMs),
+      ...notesOf([...dropped], 'dropped', nowMs),
+    ],
     async changeFor(engine, fork) {
       if ((endOf(source.row)?.kind ?? 'done') !== 'done')
         return ids.length === 0 ? noChange : changeWithNotes(source, journal, notesOf(ids, 'passed', nowMs))

@@ -12,6 +12,7 @@ import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execu
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
+import { encodeRow } from '../../../../store/rows.ts'
 import { idOf } from '../../replay/recorded-steps.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from '../start/starts.ts'
@@ -37,7 +38,7 @@ import {
 import { withNotes } from '../end/decisions.ts'
 import { type Claim, isOver, type RunStores, vacate, withInstance } from '../start/key-reuse.ts'
 import { sentPrefix } from './messages.ts'
-import { inboxAmong, inboxPrefix, partsBelow, readableJournal, readPart } from '../state/parts.ts'
+import { inboxAmong, inboxPrefix, partsBelow, readableJournal, readPart, undoableChildrenPart } from '../state/parts.ts'
 import {
   cancelItem,
   type EndedState,
@@ -216,8 +217,7 @@ export async function reportToParent(
   if (parent !== undefined) {
     const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
     const noNewMessage = claimed === undefined ? noChange : partUnchanged(parent.key, sentPrefix, counter)
-    const isLeftBehind = end.hasOpenUndos === true && hasEnded(parent.row.state) && parent.row.state.kind !== 'done'
-    const owing = isLeftBehind ? await owingForChild(engine, parent, key, end.atMs) : noChange
+    const owing = end.hasOpenUndos === true ? await owingForChild(engine, parent, key, end.atMs) : noChange
     return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage, owing)
   }
   // The parent's row is unreadable. The outcome waits in its inbox in case the row is repaired.
@@ -237,16 +237,19 @@ export async function unreadUndoneChildren(engine: Engine, key: string): Promise
   return (outcomes ?? []).flatMap((item) => (item.kind === 'child' && item.hasUndone === true ? item.key : []))
 }
 
-/** A parent that has already failed owes the undos of a child that succeeds after all. */
+/**
+ * A parent that has already failed owes the undos of a child that succeeds after all. If it has not, a forced end that is
+ * under way must read the inbox again.
+ */
 async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
+  const { state, isBeingRemoved } = parent.row
+  if (!hasEnded(state))
+    return changeOfRun({ key: parent.key, parts: [{ name: undoableChildrenPart, value: encodeRow([]) }] })
+  if (state.kind === 'done' || isBeingRemoved === true) return noChange
   const journal = await readableJournal(engine, parent)
   const call = journal.findLast((entry) => entry.kind === 'child' && entry.key === key)
-  return owingOf(parent, journal, call?.kind === 'child' ? notesOf([idOf(call)], 'child', nowMs) : [])
-}
-
-/** Adds the notes by which an ended run owes the undos of children, and has that reported. */
-export function owingOf(parent: StoredRun, journal: readonly StoredEntry[], notes: readonly StoredEntry[]): RunChange {
-  if (notes.length === 0 || parent.row.isBeingRemoved === true) return noChange
+  if (call?.kind !== 'child') return noChange
+  const notes = notesOf([idOf(call)], 'child', nowMs)
   const { row, parts } = withNotes(parent.row, notes)
   const owing = { ...row, owedUndos: listOfOwed([...journal, ...notes], row) }
   return together(updateOf(parent, owing), changeOfRun({ key: parent.key, parts }), noticeOfOwed(parent, owing))
