@@ -237,7 +237,10 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
       await until(() => lines.some((line) => says.test(line)) && !lease.isLive())
       await shared.sql(`alter role ${role} ${end}`)
       await until(() => lines.at(-1)?.includes('works again') === true && lease.isLive())
-      assert.equal(lines.filter((line) => says.test(line)).length, 1, lines.join('\n'))
+      // A task that is under way when the trouble begins reports its own failure, also once.
+      const told = lines.filter((line) => says.test(line))
+      assert.equal(told.filter((line) => !line.startsWith('A background task')).length, 1, lines.join('\n'))
+      assert.deepEqual(told, [...new Set(told)])
     })
 
   for (const condition of ['raise_exception', 'check_violation', 'insufficient_privilege'])
