@@ -8,6 +8,7 @@ import { isIP } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
+import { ServedCall } from '../kernel/calls/call-context.ts'
 import { errorOfFailure } from '../kernel/calls/call-failure.ts'
 import type { CallContext } from '../kernel/service.ts'
 import type { Forwarder, Served } from '../kernel/serving.ts'
@@ -86,9 +87,9 @@ export class GatewayLink implements Forwarder {
     const body = await translated('argument', argument, 'no', (proxy) => carrierOfProxy(served, proxy))
     const ticket = calledTicketOf(context)?.toString('base64url')
     const path = `/1/${ticket === undefined ? '' : 'object/'}${kind}/${operation}`
-    const { signal, rights, remainingMs } = context
+    const { signal, rights } = context
     const clock = this.#clock
-    const [deadlineMs, retryUntilMs] = [clock.now() + remainingMs, clock.now() + retryWindowMs]
+    const [deadlineMs, retryUntilMs] = [clock.now() + ServedCall.leftMsOf(context), clock.now() + retryWindowMs]
     const givenUp = (executed: Executed): CardumenError =>
       errorOfFailure({ code: clock.now() >= deadlineMs - earlyMs ? 'timed-out' : 'cancelled', executed }, operation)
     for (;;) {

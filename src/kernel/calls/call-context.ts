@@ -42,6 +42,11 @@ export class ServedCall implements CallContext {
     this.#clock = clock
   }
 
+  /** The time that a call has left now. Its `remainingMs` is that of its arrival. */
+  static leftMsOf(context: CallContext): number {
+    return #deadline in context ? context.#deadline - context.#clock.now() : context.remainingMs
+  }
+
   /** Call this before the handler runs. */
   admitted(target: Target, service: ServedService): void {
     this.#target = target
