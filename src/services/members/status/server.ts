@@ -44,6 +44,7 @@ export interface ServeMemberOptions {
 
 export async function serveMember(member: Member, options: ServeMemberOptions): Promise<Served> {
   let recorder: CallRecorder | undefined
+  const traceCalls = new Set<CallContext>()
   const served = await member.serve(
     MemberService,
     {
@@ -65,7 +66,7 @@ export async function serveMember(member: Member, options: ServeMemberOptions): 
         if (isRecorded && !member.reach.isCaller) options.presence.announce()
         return options.measure()
       },
-      trace: (_input, context) => followTrace(member, context),
+      trace: (_input, context) => followTrace(member, context, traceCalls),
       calls: ({ after, perSecond }) =>
         (recorder ??= new CallRecorder(member.probed, member.clock)).read(after, perSecond),
       dialBack: (_input, { caller }) => member.reach.canDial(caller),
@@ -120,12 +121,17 @@ function hooksOf(member: Member, options: ServeMemberOptions): ObjectHooks {
   }
 }
 
-/** Leaves out steps that carry the trace itself: tracing them would cause more of them, without end. */
-async function* followTrace(member: Member, context: CallContext): AsyncGenerator<TraceEvent> {
+/** Leaves out steps that carry this trace or another: tracing them would cause more of them, without end. */
+async function* followTrace(
+  member: Member,
+  context: CallContext,
+  traceCalls: Set<CallContext>,
+): AsyncGenerator<TraceEvent> {
   const backlog: TraceEvent[] = []
   const wakeup = new Wakeup()
+  traceCalls.add(context)
   const stopFollowing = member.traces.add((event) => {
-    if (concerns(event, context.caller)) return
+    for (const { caller } of traceCalls) if (concerns(event, caller)) return
     if (backlog.length >= traceBacklogMax) backlog.shift()
     backlog.push(event)
     wakeup.wake()
@@ -139,6 +145,7 @@ async function* followTrace(member: Member, context: CallContext): AsyncGenerato
     }
   } finally {
     stopFollowing()
+    traceCalls.delete(context)
   }
 }
 
