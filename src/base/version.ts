@@ -7,7 +7,7 @@
  */
 
 /** The version of the running code. package.json has the same, but may be replaced under a running process. */
-export const cardumenVersion = '0.4.0'
+export const cardumenVersion = '0.5.0'
 
 /** The level of each release. 0.1.1 calls itself 0.1.0, and 0.2.1 calls itself 0.2.0. */
 export const levels = {
@@ -17,12 +17,13 @@ export const levels = {
   '0.2.1': 4,
   '0.3.0': 5,
   '0.4.0': 6,
+  '0.5.0': 7,
 } as const
 
 export const ownLevel: number = levels[cardumenVersion]
 /** Members below this level cannot open a converted system. Their rows only remain until their leases end. */
 export const convertedLevel: number = levels['0.4.0']
-export const oldestLevel: number = Math.max(convertedLevel, ownLevel - 1)
+export const oldestLevel: number = ownLevel - 1
 
 /** The highest level that the writer of a row can have. Releases before 0.3.0 store none. */
 export function levelOf({ level }: { readonly level?: number }): number {

@@ -58,7 +58,7 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
       after(() => stack.disposeAsync())
 
       const first = { SQLite: '0.1.0', PostgreSQL: '0.2.0', etcd: '0.1.1' }[engine]
-      for (const { version } of earlierReleases().filter((each) => each.version >= first))
+      for (const { version } of earlierReleases().filter((each) => each.version >= first && each.version < '0.4.0'))
         it(`from ${version} waits for the death of its member, keeps its jobs, and then refuses it`, async () => {
           await using deployment = new Deployment(newAddress())
           const old = await deployment.startMember(folderOf(version))

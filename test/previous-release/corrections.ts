@@ -21,23 +21,7 @@ export interface Outcome {
   readonly failure?: string
 }
 
-/** These tests replace methods of the engine through `system.internals`, and look for runs among its keys. Today's file has them for tables. */
-const onKeys = { file: 'test/durable/work.test.ts', changelog: 'Runs move into tables' }
-
-export const corrections: readonly Correction[] = [
-  {
-    ...onKeys,
-    test: 'takes about one round trip for each wave of quick jobs with a step, and keeps limit and pause',
-    failure: /0 !== 1/,
-  },
-  ...['its answer is lost', 'another message comes just before'].flatMap((fault) =>
-    ['message', 'start', 'outcome'].map((commit) => ({
-      ...onKeys,
-      test: `goes on after the commit of the ${commit} if ${fault}`,
-      failure: /a condition did not come true within 1000 virtual ms/,
-    })),
-  ),
-]
+export const corrections: readonly Correction[] = []
 
 /** Returns the failures that are not listed, and the entries that match no failure. */
 export function differences(outcomes: readonly Outcome[], listed: readonly Correction[]): readonly string[] {

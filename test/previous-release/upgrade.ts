@@ -1,5 +1,5 @@
 /**
- * Upgrades a busy system with a short stop, in which one process crashes, and goes back once. Each process runs `fixtures/application.ts` on the
+ * Rolls a busy system forwards, back and forwards again, while a process of each release crashes. Each process runs `fixtures/application.ts` on the
  * installed package of its release, and both starts and executes work.
  */
 import assert from 'node:assert/strict'
@@ -40,7 +40,7 @@ export async function runUpgrades(tarballs: Paths, isSelected: (name: string) =>
     try {
       await using database = test.endsWith('PostgreSQL') ? await TestPostgres.start() : undefined
       using fleet = new Fleet({ previous: previous.path, current: current.path }, database?.url)
-      await upgrade(fleet, database)
+      await upgrade(fleet)
       console.log(`${test}: ${fleet.entries().filter(({ kind }) => kind === 'ended').length} executions`)
       outcomes.push({ file, test })
     } catch (error) {
@@ -55,22 +55,18 @@ async function deploy(tarball: string, project: string): Promise<void> {
   await install(project, tarball, 'zod@4')
 }
 
-async function upgrade(fleet: Fleet, database: TestPostgres | undefined): Promise<void> {
+async function upgrade(fleet: Fleet): Promise<void> {
   const first = await fleet.start('previous')
-  const second = await fleet.start('previous')
-  await assert.rejects(fleet.command('current', 'work', 'runs'), /release-mismatch/)
-  await fleet.stop(first)
-  await fleet.kill(second)
-
-  await fleet.command('current', 'convert', '--backup', fleet.backup)
-  await assert.rejects(fleet.command('previous', 'work', 'runs'), /state-newer/)
-  await database?.sql('alter schema cardumen rename to cardumen_converted')
-  await fleet.command('previous', 'restore', fleet.backup)
-  await fleet.kill(await fleet.start('previous'))
-
   const upgraded = await fleet.start('current')
+  await fleet.command('previous', 'work', 'runs')
+  await fleet.command('current', 'work', 'runs')
+  await fleet.kill(first)
+
+  const rolledBack = await fleet.start('previous')
+  await fleet.kill(upgraded)
+
   const last = await fleet.start('current')
-  await fleet.stop(upgraded)
+  await fleet.stop(rolledBack)
   await fleet.stop(last, 'audit')
   assert.deepEqual(violations(fleet.entries()), [])
 }
@@ -79,7 +75,6 @@ async function upgrade(fleet: Fleet, database: TestPostgres | undefined): Promis
 class Fleet {
   readonly #folder = temporaryFolder()
   readonly #ledger = join(this.#folder.path, 'ledger')
-  readonly backup = join(this.#folder.path, 'before.db')
   readonly #serving = new Map<string, ChildProcess>()
   readonly #started: ChildProcess[] = []
   readonly #projects: Paths
