@@ -1,9 +1,10 @@
 /**
  * The parts of `.ci/full`. The first, `gate`, is `.ci/run`.
  *
- * Each test file runs thoroughly in exactly one part: the first whose `tests` has a start of its path, or else the gate. So a new file is in the
- * gate until someone moves it.
+ * The gate runs every test file, with few seeds and small sizes; `left-to-full.ts` has the exceptions. Besides, each file runs thoroughly in exactly
+ * one part: the first whose `tests` has a start of its path, or else the gate.
  */
+import { leftToFull, omissionOf } from './left-to-full.ts'
 
 export interface Stage {
   readonly name: string
@@ -11,6 +12,8 @@ export interface Stage {
   readonly npm: readonly string[]
   /** Test files, which are given after `npm`. */
   readonly files?: readonly string[]
+  /** Selects the tests whose names begin like this. The stage fails if one of these selects nothing. */
+  readonly names?: readonly string[]
   /** A folder of the checkout, whose programs come before the machine's. */
   readonly programs?: string
   readonly env?: Readonly<Record<string, string>>
@@ -23,7 +26,9 @@ interface Part {
   readonly stages?: readonly Stage[]
 }
 
-const thorough = ['test', '--', '--thorough']
+const plain = ['test', '--']
+const slow = [...plain, '--slow']
+const thorough = [...plain, '--thorough']
 const script = (name: string, ...options: readonly string[]): Stage => ({
   name: ['npm run', name, ...(options.length > 0 ? ['--', ...options] : [])].join(' '),
   npm: ['run', name, '--', ...options],
@@ -34,21 +39,11 @@ const faultTable = 'test/hosts/fault-table.test.ts'
 export const parts: Readonly<Record<string, Part>> = {
   gate: {
     about: 'what every change must pass',
-    stages: [
-      script('verify'),
-      script('verify:tools'),
-      { name: 'npm test, for the files of other parts', npm: ['test', '--', '--outside-gate'] },
-      script('soak', '--minutes', '1'),
-      {
-        name: 'the main job on three hosts',
-        npm: [...thorough, '--test-name-pattern=^loses a host'],
-        files: ['examples/index-files/main.test.ts'],
-      },
-    ],
+    stages: [script('verify'), script('verify:tools')],
   },
   'npm-test': {
     about: 'all of npm test, as a contributor runs it',
-    stages: [{ name: 'npm test', npm: ['test', '--'] }],
+    stages: [{ name: 'npm test', npm: plain }],
   },
   interfaces: {
     about: 'the command line, the console, HTTP, WebDAV and gateways',
@@ -64,7 +59,11 @@ export const parts: Readonly<Record<string, Part>> = {
       ...['members/', 'kernel/calls/', 'kernel/ports/', 'network/', 'options/'].map((name) => `test/${name}`),
     ],
   },
-  scenarios: { about: 'each scenario, until every fault and expected result has occurred', tests: ['src/scenarios/'] },
+  scenarios: {
+    about: 'each scenario, until every fault and expected result has occurred, and a minute of new seeds',
+    stages: [script('soak', '--minutes', '1')],
+    tests: ['src/scenarios/'],
+  },
   lab: {
     about: 'the simulator, the lab and the course',
     tests: [
@@ -99,7 +98,8 @@ export const parts: Readonly<Record<string, Part>> = {
     stages: [
       {
         name: 'more seeds of the model of run stores',
-        npm: [...thorough, '--test-name-pattern=^the operations of seed'],
+        npm: thorough,
+        names: ['the operations of seed'],
         env: { SEEDS: '30' },
         files: ['sqlite', 'postgres', 'etcd', 'virtual'].map((name) => `test/conformance/${name}.test.ts`),
       },
@@ -116,7 +116,8 @@ export const parts: Readonly<Record<string, Part>> = {
     about: 'thousands of generated sagas, against the ledger of their effects',
     stages: ['2', '3', '4'].map((seed) => ({
       name: `the sagas of seed ${seed}`,
-      npm: [...thorough, '--test-name-pattern=^generated sagas'],
+      npm: thorough,
+      names: ['generated sagas'],
       env: { PROPERTY_SEED: seed, SEEDS: '1000' },
       files: ['test/workflows/sagas/sagas.test.ts'],
     })),
@@ -174,7 +175,8 @@ export const parts: Readonly<Record<string, Part>> = {
       },
       {
         name: 'a pause on a newer etcd',
-        npm: [...thorough, '--test-name-pattern=^pause'],
+        npm: thorough,
+        names: ['pause'],
         programs: onNewerEtcd,
         files: [faultTable],
       },
@@ -213,5 +215,21 @@ export function partOf(path: string): string {
 export function stagesOf(name: string, testFiles: readonly string[]): readonly Stage[] {
   const files = testFiles.filter((path) => partOf(path) === name)
   const tests = files.length === 0 ? [] : [{ name: `thorough tests of the part "${name}"`, npm: thorough, files }]
-  return [...(parts[name]?.stages ?? []), ...tests]
+  const others = name === 'gate' ? shortStages(testFiles.filter((path) => partOf(path) !== name)) : []
+  return [...(parts[name]?.stages ?? []), ...tests, ...others]
+}
+
+/** What the gate runs of the files of the other parts. */
+function shortStages(files: readonly string[]): readonly Stage[] {
+  const listed = files.filter((path) => omissionOf(path) !== undefined)
+  return [
+    { name: 'the other parts, with few seeds', npm: slow, files: files.filter((path) => !listed.includes(path)) },
+    { name: 'the files left to .ci/full, without their slow tests', npm: plain, files: listed },
+    {
+      name: 'samples of the files left to .ci/full',
+      npm: slow,
+      files: listed.filter((path) => omissionOf(path)?.samples !== undefined),
+      names: leftToFull.flatMap(({ samples = [] }) => samples),
+    },
+  ]
 }

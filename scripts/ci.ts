@@ -64,15 +64,22 @@ export async function runStages(
       const hasPassed = again?.tests?.failedFiles.includes(path) === false
       return `${path} ${hasPassed ? 'is unstable: it passed when it ran again' : 'failed again'}`
     })
-    // Node succeeds if a pattern of names matches no test, as after a renaming.
-    const isEmpty = ending.isPassed && ending.tests?.passed === 0
-    const failures = isEmpty ? ['No test has run.'] : [...ending.failures, ...labels]
-    results.push({ ...ending, name: stage.name, isPassed: ending.isPassed && !isEmpty, failures })
+    const gaps = ending.isPassed && ending.tests !== undefined ? gapsOf(stage, ending.tests) : []
+    const failures = [...ending.failures, ...labels, ...gaps]
+    results.push({ ...ending, name: stage.name, isPassed: ending.isPassed && gaps.length === 0, failures })
   }
   return { report: reportOf(results), isPassed: results.every(({ isPassed }) => isPassed) }
 }
 
-async function runStage({ name, npm, files = [], programs, env }: Stage): Promise<Ending> {
+/** Node succeeds if a pattern of names matches no test, as after a renaming. */
+function gapsOf({ names = [] }: Stage, { passed, passedNames }: TestSummary): readonly string[] {
+  if (passed === 0) return ['No test has run.']
+  return names
+    .filter((start) => !passedNames.some((name) => name.startsWith(start)))
+    .map((start) => `No test has run whose name begins with "${start}".`)
+}
+
+async function runStage({ name, npm, files = [], names = [], programs, env }: Stage): Promise<Ending> {
   console.log(`\n=== ${name}`)
   const startMs = performance.now()
   using folder = mkdtempDisposableSync(join(tmpdir(), 'cardumen-ci-'))
@@ -81,7 +88,8 @@ async function runStage({ name, npm, files = [], programs, env }: Stage): Promis
     PATH: join(root, programs) + delimiter + process.env['PATH'],
     POSTGRES_BIN: join(root, programs),
   }
-  const child = spawn('npm', ['--silent', ...npm, ...files], {
+  const patterns = names.map((start) => `--test-name-pattern=^${RegExp.escape(start)}`)
+  const child = spawn('npm', ['--silent', ...npm, ...patterns, ...files], {
     ...{ cwd: root, timeout: stageMsMax, stdio: ['ignore', 'pipe', 'inherit'] },
     env: { ...process.env, ...own, ...env, TEST_SUMMARY: summary },
   })

@@ -17,6 +17,8 @@ export interface TestSummary {
   readonly skipped: number
   readonly failed: number
   readonly failedFiles: readonly string[]
+  /** The names of the tests and suites that have run and passed. */
+  readonly passedNames: readonly string[]
   /** The time of each file's top-level tests and suites. */
   readonly durationsMs: Readonly<Record<string, number>>
 }
@@ -30,6 +32,7 @@ const testsPerProgressLine = 500
 export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<string> {
   const failed: string[] = []
   const skipped: string[] = []
+  const passedNames: string[] = []
   const counts = { passed: 0, slow: 0, inapplicable: 0, groups: 0, endedGroups: 0, endedTests: 0 }
   const outputs = new Map<string | undefined, string>()
   /** The generated file of each, by its name. */
@@ -44,8 +47,10 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
       outputs.set(group, ((outputs.get(group) ?? '') + data.message).slice(-outputCharactersMax))
     }
     if (type === 'test:pass' && groupOf(data.name) === undefined) {
-      if (data.skip === undefined) counts.passed += data.details.type === 'suite' ? 0 : 1
-      else if (String(data.skip).startsWith('slow:')) counts.slow++
+      if (data.skip === undefined) {
+        passedNames.push(data.name)
+        if (data.details.type !== 'suite') counts.passed++
+      } else if (String(data.skip).startsWith('slow:')) counts.slow++
       else if (String(data.skip).startsWith('not applicable:')) counts.inapplicable++
       else skipped.push(data.skip === true ? data.name : String(data.skip))
     }
@@ -73,13 +78,20 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
   yield '\n'
   for (const line of failed) yield `${line}\n`
   for (const [reason, { length }] of Map.groupBy(skipped, String)) yield `${length} skipped: ${reason}\n`
-  if (counts.slow > 0) yield `${counts.slow} slow tests and suites run only with --thorough.\n`
+  if (counts.slow > 0) yield `${counts.slow} slow tests and suites run only with --slow.\n`
   if (counts.inapplicable > 0) yield `${counts.inapplicable} tests do not apply to this system or user.\n`
   yield `The tests took ${seconds(performance.now())}.\n`
   yield `${counts.passed} passed, ${failed.length} failed, ${skipped.length} skipped\n`
   if (!process.env['TEST_SUMMARY']) return
   const failedFiles = [...failedGroups.values()].flatMap((path) => failedFilesOf(path, failedSources))
-  const summary = { passed: counts.passed, failed: failed.length, skipped: skipped.length, failedFiles, durationsMs }
+  const summary = {
+    passed: counts.passed,
+    failed: failed.length,
+    skipped: skipped.length,
+    failedFiles,
+    passedNames,
+    durationsMs,
+  }
   writeFileSync(process.env['TEST_SUMMARY'], JSON.stringify(summary satisfies TestSummary))
 }
 

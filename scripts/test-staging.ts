@@ -2,8 +2,8 @@
  * Stages the package's code for the tests that start processes: a member that loads a few compiled chunks starts in half the time.
  *
  * The staged code is never stale, because its folder is named after a hash of everything that goes into it. It differs from the published code
- * in two ways. Each module that a test imports keeps a file, to which `test-hooks.mjs` redirects the import. Tests without `--thorough`
- * get it unminified.
+ * in two ways. Each module that a test imports keeps a file, to which `test-hooks.mjs` redirects the import. A run without the slow tests
+ * gets it unminified.
  */
 import { createHash } from 'node:crypto'
 import {

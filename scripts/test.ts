@@ -1,5 +1,5 @@
 /**
- * Runs the tests: `npm test -- [--quick | --thorough] [--changed[=COMMIT]] [--outside-gate] [part of a path...] [options of node --test...]`.
+ * Runs the tests: `npm test -- [--quick | --slow | --thorough] [--changed[=COMMIT]] [part of a path...] [options of node --test...]`.
  *
  * It passes the test files to Node's own test runner, and exits with the same code. Arguments that are not options select the files whose path
  * contains one of them; `test/support/effort.ts` explains the efforts. Type tests (`*.types.test.ts`) are left out, because `tsc -b` checks them.
@@ -14,7 +14,6 @@ import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
-import { partOf } from './ci-parts.ts'
 import { layerOf } from './layers.ts'
 import { codeFiles, testFiles } from './source-files.ts'
 import { affectedTests, changedFiles, isCommit } from './test-imports.ts'
@@ -94,21 +93,20 @@ const longest = [
   'test/members/telemetry/spans.test.ts',
   'test/documents/snippets.test.ts',
   'test/threads/processes/matrix.test.ts',
-  ...(process.argv.includes('--thorough')
-    ? ['test/durable/kill-points.test.ts', 'test/mutants/gate-seeds.test.ts']
-    : []),
+  'test/files/mount.test.ts',
+  'test/durable/kill-points.test.ts',
+  'test/mutants/gate-seeds.test.ts',
 ]
 
 /** Separate for each run, because several may run in the same checkout at once. */
 const groupsFolder = join(root, 'build', 'test-groups', String(process.pid))
 
 const given = process.argv.slice(2)
-const options = given.filter((argument) => /^-(?!-(?:thorough|quick|outside-gate|changed(?:=.*)?)$)/.test(argument))
+const options = given.filter((argument) => /^-(?!-(?:thorough|slow|quick|changed(?:=.*)?)$)/.test(argument))
 const filters = given.filter((argument) => !argument.startsWith('-'))
 const isThorough = given.includes('--thorough')
+const runsSlowTests = isThorough || given.includes('--slow')
 const isQuick = given.includes('--quick')
-/** The gate runs its own files thoroughly, which includes all that a plain run does. */
-const isOutsideGate = given.includes('--outside-gate')
 const changedSince = given.map((argument) => /^--changed(?:=(.+))?$/.exec(argument)).find((match) => match !== null)
 const changedBase = changedSince?.[1] ?? 'HEAD'
 const afterChanged = given.find((argument, index) => given[index - 1] === '--changed' && !argument.startsWith('-'))
@@ -123,8 +121,7 @@ const files = testFiles(root)
   .filter((path) => affected?.has(path) ?? true)
   .filter((path) => filters.length === 0 || filters.some((part) => path.includes(part)))
   .filter((path) => !isQuick || layerOf(path)?.isPure === true)
-  .filter((path) => !isOutsideGate || partOf(path) !== 'gate')
-  .filter((path) => !isEverything || isThorough || !thoroughFiles.has(path))
+  .filter((path) => !isEverything || runsSlowTests || !thoroughFiles.has(path))
 
 const hooks = import.meta.resolve('./test-hooks.mjs')
 process.env['NODE_COMPILE_CACHE'] ??= join(root, 'node_modules', '.cache', 'node-compile')
@@ -132,13 +129,14 @@ process.env['NODE_OPTIONS'] = `${process.env['NODE_OPTIONS'] ?? ''} --import=${h
 // The tests expect English, unless they choose a locale themselves.
 for (const name of ['LC_ALL', 'LC_MESSAGES', 'LANG']) if (/^es/i.test(process.env[name] ?? '')) delete process.env[name]
 if (isThorough) process.env['THOROUGH'] = '1'
+else if (runsSlowTests) process.env['SLOW'] = '1'
 else if (isQuick) process.env['QUICK'] = '1'
 
 if (files.length > 0) {
-  if (isEverything && !isThorough)
-    console.log(`${thoroughFiles.size} costly files run only with --thorough, or by name.`)
+  if (isEverything && !runsSlowTests)
+    console.log(`${thoroughFiles.size} costly files run only with --slow, or by name.`)
   const [staged] = await Promise.all([
-    files.some(isStaged) ? stageForTests(stagedFolders, isThorough) : undefined,
+    files.some(isStaged) ? stageForTests(stagedFolders, runsSlowTests) : undefined,
     ...(isEverything ? [fillCompileCache(), fillCompileCache('threads')] : []),
   ])
   runTests(writeGroups(staged))
@@ -165,9 +163,9 @@ function groupOf(path: string): string {
   // These must share a process, because they all need the one folder that the package is made in.
   if (folder === 'test/package') return folder
   if (files.length <= ungroupedFilesMax) return path
-  if (needsSources.test(path)) return isThorough ? path : 'simulations'
+  if (needsSources.test(path)) return runsSlowTests ? path : 'simulations'
   const tree = Object.entries(sharingTrees).find(([, starts]) => starts.some((start) => path.startsWith(start)))
-  if (tree !== undefined && !isThorough) return tree[0]
+  if (tree !== undefined && !runsSlowTests) return tree[0]
   const layer = layerOf(path)
   if (layer?.isPure === true) return `src/${layer.name}`
   return sharingFolders.has(folder) ? folder : path

@@ -1,5 +1,5 @@
 /**
- * The costly test files that a run of everything leaves to `--thorough`. A path or `--changed` still selects them.
+ * The costly test files that a run of everything leaves to `--slow` and `--thorough`. A path or `--changed` still selects them.
  *
  * A file may be listed only if one that is not listed tests the same feature, with real processes or in a simulation.
  */

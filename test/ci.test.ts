@@ -1,17 +1,48 @@
-/** The checks of `.ci/full` run every test once, go on after a failure, and stay red after an unstable one. */
+/** The gate leaves out only what its list names. The checks go on after a failure, and stay red after an unstable one. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { partOf, parts, type Stage, stagesOf } from '../scripts/ci-parts.ts'
 import { type Ending, runStages } from '../scripts/ci.ts'
+import { leftToFull, omissionOf } from '../scripts/left-to-full.ts'
 import { testFiles } from '../scripts/source-files.ts'
 import { root } from '../scripts/tools.ts'
 
 const files = testFiles(root)
 
+/** The files of the chosen stages, without the stages that select tests by name. */
+function filesOf(part: string, isChosen: (stage: Stage) => boolean): readonly string[] {
+  const stages = stagesOf(part, files).filter((stage) => stage.names === undefined && isChosen(stage))
+  return stages.flatMap((stage) => stage.files ?? [])
+}
+
 it('every test file runs thoroughly in exactly one part', () => {
-  const added = (name: string) => stagesOf(name, files).slice(parts[name]?.stages?.length ?? 0)
-  const run = Object.keys(parts).flatMap((name) => added(name).flatMap((stage) => stage.files ?? []))
+  const run = Object.keys(parts).flatMap((name) =>
+    filesOf(name, ({ npm, programs }) => npm.includes('--thorough') && programs === undefined),
+  )
   assert.deepEqual(run.toSorted(), files.toSorted())
+})
+
+it('the gate loads every test file', () => {
+  assert.deepEqual(filesOf('gate', () => true).toSorted(), files.toSorted())
+})
+
+it('the gate runs the slow tests of exactly the files that its list does not name', () => {
+  const whole = filesOf('gate', ({ npm }) => npm.includes('--slow') || npm.includes('--thorough'))
+  assert.deepEqual(whole.toSorted(), files.filter((path) => omissionOf(path) === undefined).toSorted())
+})
+
+it('each entry of that list names a file, a reason, and what the gate runs instead', () => {
+  for (const omission of leftToFull) {
+    const { path, reason, coveredBy = path } = omission
+    assert.ok(
+      files.some((file) => omissionOf(file) === omission),
+      `${path} is missing, or listed twice.`,
+    )
+    assert.match(reason, /\w.*\.$/, `${path} has no reason.`)
+    assert.ok(files.includes(coveredBy), `${coveredBy} is not a test file.`)
+    const cover = omissionOf(coveredBy)
+    assert.ok(cover === undefined || cover.samples?.[0] !== undefined, `The gate runs nothing in place of ${path}.`)
+  }
 })
 
 it('every path that a part names has a test that runs in it', () => {
@@ -27,7 +58,14 @@ function endingOf(failedFiles: readonly string[], durationsMs: Record<string, nu
     isPassed: failedFiles.length === 0,
     durationMs: 1_000,
     failures: failedFiles.map((path) => `✖ a test (${path}:1)`),
-    tests: { passed: 5, failed: failedFiles.length, skipped: 0, failedFiles, durationsMs },
+    tests: {
+      passed: 5,
+      failed: failedFiles.length,
+      skipped: 0,
+      failedFiles,
+      passedNames: ['adds two numbers'],
+      durationsMs,
+    },
   }
 }
 
@@ -65,10 +103,19 @@ it('an unstable file fails the whole, and so does a stage without tests', async 
 })
 
 it('a stage that selects no test fails', async () => {
-  const tests = { passed: 0, failed: 0, skipped: 0, failedFiles: [], durationsMs: {} }
+  const tests = { passed: 0, failed: 0, skipped: 0, failedFiles: [], passedNames: [], durationsMs: {} }
   const { report, isPassed } = await run(['pattern'], [{ ...endingOf([]), tests }])
   assert.equal(isPassed, false)
   assert.match(report, /Failures of pattern\nNo test has run/)
+})
+
+it('a stage fails if one of its names selects no test', async () => {
+  const runNames = (...names: string[]) =>
+    runStages([{ name: 'samples', npm: [], names }], () => Promise.resolve(endingOf([])))
+  assert.equal((await runNames('adds')).isPassed, true)
+  const { report, isPassed } = await runNames('adds', 'divides')
+  assert.equal(isPassed, false)
+  assert.match(report, /Failures of samples\nNo test has run whose name begins with "divides"/)
 })
 
 it('the report lists the ten slowest files of all stages, each once', async () => {

@@ -15,6 +15,7 @@ import { join } from '../../src/cardumen.ts'
 import { Mount } from '../../src/node/mount/mount.ts'
 import { stateFolderOf } from '../../src/node/state-folder.ts'
 import { seededRandom } from '../../src/base/random.ts'
+import { isThorough } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { slowWithFuse } from '../support/fuse.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
@@ -28,7 +29,8 @@ const faults = ['none', 'cut off', 'kill', 'outage', 'stop', 'kill while closing
 const flags = { log: 'a', table: 'r+', text: 'w' } as const
 const names = Object.keys(flags) as (keyof typeof flags)[]
 const tokenBytes = 6
-const seeds = process.env['PROPERTY_SEED'] === undefined ? [1, 2, 3] : [Number(process.env['PROPERTY_SEED'])]
+const usualSeeds = isThorough ? [1, 2, 3] : [1]
+const seeds = process.env['PROPERTY_SEED'] === undefined ? usualSeeds : [Number(process.env['PROPERTY_SEED'])]
 
 for (const seed of seeds)
   it(`no write is lost or repeated, with seed ${seed}`, slowWithFuse.skip ? slowWithFuse : needsPostgres, () =>

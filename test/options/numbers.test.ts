@@ -8,7 +8,7 @@ import { it } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { messageOf } from '../../src/base/thrown.ts'
 import { defineWork, isCardumenError, join } from '../../src/cardumen.ts'
-import { isThorough, slow } from '../support/effort.ts'
+import { runsSlowTests, slow } from '../support/effort.ts'
 import { assertGolden } from '../support/golden.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { isExempt } from './exempt.ts'
@@ -50,7 +50,7 @@ it('a wrong number is shown by an error or a warning, and harms only its own cal
   for (const line of readFileSync(listFile, 'utf8').trim().split('\n')) {
     const [name = '', paths = ''] = line.split(': ')
     const subject = subjectOf(name) ?? assert.fail(`Add ${name} to subjects.ts.`)
-    if (!isThorough && costly.test(name)) continue
+    if (!runsSlowTests && costly.test(name)) continue
     for (const path of paths.split(' ')) {
       // A number as the environment gives it. Each text differs, because a warning is not repeated.
       const text = `${path.includes('Megabytes') ? 200 : 2}.${String(++tries).padStart(4, '0')}`

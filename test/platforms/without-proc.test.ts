@@ -7,12 +7,12 @@ import process from 'node:process'
 import { it } from 'node:test'
 import { promisify } from 'node:util'
 import { root } from '../../scripts/tools.ts'
-import { isThorough, needing, slow } from '../support/effort.ts'
+import { runsSlowTests, needing, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const hidingProc = ['--map-root-user', '--mount', 'sh', '-c', 'mount -n -t tmpfs none /proc && exec "$@"', 'sh']
 const canHide = (): boolean => spawnSync('unshare', [...hidingProc, 'true']).status === 0
-const options = isThorough
+const options = runsSlowTests
   ? needing(canHide() ? undefined : 'needs Linux with user namespaces, and unshare: apt-get install util-linux')
   : slow
 

@@ -1,8 +1,8 @@
 /**
  * How much the tests do, and why one does not run. `scripts/test-reporter.ts` tells the reasons apart by their first words.
  *
- * `npm run test:quick` has 45 seconds, for the pure layers. `npm test` has 3 minutes, for every feature. `npm test -- --thorough`, which `.ci/full` runs in parts,
- * adds the slow tests and more rounds of the others.
+ * `npm run test:quick` has 45 seconds, for the pure layers. `npm test` has 3 minutes, for every feature. `npm test -- --slow`, which the gate runs,
+ * adds the slow tests. `--thorough`, which `.ci/full` runs in parts, adds more seeds and larger sizes to those.
  */
 import process from 'node:process'
 
@@ -10,12 +10,14 @@ export interface SkipOptions {
   readonly skip: string | false
 }
 
+/** Chooses a number of seeds or a size. It must not leave a feature out, because the gate would then miss it. */
 export const isThorough = process.env['THOROUGH'] === '1'
+export const runsSlowTests = isThorough || process.env['SLOW'] === '1'
 const isQuick = process.env['QUICK'] === '1'
-const slowReason = 'slow: npm test -- --thorough'
+const slowReason = 'slow: npm test -- --slow'
 
-/** The options of a test or suite that only `--thorough` runs. */
-export const slow: SkipOptions = { skip: !isThorough && slowReason }
+/** The options of a test or suite that only `--slow` and `--thorough` run. */
+export const slow: SkipOptions = { skip: !runsSlowTests && slowReason }
 
 /** The options of a test or suite of a pure layer that `npm test` runs, but `npm run test:quick` does not. */
 export const notQuick: SkipOptions = { skip: isQuick && slowReason }
@@ -34,7 +36,7 @@ export function onlyIf(applies: boolean, where: string): SkipOptions {
   return { skip: !applies && `not applicable: only ${where}` }
 }
 
-/** For a table of slow cases. Each call of the result gives the options of one case, and only `--thorough` runs those after the first. */
+/** For a table of slow cases. Each call of the result gives the options of one case, and those after the first are `slow`. */
 export function firstCaseOnly(): () => SkipOptions {
   let cases = 0
   return () => (cases++ === 0 ? notQuick : slow)

@@ -18,7 +18,7 @@ import { delimiter, join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import pg from 'pg'
-import { isThorough, needing, type SkipOptions, slow } from './effort.ts'
+import { runsSlowTests, needing, type SkipOptions, slow } from './effort.ts'
 import { until } from './until.ts'
 
 /** `POSTGRES_BIN` selects another version. */
@@ -35,8 +35,8 @@ export const postgresMissing = binFolder === undefined ? 'PostgreSQL is missing:
 export const poolerMissing =
   postgresMissing ?? (pgBouncer === undefined ? 'PgBouncer is missing: apt-get install pgbouncer' : undefined)
 /** The options of a slow test that needs the server, and of one that needs the pooler too. */
-export const needsPostgres: SkipOptions = isThorough ? needing(postgresMissing) : slow
-export const needsPooler: SkipOptions = isThorough ? needing(poolerMissing) : slow
+export const needsPostgres: SkipOptions = runsSlowTests ? needing(postgresMissing) : slow
+export const needsPooler: SkipOptions = runsSlowTests ? needing(poolerMissing) : slow
 
 /** It needs escaping in a URL, and no output may contain its first word. */
 export const password = 'hunter2 @:/#?%'
