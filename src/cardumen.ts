@@ -265,6 +265,7 @@ export type {
   RunSearch,
   RunSearchPage,
   RunDeletion,
+  RunDeletionOptions,
   KeptRun,
   OwedUndo,
   OwedUndoOptions,

@@ -23,6 +23,7 @@ export const actsByAction: ReadonlyMap<unknown, AuditAct> = new Map([
   ['skip', 'skipped'],
   ['replay', 'replayed'],
   ['purge', 'purged'],
+  ['delete', 'purged'],
   ['clean', 'purged'],
   ['remove', 'purged'],
 ])

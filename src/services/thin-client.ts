@@ -8,6 +8,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { address, incarnation, memberId } from '../base/identifiers.ts'
 import { Lazy } from '../base/lazy.ts'
 import { issuerOf } from '../kernel/capabilities/issuer.ts'
+import { Audit } from '../kernel/standard/audit.ts'
 import type { Project } from '../platform/project.ts'
 import type { Participant } from '../store/participant.ts'
 import { stagingOf } from '../store/staged-rows.ts'
@@ -58,13 +59,15 @@ export class ThinClient {
     const { engine, clock, crypto, random, tracer, hashes, openBucket, project, release, warn } = environment
     // A random incarnation makes this client's generated keys unique, without a write to the engine.
     const life = crypto.randomBytes(6).reduce((sum, byte) => sum * 256 + byte, 0) + incarnationMin
+    const self = address(memberId('client'), incarnation(life))
     const member = {
       engine,
       clock,
       crypto,
       random,
       tracer,
-      address: address(memberId('client'), incarnation(life)),
+      address: self,
+      audit: new Audit({ engine, clock, self, userOf: () => undefined }),
       background: engine.background,
       endError: undefined,
       // A thin client does not watch which features are in use, so it assumes that all are.

@@ -5,7 +5,7 @@ import type { Ownership } from '../kernel/ownership.ts'
 export interface Participant
   extends Pick<
     Member,
-    'engine' | 'background' | 'clock' | 'random' | 'crypto' | 'address' | 'tracer' | 'endError' | 'onceInUse'
+    'engine' | 'background' | 'clock' | 'random' | 'crypto' | 'address' | 'tracer' | 'endError' | 'onceInUse' | 'audit'
   > {
   /** A thin client has no lease. */
   readonly ownership?: Pick<Ownership, 'leaseId' | 'removeLater'>

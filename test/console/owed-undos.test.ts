@@ -87,6 +87,8 @@ describe('owed undos', slow, () => {
       .toReversed()
   }
 
+  const keys = (): Promise<string[]> => Array.fromAsync(system.runs.list(), ({ key }) => key)
+
   async function confirm(page: Page, name: string): Promise<void> {
     await page.getByRole('button', { name, exact: true }).click()
     await page.locator('dialog .main').click()
@@ -126,10 +128,53 @@ describe('owed undos', slow, () => {
 
   it('are not reported as undone when they have only passed to a child, or are beyond the first 20', async () => {
     await assert.rejects((await system.open(shop).trip.with({ key: 't' }).start()).result())
-    assert.match(await cardumen('work undos t --retry', 1), /^t: still owed.*"t\/seats".*503/)
+    const output = await cardumen('work undos t --retry', 1)
+    assert.match(output, /^t: still owed.*"t\/seats".*503/)
+    assert.match(output, /Warning: t may already have undone its child "seats" by hand/)
+    assert.match(output, /retryUndos runs the undos of a child of trip/)
     assert.match(await cardumen('work runs t'), /work undos --retry t\/seats/)
     assert.match(await (await post(url, 'workRun', { key: 't' })).text(), /"owingChild":"t\/seats"/)
     assert.match(await cardumen('work undos --step seat.20 --retry --json', 1), /"outcome":"owed".*seat\.20/)
+  })
+
+  it('are waived by a purge that says so, also in a run that has moved aside', async () => {
+    await assert.rejects(system.open(shop).trip.with({ key: 'a', replace: 'ended' })())
+    assert.match(await cardumen('work runs --purge --waive-undos', 2), /Say whose undos/)
+    assert.match(await cardumen('work runs --prefix a --purge --waive-undos --dry-run'), /would purge 3 runs/)
+    assert.deepEqual(await audit(), [])
+    assert.match(await cardumen('work runs a --waive-undos --purge'), /^Purged 3 runs.*Waived the undos of a: seats/s)
+    assert.match((await audit()).join(), /^undo-waived a deleted=true,undo-waived a~owed-\w+ deleted=true$/)
+    assert.deepEqual([await keys(), refunds], [['b'], []])
+  })
+
+  it('are waived by a deletion in the page only if its box is ticked', withBrowser, async () => {
+    await assert.rejects(system.open(shop).trip.with({ key: 't' })())
+    await using browser = await launchBrowser()
+    const page = await newPage(browser)
+    await page.goto(`${url}#/work?kind=runs&id=t`)
+    await page.getByRole('button', { name: 'Retry undo: seats' }).click()
+    await page.locator('dialog').getByText('A retry would undo it twice').waitFor()
+    await page.keyboard.press('Escape')
+    await confirm(page, 'Delete: t')
+    assert.deepEqual(await keys(), ['a', 'b', 't', 't/seats'])
+    await page.getByRole('button', { name: 'Delete: t' }).click()
+    await page.getByLabel('Also delete runs that owe undos').check()
+    await assertUsable(page)
+    await page.locator('dialog .main').click()
+    await page.getByRole('table', { name: 'Owed undos' }).waitFor({ state: 'detached' })
+    assert.deepEqual(await keys(), ['a', 'b'])
+
+    const spanish = await newPage(browser, { locale: 'es' })
+    await spanish.goto(`${url}#/work?kind=runs&owing=1`)
+    await spanish.getByRole('button', { name: 'Eliminar 2 ejecuciones' }).click()
+    await spanish.getByLabel('Eliminar también').check()
+    await spanish.locator('dialog .main').click()
+    await spanish.locator('dialog').waitFor({ state: 'detached' })
+    assert.deepEqual(await keys(), [])
+    assert.deepEqual(
+      (await audit()).toSorted(),
+      ['a', 'b', 't'].map((key) => `undo-waived ${key} deleted=true`),
+    )
   })
 
   it('do not make a run count as stuck', async () => {
@@ -146,7 +191,7 @@ describe('owed undos', slow, () => {
       assert.match(text, /answered 503/)
       assert.doesNotMatch(text, /swordfish/)
     }
-    for (const action of ['retryUndos', 'waiveUndos'])
+    for (const action of ['retryUndos', 'waiveUndos', 'delete'])
       assert.equal((await post(url, 'workChangeRun', { key: 'a', action })).status, 403)
     assert.equal((await system.runs.get('a').describe()).owedUndos?.length, 2)
   })

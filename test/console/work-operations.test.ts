@@ -62,7 +62,16 @@ describe('the operations of the view Work', slow, () => {
       ['order-e', 'order-c', 'order-b', 'order-a'],
     )
     assert.equal(rows[1]?.failure, 'at step "no stock": no stock')
-    assert.deepEqual(changeable, { retry: 2, cancel: 2, send: 2, fork: 4, runNow: 0, retryUndos: 0, waiveUndos: 0 })
+    assert.deepEqual(changeable, {
+      retry: 2,
+      cancel: 2,
+      send: 2,
+      fork: 4,
+      runNow: 0,
+      retryUndos: 0,
+      waiveUndos: 0,
+      delete: 2,
+    })
     await runsOf({ prefix: 'order-', functionName: 'fail', member: 'm1' }, { failed: 1 })
     await runsOf({ member: 'm2' }, {})
   })

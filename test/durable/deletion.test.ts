@@ -1,8 +1,10 @@
 /** Erases one customer, and searches backups and dumps for a marker. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import { describe, it } from 'node:test'
+import { promisify } from 'node:util'
 import { z } from 'zod'
 import { defineWork, join, type RunFilter, step, type System } from '../../src/cardumen.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
@@ -50,16 +52,70 @@ async function eraseOneOfTwo(system: System): Promise<void> {
   assert.equal((await Array.fromAsync(system.runs.list())).length, 6)
 }
 
+async function backupOf(home: string): Promise<string> {
+  const file = joinPath(home, 'backup.db')
+  await backUpWithContents({ home }, {}, (options) => backUpState(joinPath(home, 'main'), file, options))
+  return readFileSync(file, 'latin1')
+}
+
+const debts = defineWork('debts', { owe, delegate }, { cleanups: 'declared' })
+
+async function owe(secret: string): Promise<void> {
+  await step('begin', () => secret)
+  await step('charge', () => secret.repeat(10_000), { undo: () => Promise.reject(new Error(secret)) })
+  throw new Error(secret)
+}
+
+async function delegate(secret: string): Promise<void> {
+  await step.call('owe', owe, secret)
+}
+
+/** Leaves five runs, of which four owe: the child of a run that has moved aside, a replaced run, its fork and its successor. */
+async function leaveDebts(system: System, id: number, secret: string): Promise<void> {
+  const options = { key: `order-${id}`, tags: [`customer:${id}`], message: { name: 'note', value: secret } }
+  await assert.rejects(system.open(debts).delegate.with(options)(secret))
+  await assert.rejects(system.open(debts).owe.with(options)(secret))
+  await assert.rejects((await system.runs.get(options.key).fork('charge', { key: `fork-${id}` })).result())
+  await assert.rejects(system.open(debts).owe.with({ ...options, replace: 'ended' })(secret))
+}
+
 describe('runs.delete', () => {
+  it('erases runs that owe undos with the program of the page "Personal data"', slow, async () => {
+    using home = temporaryFolder()
+    await using system = await join({ home: home.path })
+    await system.serve(debts)
+    await leaveDebts(system, 7, 'erased-marker')
+    await leaveDebts(system, 8, 'other-marker')
+    const page = readFileSync(new URL('../../docs/guides/operations/personal-data.md', import.meta.url), 'utf8')
+    const program = /```ts\n(.*?)```/s.exec(page)?.[1] ?? assert.fail()
+    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], {
+      env: { ...process.env, CARDUMEN_HOME: home.path },
+    })
+    assert.match(stdout, /^Deleted 5 runs\.\n(Not undone in \S+: charge\n){4}$/)
+    assert.equal((await Array.fromAsync(system.audit.read())).filter(({ what }) => what === 'undo-waived').length, 4)
+    const text = await backupOf(home.path)
+    assert.deepEqual([text.includes('erased-marker'), text.includes('other-marker')], [false, true])
+  })
+
+  it('takes the runs that have moved from a key, and waives only when asked', async () => {
+    using home = temporaryFolder()
+    await using system = await join({ home: home.path })
+    await system.serve(debts)
+    await leaveDebts(system, 7, 'x')
+    await assert.rejects(system.runs.delete('order-7', { waiveUndos: 'no' as never }), { code: 'option-invalid' })
+    const { deleted, kept, waived } = await system.runs.delete('order-7', { waiveUndos: true })
+    assert.deepEqual([deleted, waived?.length, kept], [4, 3, [{ key: 'fork-7', reason: 'fork' }]])
+    assert.deepEqual(await system.runs.delete('fork-7'), {
+      deleted: 0,
+      kept: [{ key: 'fork-7', reason: 'owes-undos' }],
+    })
+  })
+
   it('leaves nothing of a run and its descendants in a backup', async () => {
     using home = temporaryFolder()
     await using system = await join({ home: home.path })
     await eraseOneOfTwo(system)
-    const file = joinPath(home.path, 'backup.db')
-    await backUpWithContents({ home: home.path }, {}, (options) =>
-      backUpState(joinPath(home.path, 'main'), file, options),
-    )
-    const text = readFileSync(file, 'latin1')
+    const text = await backupOf(home.path)
     assert.ok(text.includes('other-marker'))
     const at = text.indexOf('erased-marker')
     assert.equal(at, -1, `The marker follows: ${text.slice(Math.max(0, at - 80), Math.max(0, at))}`)

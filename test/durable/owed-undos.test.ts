@@ -317,6 +317,10 @@ it('a worker reports the undos that a thin client has skipped by force', needsPo
   await run.cancel({ force: true })
   assert.partialDeepStrictEqual(await reported.promise, [{ step: 'charge', reason: 'not-run' }])
   assert.match(lines.join(), /owes an undo/)
+  assert.equal((await client.runs.delete(run.key, { waiveUndos: true })).deleted, 1)
+  assert.partialDeepStrictEqual(await Array.fromAsync(system.audit.read()), [
+    { what: 'undo-waived', name: `${run.key} deleted=true` },
+  ])
 })
 
 it('a retry needs force if an unread message may have answered an undone step', () =>

@@ -1,4 +1,4 @@
-/** `cardumen work runs --purge`. It does not join, which a full etcd would refuse. */
+/** `cardumen work runs --purge`. It joins only to waive undos, since a full etcd would refuse that. */
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { NodeReport } from '../../engines/etcd/inspector.ts'
@@ -6,20 +6,29 @@ import type { HostFile } from '../../node/hosts/host-file.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
 import { stateFolderOf } from '../../node/state-folder.ts'
 import { hostOf } from '../../node/join.ts'
-import { Deletion, type DeletionRules, describeRun, listRuns } from '../../services/durable/runs/read/inspect.ts'
-import type { KeptRun, RunFilter, RunSummary } from '../../services/durable/types.ts'
+import { lastArgument } from '../../os/command-word.ts'
+import type { Engine } from '../../platform/engine.ts'
+import {
+  Deletion,
+  type DeletionRules,
+  describeRun,
+  listRuns,
+  movedPrefixOf,
+} from '../../services/durable/runs/read/inspect.ts'
+import type { RunDeletion, RunFilter, RunSummary } from '../../services/durable/types.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { openExisting } from '../shell/joined.ts'
+import { joinExisting, openExisting } from '../shell/joined.ts'
 import { confirmMany, mayAsk } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
-import { undoAdviceFor } from './undos.ts'
+import { stepLabelOf, undoAdviceFor } from './undos.ts'
 
 interface PurgeOptions extends StandardOptions, PasswordOptions {
   readonly olderThan?: number
   readonly keepChildren?: boolean
+  readonly waiveUndos?: boolean
   readonly dryRun?: boolean
   readonly yes?: boolean
 }
@@ -27,19 +36,23 @@ interface PurgeOptions extends StandardOptions, PasswordOptions {
 const noteEveryMs = 10_000
 const keptShownMax = 5
 
-/** Failed runs can still be retried, so they stay unless the key or the state names them. */
+/** Failed runs can still be retried, so they stay unless the key or the state names them, or undos are waived. */
 export async function purge(options: PurgeOptions, filter: RunFilter, key: string | undefined): Promise<number> {
   await using engine = await openExisting(options)
-  if (key !== undefined) await describeRun(engine, key, { stepsLimit: 0 })
+  const named = key === undefined ? undefined : await runsOfKey(engine, key)
+  // This throws if the run is damaged, or if the key names nothing.
+  if (key !== undefined && !named?.some(({ movedFrom }) => movedFrom === key))
+    await describeRun(engine, key, { stepsLimit: 0 })
+  await using system = options.waiveUndos === true ? await joinExisting(options) : undefined
+  const waivedBy = system?.internals.member
   const untilMs = options.olderThan === undefined ? Infinity : (engine.time?.nowMs() ?? Date.now()) - options.olderThan
   const failed = new Set<string>()
   const isChosen = (run: Pick<RunSummary, 'key' | 'state' | 'endedAtMs'>): boolean => {
     if ((run.endedAtMs ?? 0) > untilMs) return false
-    const isSpared = run.state === 'failed' && key === undefined && filter.state !== 'failed'
+    const isSpared = run.state === 'failed' && key === undefined && filter.state !== 'failed' && !options.waiveUndos
     if (isSpared) failed.add(run.key)
     return !isSpared
   }
-  const scope = key === undefined ? filter : { prefix: key }
   const listed = options.dryRun === true || mayAsk(options) ? new Set<string>() : undefined
   const mayDelete: DeletionRules['mayDelete'] = ({ key: each, row: { state } }, isChild) =>
     !(isChild && options.keepChildren === true) &&
@@ -48,9 +61,9 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   const execute = (deletion: Deletion): Promise<void> =>
     key === undefined ? deletion.deleteMatching(filter) : deletion.deleteKey(key)
   if (listed !== undefined) {
-    for await (const run of listRuns(engine, scope)) {
-      if ((key ?? run.key) !== run.key || run.endedAtMs === undefined || !isChosen(run)) continue
-      if (run.owedUndos !== undefined) continue
+    for await (const run of named ?? listRuns(engine, filter)) {
+      if (run.endedAtMs === undefined || !isChosen(run)) continue
+      if (run.owedUndos !== undefined && waivedBy === undefined) continue
       listed.add(run.key)
       if (options.dryRun === true) print(options.json === true ? JSON.stringify(run) : oneLine(run.key))
       await outputDrained()
@@ -60,6 +73,7 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     await execute(
       new Deletion(engine, {
         mayDelete,
+        waivedBy,
         onWouldDelete: (each) => all.add(each),
         onIndependentChild: (each) => independent.add(each),
       }),
@@ -75,28 +89,27 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     }
     await confirmMany(`Purge ${amount}?`, all.size)
   }
-  let purged: number
-  let kept: readonly KeptRun[]
+  let result: RunDeletion
   {
     // Ctrl-C must not leave a run with half of its rows.
     using interruption = new Interruption()
     const deletion = new Deletion(engine, {
       mayDelete,
+      waivedBy,
       onIndependentChild: (each) => note(`Purged the independent child ${oneLine(each)}, whose key is free again.`),
       isStopped: () => interruption.signal.aborted,
     })
     using _progress = setInterval(() => note(`Purged ${counted(deletion.result.deleted, 'run')} so far…`), noteEveryMs)
     await execute(deletion)
-    purged = deletion.result.deleted
-    kept = deletion.result.kept
-    if (options.json === true) print(JSON.stringify({ purged }))
-    else print(`Purged ${counted(purged, 'run')}.`)
+    result = deletion.result
+    printResult(result, options)
     if (interruption.signal.aborted) return interruption.exitCode
   }
+  const { deleted: purged, kept } = result
   const owing = kept.find(({ reason }) => reason === 'owes-undos')
   if (key !== undefined && purged === 0) {
     note(`${oneLine(key)}: not purged, since ${owing === undefined ? 'it has not ended' : 'undos are owed'}`)
-    if (owing !== undefined) note(undoAdviceFor(owing.key))
+    if (owing !== undefined) note(owingAdviceFor(owing.key))
     return exitCode.failed
   }
   if (failed.size > 0) note(`Kept ${counted(failed.size, 'failed run')}; --state failed purges those.`)
@@ -111,11 +124,32 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
     if (runs.length > keptShownMax) keys.push('…')
     note(`Kept ${counted(runs.length, 'run')} (${reason}): ${keys.join(', ')}`)
   }
-  if (owing !== undefined) note(undoAdviceFor('KEY'))
+  if (owing !== undefined) note(owingAdviceFor('KEY'))
   const folder = stateFolderOf(options)
   const host = await hostOf(folder)
   if (host !== undefined) await freeEtcd(folder, host, options)
   return exitCode.ok
+}
+
+/** The run with this key, and those that have moved aside from it. */
+async function runsOfKey(engine: Engine, key: string): Promise<RunSummary[]> {
+  const runs: RunSummary[] = []
+  for await (const first of listRuns(engine, { prefix: key })) {
+    if (first.key === key) runs.push(first)
+    break
+  }
+  for await (const run of listRuns(engine, { prefix: movedPrefixOf(key) })) if (run.movedFrom === key) runs.push(run)
+  return runs
+}
+
+function printResult({ deleted: purged, waived }: RunDeletion, { json }: PurgeOptions): void {
+  print(json === true ? JSON.stringify({ purged, waived }) : `Purged ${counted(purged, 'run')}.`)
+  for (const { key, undos } of waived ?? [])
+    note(oneLine(`Waived the undos of ${key}: ${undos.map(stepLabelOf).join(', ')}`))
+}
+
+function owingAdviceFor(key: string): string {
+  return `${undoAdviceFor(key)}\n  or give them up with the run: cardumen work runs --purge --waive-undos ${lastArgument(key)}`
 }
 
 /** Deleting frees nothing in etcd by itself. An etcd with room is left to its own compaction. */

@@ -108,6 +108,7 @@ const inputs = [
   ]),
   timeOption('--older-than <time>', 'with --purge: only runs that ended at least this long ago'),
   option('--keep-children', 'with --purge: spare the children that the key or the filters do not select'),
+  option('--waive-undos', 'with --purge: also remove failed runs and those that owe undos, which then never run'),
   option('--dry-run', 'list the runs that a change would apply to, and change nothing').conflicts('fork'),
   option('-y, --yes', 'do not ask in a terminal before changing more than 10 runs'),
   option('--events', 'print what one run has emitted').conflicts(notWithOutput),
@@ -233,6 +234,9 @@ function checkUsage(options: Options, key: string | undefined): void {
   if (options.include !== undefined && (!options.retry || key !== undefined))
     throw usageError('--include needs --retry and a filter.')
   if (options.keepChildren && !options.purge) throw usageError('--keep-children needs --purge.')
+  if (options.waiveUndos && !options.purge) throw usageError('--waive-undos needs --purge.')
+  if (options.waiveUndos && key === undefined && !hasFilter)
+    throw usageError('Say whose undos to waive: give a key, or a filter such as --tag.')
   if (options.skipUnasked && !options.retry) throw usageError('--skip-unasked needs --retry.')
   if ((options.olderThan ?? options.passwordFile) !== undefined && !options.purge)
     throw usageError('--older-than and --password-file need --purge.')

@@ -13,7 +13,7 @@ import { argument, defineCommand, option, type OptionsOf, timeOption, wholeNumbe
 import { exitCode } from '../shell/exit-code.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
 import { joinExisting } from '../shell/joined.ts'
-import { confirmMany, mayAsk } from '../shell/question.ts'
+import { confirm, confirmMany, mayAsk } from '../shell/question.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print } from '../shell/terminal.ts'
 import { noteIfUnreadable } from './run-changes.ts'
@@ -38,7 +38,7 @@ const inputs = [
   option('--retry', 'run the undos again, and nothing else of their runs').conflicts('waive'),
   timeOption('--timeout <time>', 'with --retry: how long to wait for the outcomes (default: 30s)'),
   option('--waive', 'give the undos up for good, after you have settled them in another way'),
-  option('-y, --yes', 'do not ask in a terminal before changing more than 10 runs'),
+  option('-y, --yes', 'do not ask in a terminal before changing more than 10 runs, or retrying the undos of a child'),
   ...hidingOptions,
   option('--json', 'print JSON, one line per undo or changed run'),
 ]
@@ -118,8 +118,10 @@ function list(rows: readonly Row[], { json }: Options, key = 'KEY'): void {
 async function changeAll(system: System, owed: ReadonlyMap<string, readonly Row[]>, options: Options): Promise<number> {
   const keys = [...owed.keys()]
   if (keys.length === 0) list([], options)
-  if (mayAsk(options))
-    await confirmMany(`${options.retry ? 'Retry' : 'Waive'} the undos of ${counted(keys.length, 'run')}?`, keys.length)
+  const calls = options.retry ? [...owed.values()].flat().filter(({ reason }) => reason === 'child') : []
+  for (const call of calls) note(childWarningOf(call))
+  const question = `${options.retry ? 'Retry' : 'Waive'} the undos of ${counted(keys.length, 'run')}?`
+  if (mayAsk(options)) await (calls.length > 0 ? confirm(question) : confirmMany(question, keys.length))
   const requested: (Result | undefined)[] = []
   for (const some of chunksOf(keys, changesAtOnce)) {
     const requests = some.map((key) => request(system.runs, key, options).catch(noteIfUnreadable))
@@ -136,6 +138,12 @@ async function changeAll(system: System, owed: ReadonlyMap<string, readonly Row[
     print(options.json === true ? JSON.stringify(result) : resultText(result))
   }
   return settled === keys.length ? exitCode.ok : exitCode.failed
+}
+
+function childWarningOf(call: Row): string {
+  return oneLine(
+    `Warning: ${call.key} may already have undone its child "${stepLabelOf(call)}" by hand. A retry would undo it twice, so use --waive in that case.`,
+  )
 }
 
 async function request(runs: Runs, key: string, { retry, step, occurrence }: Options): Promise<Result> {

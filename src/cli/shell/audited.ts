@@ -20,7 +20,8 @@ export async function audited(
   run: (options: StandardOptions) => Promise<number>,
 ): Promise<number> {
   const flags = Object.entries(command.opts()).filter(([name]) => command.getOptionValueSource(name) === 'cli')
-  const [action = command.name()] = flags.find(([name]) => actsByAction.has(name)) ?? []
+  // --waive-undos only qualifies --purge, but has the name of an action of the console.
+  const [action = command.name()] = flags.find(([name]) => actsByAction.has(name) && name !== 'waiveUndos') ?? []
   const what = actsByAction.get(`${command.name()} ${action}`) ?? actsByAction.get(action)
   if (options.command !== 'work' || what === undefined || 'dryRun' in options || 'show' in options)
     return await run(options)

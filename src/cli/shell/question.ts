@@ -1,4 +1,4 @@
-/** The question before a command changes many things. */
+/** The question before a command changes many things, or does something risky. */
 import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { exitCode } from './exit-code.ts'
@@ -23,7 +23,11 @@ export function mayAsk({ yes }: { readonly yes?: boolean }): boolean {
 
 /** @throws Declined, also at Ctrl-C. */
 export async function confirmMany(question: string, count: number): Promise<void> {
-  if (count <= unaskedMax) return
+  if (count > unaskedMax) await confirm(question)
+}
+
+/** @throws Declined, also at Ctrl-C. */
+export async function confirm(question: string): Promise<void> {
   using interruption = new Interruption()
   process.stderr.write(`${question} [y/N] `)
   const lines = createInterface({ input: process.stdin, signal: interruption.signal })

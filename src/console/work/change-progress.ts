@@ -14,6 +14,8 @@ import { type ChangeAnswer, changeMany, type Outcome } from './many-changes.ts'
 import type { RunAction } from './run-actions.ts'
 
 const prefix = 'console/change/'
+/** Fallback for level 6: its page fails on an action that it does not know, so it must not find these rows. */
+const deletionPrefix = 'console/deletion/'
 const reportEveryMs = 1_000
 /** Well below the time for which a proxy waits. */
 const answerMsMax = 15_000
@@ -42,7 +44,7 @@ export async function changeWithProgress(
   onContinued?: OnContinued,
 ): Promise<Outcome> {
   for (const { id, atMs } of await storedChanges(engine)) if (Date.now() - atMs > keptMs) await engine.delete(id)
-  const key = `${prefix}${sortableNumber(Date.now())}.${randomUUID()}`
+  const key = `${change.action === 'delete' ? deletionPrefix : prefix}${sortableNumber(Date.now())}.${randomUUID()}`
   const outcome: Outcome = { changed: 0, unchanged: 0, failed: 0 }
   const progress: ChangeProgress = { action: change.action, outcome, state: 'running', atMs: 0 }
   const report = async (): Promise<void> => {
@@ -84,6 +86,8 @@ export async function recentChanges(engine: Engine): Promise<(ChangeProgress & {
 }
 
 async function storedChanges(engine: Engine): ReturnType<typeof recentChanges> {
-  const rows = await entriesBelow(engine, prefix)
+  const startOf = (key: string): string => key.slice(key.lastIndexOf('/'))
+  const rows = (await Promise.all([entriesBelow(engine, prefix), entriesBelow(engine, deletionPrefix)])).flat()
+  rows.sort((left, right) => (startOf(left.key) < startOf(right.key) ? -1 : 1))
   return rows.flatMap((row) => attempt(() => ({ ...(decodeRow(row) as ChangeProgress), id: row.key })) ?? [])
 }

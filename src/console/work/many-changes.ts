@@ -1,9 +1,9 @@
 /** Applies one change to many items. A failure of one item does not stop the others. */
 import { messageOf } from '../../base/thrown.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
-import type { UnchangedRun } from '../../services/durable/types.ts'
+import type { KeptRun, UnchangedRun } from '../../services/durable/types.ts'
 
-export type Reason = UnchangedRun['reason'] | 'removed'
+export type Reason = UnchangedRun['reason'] | Exclude<KeptRun['reason'], 'fork' | 'shared'> | 'removed'
 export interface Unchanged {
   readonly reason: Reason
   readonly canForce?: boolean

@@ -3,17 +3,22 @@ import { parseExactJson } from '../../base/exact-json.ts'
 import { changeQuietly, exclusionsFor } from '../../admin/run-changes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
+import type { Member } from '../../kernel/member.ts'
 import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
+import { keyOfText } from '../../platform/run-keys.ts'
+import { Deletion } from '../../services/durable/runs/read/inspect.ts'
 import type { Exclusion } from '../../services/durable/types.ts'
 import type { System } from '../../services/system.ts'
 import type { ChangeAnswer } from './many-changes.ts'
 
-export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos'] as const
+export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos', 'delete'] as const
 
 export const actionFields = {
   action: oneOf(...actions),
   force: optional(truth()),
   skipUnasked: optional(truth()),
+  /** A deletion also takes the runs that owe undos. */
+  waiveUndos: optional(truth()),
   /** The name of the message, of the step at which the fork begins, or of the step whose undo is meant. */
   name: optional(text(256)),
   /** The value of the message. An empty text sends none. */
@@ -45,6 +50,7 @@ export function actorOf(
   if (action === 'runNow') return (key) => changeQuietly(runs, key, { runNow: true })
   if (action === 'retryUndos' || action === 'waiveUndos')
     return (key) => changeQuietly(runs, key, { undos: { action, step: given.name, occurrence } })
+  if (action === 'delete') return (key) => deleteRun(internals.member, key, given.waiveUndos === true)
   if (name === '')
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork')
@@ -57,6 +63,21 @@ export function actorOf(
       .get(key)
       .send(name, value)
       .then(() => true as const, unlessEnded)
+}
+
+/**
+ * Runs that have moved aside from the key stay, since the list shows them by themselves. The page cannot name the
+ * descendants that would be left behind, so a run stays until all of those can go with it.
+ */
+async function deleteRun(member: Member, text: string, waivesUndos: boolean): Promise<ChangeAnswer> {
+  const key = keyOfText(text)
+  const waivedBy = waivesUndos ? member : undefined
+  const preview = new Deletion(member.engine, { waivedBy, onWouldDelete: () => undefined })
+  for (const deletion of [preview, new Deletion(member.engine, { waivedBy })]) {
+    await deletion.deleteRun(key)
+    for (const { reason } of deletion.result.kept) if (reason !== 'fork' && reason !== 'shared') return { reason }
+  }
+  return true
 }
 
 export function valueOf(json: string): unknown {

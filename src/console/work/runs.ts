@@ -143,6 +143,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
             runNow: allowing('runNow'),
             retryUndos: allowing('retryUndos'),
             waiveUndos: allowing('waiveUndos'),
+            delete: allowing('delete'),
           },
           progress,
           revision,
@@ -356,6 +357,7 @@ function allows(
 ): boolean {
   if (action === 'waiveUndos') return owedUndos !== undefined && state !== 'running'
   if (action === 'retryUndos') return owedUndos !== undefined && isEnd(state)
+  if (action === 'delete') return isEnd(state)
   // Beside the buttons for undos, one that resumes the runs themselves would be pressed by mistake.
   if (filter.owesUndos === true) return false
   if (action === 'fork') return true

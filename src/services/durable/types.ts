@@ -279,10 +279,11 @@ export interface Runs {
   search(search?: RunSearch): AsyncIterable<RunSearchPage>
   /**
    * Deletes the run with this key, or all that match, with their children, messages, events, logs and large values.
-   * Runs that have not ended, or owe an undo, are kept. The keys become free. After a failure, repeat the call.
+   * A key includes the runs that have moved aside from it. Runs that have not ended are kept, and without `waiveUndos`
+   * so are those that owe an undo. The keys become free. After a failure, repeat the call.
    * @throws CardumenError `option-invalid` for a filter that is empty, or has an unknown or undefined field.
    */
-  delete(runs: string | RunFilter, options?: RunCallOptions): Promise<RunDeletion>
+  delete(runs: string | RunFilter, options?: RunDeletionOptions): Promise<RunDeletion>
   /**
    * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet.
    * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
@@ -290,11 +291,19 @@ export interface Runs {
   completeToken(token: string, value?: unknown, options?: RunCallOptions): Promise<void>
 }
 
+/** The options of `runs.delete`. */
+export interface RunDeletionOptions extends RunCallOptions {
+  /** Also deletes the ended runs that owe undos, which then never run. The audit gets the key of each such run. */
+  readonly waiveUndos?: boolean | undefined
+}
+
 /** What `runs.delete` has done. */
 export interface RunDeletion {
   /** The number of runs, with their children. */
   readonly deleted: number
   readonly kept: readonly KeptRun[]
+  /** The deleted runs that owed undos, each with its first 20. Unset if there were none. */
+  readonly waived?: readonly { readonly key: string; readonly undos: readonly OwedUndo[] }[]
 }
 
 /** A run that was selected for deletion, or is a child or fork of one, and still exists. */
@@ -410,8 +419,10 @@ export interface RunSummary {
   readonly stuckChild?: string
   /** The first 20 undos that it owes. The run is kept until each has succeeded or was waived. */
   readonly owedUndos?: readonly OwedUndo[]
-  /** The key that it had until a new run or a `step.continueAs` took its place. It remains only for its owed undos. */
+  /** The key that it had until a new run or a `step.continueAs` took its place. It remains for its owed undos or its messages. */
   readonly movedFrom?: string
+  /** It has moved aside for a start with a message. Unlike a run that was replaced, it can be retried if it has failed. */
+  readonly keepsMessages?: true
 }
 
 /** What `RunHandle.describe` reports. A value over 64 KiB is replaced by a text with its size and digest. */

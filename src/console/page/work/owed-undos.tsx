@@ -93,6 +93,7 @@ export function OwedUndos({ run }: { readonly run: Run }): JSX.Element | undefin
         key={action}
         of={{ action, name: undo?.step, occurrence: undo?.occurrence }}
         subject={undo === undefined ? key : labelOf(undo)}
+        mayUndoChild={(undo === undefined ? owedUndos : [undo]).some(({ reason }) => reason === 'child')}
         run={async (given) => {
           const answer = await ask('workChangeRun', { key, ...given })
           if (typeof answer === 'object') return `${reasonText(answer.reason)}.`

@@ -17,6 +17,7 @@ const t = words(
       fork: 'Start again from here',
       retryUndos: 'Retry undo',
       waiveUndos: 'Waive undo',
+      delete: 'Delete',
     },
     many: {
       retry: (runs: string) => `Retry ${runs}`,
@@ -26,6 +27,7 @@ const t = words(
       fork: (runs: string) => `Start ${runs} again`,
       retryUndos: (runs: string) => `Retry the undos of ${runs}`,
       waiveUndos: (runs: string) => `Waive the undos of ${runs}`,
+      delete: (runs: string) => `Delete ${runs}`,
     },
     runs: (count: number) => counted(count, 'run'),
     orMore: ' or more',
@@ -41,7 +43,12 @@ const t = words(
       retryUndos: 'Only what is owed runs again, with the same keys and new attempts. The run keeps its outcome.',
       waiveUndos:
         'A waived undo never runs, and is no longer reported. Waive it only if you have undone the step yourself, or its effect may stay. This cannot be taken back.',
+      delete:
+        'A run is erased with its children, messages, events and log, and its key becomes free. Its forks stay, and so do runs that had its key before. This cannot be taken back.',
     },
+    waive: 'Also delete runs that owe undos. Those undos never run, and the audit records the waiver.',
+    childUndo:
+      'A parent may already have undone its child’s work by hand. A retry would undo it twice, so waive the undo in that case.',
     force: {
       retry: 'Force the retry of runs whose cleanup may have undone earlier steps',
       fork: 'Force it, even if earlier steps may have been undone',
@@ -60,6 +67,7 @@ const t = words(
       fork: 'Repetir desde aquí',
       retryUndos: 'Compensar',
       waiveUndos: 'Descartar',
+      delete: 'Eliminar',
     },
     many: {
       retry: (runs: string) => `Reintentar ${runs}`,
@@ -69,6 +77,7 @@ const t = words(
       fork: (runs: string) => `Repetir ${runs}`,
       retryUndos: (runs: string) => `Compensar ${runs}`,
       waiveUndos: (runs: string) => `Descartar las compensaciones de ${runs}`,
+      delete: (runs: string) => `Eliminar ${runs}`,
     },
     runs: (count: number) => counted(count, 'ejecución', 'ejecuciones'),
     orMore: ' o más',
@@ -85,7 +94,13 @@ const t = words(
         'Solo se ejecuta lo pendiente de compensar, con las mismas claves y nuevos intentos. La ejecución conserva su resultado.',
       waiveUndos:
         'Una compensación descartada nunca se ejecuta, y deja de notificarse. Descártela solo si ya deshizo el paso por su cuenta, o si su efecto puede quedar. No hay vuelta atrás.',
+      delete:
+        'Cada ejecución se borra con sus hijas, mensajes, eventos y registro, y su clave queda libre. Se conservan sus repeticiones y las ejecuciones que tuvieron antes su clave. No hay vuelta atrás.',
     },
+    waive:
+      'Eliminar también las que tienen compensaciones pendientes. Estas nunca se ejecutarán, y el descarte queda en la auditoría.',
+    childUndo:
+      'Puede que una ejecución ya haya deshecho por su cuenta el trabajo de su hija. Compensar lo desharía dos veces: en ese caso, descarte la compensación.',
     force: {
       retry: 'Forzar el reintento de las ejecuciones cuya limpieza pudo deshacer pasos anteriores',
       fork: 'Forzar, aunque se hayan podido deshacer pasos anteriores',
@@ -110,6 +125,8 @@ export function ActionButton(props: {
   readonly count?: number
   /** More runs may match than were counted. */
   readonly isCut?: boolean
+  /** False if none of the undos is that of a child. */
+  readonly mayUndoChild?: boolean
   /** Tells the button from others with the same text. */
   readonly subject?: string
   /** Says which runs are meant. */
@@ -128,15 +145,17 @@ export function ActionButton(props: {
       <p>{t.says[action]}</p>
       {(action === 'send' || (action === 'fork' && count !== undefined)) && <Fields draft={draft} />}
       {(action === 'fork' || (action === 'retry' && count !== undefined)) && (
-        <ForceField draft={draft} label={t.force[action]} />
+        <Checkbox draft={draft} name="force" label={t.force[action]} />
       )}
+      {action === 'delete' && <Checkbox draft={draft} name="waiveUndos" label={t.waive} />}
+      {action === 'retryUndos' && props.mayUndoChild !== false && <p class="notice warning">{t.childUndo}</p>}
     </>
   )
   return (
     <ChangeButton
       title={subject === undefined ? text : `${text}: ${subject}`}
       says={says}
-      isDangerous={action === 'cancel' || action === 'waiveUndos'}
+      isDangerous={action === 'cancel' || action === 'waiveUndos' || action === 'delete'}
       run={() => props.run(draft)}
     >
       {text}
@@ -144,21 +163,23 @@ export function ActionButton(props: {
   )
 }
 
-function ForceField({
+function Checkbox({
   draft,
+  name,
   label,
 }: {
-  readonly draft: { force?: boolean | undefined }
+  readonly draft: { force?: boolean | undefined; waiveUndos?: boolean | undefined }
+  readonly name: 'force' | 'waiveUndos'
   readonly label: string
 }): JSX.Element {
   // A dialog that was closed with the box ticked may be opened again with the same draft.
   useLayoutEffect(() => {
-    draft.force = false
-  }, [draft])
+    draft[name] = false
+  }, [draft, name])
   return (
     <p>
       <label>
-        <input type="checkbox" onChange={({ currentTarget }) => (draft.force = currentTarget.checked)} /> {label}
+        <input type="checkbox" onChange={({ currentTarget }) => (draft[name] = currentTarget.checked)} /> {label}
       </label>
     </p>
   )

@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Unchanged } from '../../work/many-changes.ts'
 import type { RunAction } from '../../work/run-actions.ts'
-import { parameter } from '../address.ts'
+import { adjust, parameter } from '../address.ts'
 import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { duration, number, terms, time, words } from '../language.ts'
@@ -190,6 +190,7 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
     const answer = await ask('workChangeRun', { key, ...action })
     const refusal = typeof answer === 'object' ? answer : undefined
     setUnchanged(refusal)
+    if (action.action === 'delete' && refusal === undefined) adjust({ id: '' })
     return refusal && `${t.unchanged} ${reasonText(refusal.reason)}.`
   }
   const button = (of: RunAction): JSX.Element => <ActionButton of={of} subject={key} run={change} />
@@ -203,7 +204,7 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
   return (
     <>
       {(isStuck || state === 'failed' || state === 'cancelled') &&
-        run.movedFrom === undefined &&
+        (run.movedFrom === undefined || run.keepsMessages) &&
         button({ action: 'retry' })}
       {state === 'stopped' && lastResort(t.skip, `${t.skipSays} ${retrySays}`, { action: 'retry', skipUnasked: true })}
       {run.canRunNow && button({ action: 'runNow' })}
@@ -211,6 +212,7 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
       {isOpen && state !== 'stopped' && !isCancelling && button({ action: 'cancel' })}
       {isOpen && (isStuck || isCancelling) && lastResort(t.force, t.forceSays, { action: 'cancel', force: true })}
       <RerunButton of={key} isOpen={isOpen} />
+      {!isOpen && button({ action: 'delete' })}
       {unchanged?.canForce === true &&
         lastResort(t.forceRetry, `${t.forceRetrySays} ${retrySays}`, { action: 'retry', force: true })}
       {unchanged !== undefined && <span>{reasonText(unchanged.reason)}.</span>}

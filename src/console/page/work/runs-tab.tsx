@@ -103,7 +103,7 @@ const t = {
 }
 
 const states = Object.keys(tones) as ShownState[]
-const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos']
+const actions: readonly Action[] = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos', 'delete']
 /** The most runs that the server accepts in one request. */
 const ticksMax = 200
 const hourMs = 3_600_000

@@ -52,6 +52,10 @@ const t = words(
       'not-pinned': 'The run is done, or has no pin',
       'nothing-owed': 'The run owes no such undo',
       'cannot-undo': 'The undo cannot be run: undo the step yourself, and waive it',
+      'not-ended': 'The run or one of its children has not ended: cancel that first',
+      'owes-undos': 'The run or one of its children owes undos: settle them, or waive them with the deletion',
+      unreadable: 'The run or one of its children cannot be read',
+      changed: 'The run kept changing: try again',
     },
   },
   {
@@ -93,6 +97,10 @@ const t = words(
       'not-pinned': 'La ejecución ha terminado, o no está fijada',
       'nothing-owed': 'La ejecución no tiene pendiente esa compensación',
       'cannot-undo': 'La compensación no se puede ejecutar: deshaga el paso por su cuenta y descártela',
+      'not-ended': 'La ejecución o una hija no ha terminado: cancélela primero',
+      'owes-undos': 'La ejecución o una hija tiene compensaciones pendientes: resuélvalas, o descártelas al eliminar',
+      unreadable: 'La ejecución o una hija no se puede leer',
+      changed: 'La ejecución no dejaba de cambiar: inténtelo de nuevo',
     },
   },
 )

@@ -39,6 +39,7 @@ import {
   type RunCallOptions,
   type RunChangeOptions,
   type RunDeletion,
+  type RunDeletionOptions,
   type RunDescription,
   type RunEvent,
   type RunFilter,
@@ -331,8 +332,10 @@ export class DurableClient implements Runs {
     }
   }
 
-  async delete(runs: string | RunFilter, options: RunCallOptions = {}): Promise<RunDeletion> {
-    warnOfRequestOptions('runs.delete', options)
+  async delete(runs: string | RunFilter, options: RunDeletionOptions = {}): Promise<RunDeletion> {
+    warnOfUnknownOptions('runs.delete', options, ['waiveUndos', 'signal', 'timeoutMs'])
+    if (typeof (options.waiveUndos ?? false) !== 'boolean')
+      throw invalidOption('waiveUndos', options.waiveUndos, 'true or false')
     noteWrite('runs', 'delete')
     if (typeof runs !== 'string') {
       checkDeletionFilter(runs, [...filterNames, 'after'])
@@ -644,7 +647,7 @@ export class DurableClient implements Runs {
       )
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
-      if (state.kind === 'done' || run.row.movedFrom !== undefined) return 'ended'
+      if (state.kind === 'done' || (run.row.movedFrom !== undefined && !run.row.keepsMessages)) return 'ended'
       if (run.row.endedAs !== undefined) return 'under-way'
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return 'under-way'
       const exclusion = await exclusionOf(member.engine, run, options.unless ?? [])

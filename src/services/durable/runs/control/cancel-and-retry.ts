@@ -26,14 +26,7 @@ import type { DeadlineParts } from '../end/deadlines.ts'
 import { appended, commitBytesMax, withNotes } from '../end/decisions.ts'
 import { untilRead } from '../claim/fresh-claims.ts'
 import type { MessageParts } from '../wait/messages.ts'
-import {
-  isCancelAsked,
-  readableJournal,
-  readInbox,
-  readJournal,
-  readPart,
-  undoableChildrenPart,
-} from '../state/parts.ts'
+import { isCancelAsked, readableJournal, readInbox, readJournal, readPart, childrenPart } from '../state/parts.ts'
 import {
   cancelItem,
   endOf,
@@ -137,7 +130,7 @@ async function readUndoableChildren(
   { key, row }: StoredRun,
 ): Promise<{ children: string[]; noFurtherChild: RunChange }> {
   if (!hasRecords(row)) return { children: [], noFurtherChild: noChange }
-  const noFurtherChild = partUnchanged(key, undoableChildrenPart, await readPart(engine, key, undoableChildrenPart))
+  const noFurtherChild = partUnchanged(key, childrenPart, await readPart(engine, key, childrenPart))
   const inbox = await readInbox(engine, key).catch(unlessUnreadable)
   return { children: unreadChildrenOf(inbox ?? []), noFurtherChild }
 }
@@ -211,7 +204,7 @@ export async function retryRun(
   const change =
     state.kind === 'waiting' && state.isMisfit !== true
       ? updateOf(run, { state: enter.ready('retry', nowMs) })
-      : together(retryOf(run, nowMs, mode), withdrawalFromParent(run))
+      : together(retryOf(run, nowMs, mode), await withdrawalFromParent(engine, run))
   if ((await guard.transact(change)).succeeded) return
   const later = mode.skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()

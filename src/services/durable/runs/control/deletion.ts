@@ -6,6 +6,7 @@
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
 import { checkOptionNames } from '../../../../base/options.ts'
+import { redacted } from '../../../../base/safe-text.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { type Engine, operationsPerTransactionMax, type Transaction } from '../../../../platform/engine.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
@@ -13,25 +14,32 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { request, type WriteGuard } from '../../../../store/request.ts'
 import { holdKey } from '../../../contents/interface.ts'
-import type { KeptRun, RunCallOptions, RunDeletion, RunFilter } from '../../types.ts'
+import { keyBelow } from '../../replay/step-requests.ts'
+import type { KeptRun, OwedUndo, RunDeletion, RunDeletionOptions, RunFilter } from '../../types.ts'
 import { isInRange, pagesOfRuns } from '../read/listing.ts'
 import { criteriaOf, matches, needsJournal, readVerdict } from '../read/run-filter.ts'
 import { withStoredKey } from '../read/short-keys.ts'
+import { noChange, type RunChange, together } from '../state/changes.ts'
 import { notedForks } from '../state/fork-notes.ts'
+import { firstKeyOf, isChildOf, movedParentOf, movedPrefixOf, runsMovedFrom } from '../state/moved-runs.ts'
 import { holderKeyOf, inboxPrefix, readableJournal, readInbox } from '../state/parts.ts'
-import { purgeRuns } from '../end/retention.ts'
+import { removeRun } from '../end/retention.ts'
 import {
   existingRun,
+  firstGenerationOf,
   generationOf,
   hasEnded,
   isUnreadable,
   isUntouched,
   readableRunOf,
   readRun,
+  replacedKeyOf,
+  runIdOf,
   type StoredEntry,
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { keyOfMovedJournal } from '../undos/moves.ts'
 
 const attemptsMax = 4
 const childrenAtOnce = 128
@@ -42,6 +50,8 @@ type RunTest = (run: StoredRun) => boolean
 export interface DeletionRules {
   /** Returns false for an ended run that must be kept. */
   readonly mayDelete?: (run: StoredRun, isChild: boolean) => boolean
+  /** If set, runs that owe undos are deleted too. The commit that removes one enters it in the audit. */
+  readonly waivedBy?: Pick<Participant, 'audit' | 'address'> | undefined
   /** Ends the deletion between two groups of runs. */
   readonly isStopped?: () => boolean
   /** If set, nothing is deleted, and this is called for each run instead. It may be called twice for one run. */
@@ -54,6 +64,7 @@ export class Deletion {
   readonly #engine: Engine
   readonly #rules: DeletionRules
   readonly #kept = new Map<string, KeptRun['reason']>()
+  readonly #waived = new Map<string, readonly OwedUndo[]>()
   #deleted = 0
 
   constructor(engine: Engine, rules: DeletionRules = {}) {
@@ -62,10 +73,21 @@ export class Deletion {
   }
 
   get result(): RunDeletion {
-    return { deleted: this.#deleted, kept: Array.from(this.#kept, ([key, reason]) => ({ key, reason })) }
+    const kept = Array.from(this.#kept, ([key, reason]) => ({ key, reason }))
+    const waived = Array.from(this.#waived, ([key, undos]) => ({ key, undos }))
+    return { deleted: this.#deleted, kept, ...(waived.length > 0 && { waived }) }
   }
 
+  /** Deletes the run with this key, and those that have moved aside from it. */
   async deleteKey(key: string): Promise<void> {
+    await this.deleteRun(key)
+    for await (const moved of runsMovedFrom(this.#engine, key)) {
+      if (this.#isStopped()) return
+      await this.#delete(moved, () => true, [])
+    }
+  }
+
+  async deleteRun(key: string): Promise<void> {
     try {
       const run = await withStoredKey(this.#engine, key, (stored) => existingRun(this.#engine, stored))
       await this.#delete([run], () => true, [])
@@ -133,17 +155,31 @@ export class Deletion {
 
   #admit(run: StoredRun, isChild: boolean): boolean {
     const { state, owedUndos } = run.row
-    if (hasEnded(state) && owedUndos === undefined) return this.#rules.mayDelete?.(run, isChild) ?? true
+    const isSettled = owedUndos === undefined || this.#rules.waivedBy !== undefined
+    if (hasEnded(state) && isSettled) return this.#rules.mayDelete?.(run, isChild) ?? true
     this.#kept.set(run.key, hasEnded(state) ? 'owes-undos' : 'not-ended')
     return false
   }
 
   /** Returns false if some runs have changed, and are left. */
   async #remove(runs: readonly StoredRun[]): Promise<boolean> {
-    const count = await purgeRuns(this.#engine, runs)
-    this.#deleted += count
-    for (const { key } of runs) this.#kept.delete(key)
-    return count === runs.length
+    const removals = runs.map(async (run) => {
+      const isRemoved = await removeRun(this.#engine, run, together(this.#waiverOf(run), removalOfKeptOutcome(run)))
+      this.#kept.delete(run.key)
+      if (!isRemoved) return false
+      this.#deleted++
+      if (run.row.owedUndos !== undefined) this.#waived.set(run.key, run.row.owedUndos)
+      return true
+    })
+    return (await Promise.all(removals)).every(Boolean)
+  }
+
+  /** The entry has only the key, since the names and errors of steps may be personal data. */
+  #waiverOf({ key, row }: StoredRun): RunChange {
+    const { waivedBy } = this.#rules
+    if (waivedBy === undefined || row.owedUndos === undefined) return noChange
+    const note = { what: 'undo-waived', who: waivedBy.address, name: `${redacted(key)} deleted=true` } as const
+    return { conditions: [], then: [waivedBy.audit.operation(note)] }
   }
 
   async #deleteChildren(
@@ -152,32 +188,47 @@ export class Deletion {
     ancestors: readonly string[],
   ): Promise<void> {
     if (isUntouched(parent.row) && parent.row.continuation === undefined) return
-    const isOwn: RunTest = ({ key, row }) => row.parent?.key === parent.key && !ancestors.includes(key)
+    const isOwn: RunTest = ({ key, row }) => isChildOf(row, parent) && !ancestors.includes(key)
     const recorded = new Set(journal.flatMap((entry) => (entry.kind === 'child' ? [entry.key] : [])))
     for (const keys of chunksOf([...recorded], childrenAtOnce)) {
       const children = await this.#read(keys)
       for (const child of children) if (!isOwn(child)) this.#kept.set(child.key, 'shared')
       await this.#delete(children, isOwn, ancestors)
     }
+    // An unfinished copy has the id of its original, but none of its children.
+    if (parent.row.isBeingRemoved && parent.row.movedFrom !== undefined) return
+    const prefix = descendantPrefixOf(parent)
+    // The journal that a `step.continueAs` has left behind shares its prefix and its id with the run that continued.
+    const isOnlyJournal = parent.key === keyOfMovedJournal(parent) && parent.row.state.kind === 'done'
+    for (const key of recorded)
+      if (isOnlyJournal || !movedPrefixOf(key).startsWith(prefix))
+        for await (const moved of runsMovedFrom(this.#engine, key)) await this.#delete(moved, isOwn, ancestors)
+    if (isOnlyJournal) return
     // The journal lacks the children from before a `step.continueAs`, and those of a child whose retention has ended.
-    const prefix = childPrefixOf(parent.key)
     const isBelow: RunTest = (run) => isOwn(run) || recorded.has(run.row.parent?.key ?? '')
     for await (const page of pagesOfRuns(this.#engine, { prefix })) {
       const others: StoredRun[] = []
       for (const run of page.flatMap((entry) => readableRunOf(entry) ?? []))
-        if (!recorded.has(run.key) && isBelow(run) && (isOwn(run) || (await this.#isOrphan(run)))) others.push(run)
+        if (!recorded.has(run.key) && isBelow(run) && !(await this.#hasOtherParent(run, parent))) others.push(run)
       await this.#delete(others, isBelow, ancestors)
     }
   }
 
   /** A fork is kept, since it often replaces the failed run that is deleted. */
   async #reportForks(source: StoredRun): Promise<void> {
-    for (const { key, row } of await this.#read(await notedForks(this.#engine, source.key)))
-      if (row.forkedFrom?.key === source.key && !this.#kept.has(key)) this.#kept.set(key, 'fork')
+    const keys = await notedForks(this.#engine, source.key)
+    const forks = await this.#read(keys)
+    for (const key of keys) for await (const moved of runsMovedFrom(this.#engine, key)) forks.push(...moved)
+    const sourceKeys = [source.key, firstKeyOf(source)]
+    for (const { key, row } of forks)
+      if (sourceKeys.includes(row.forkedFrom?.key ?? '') && !this.#kept.has(key)) this.#kept.set(key, 'fork')
   }
 
-  async #isOrphan({ row: { parent } }: StoredRun): Promise<boolean> {
-    return parent !== undefined && (await this.#engine.runs.read([parent.key])).length === 0
+  /** Whether a run below the key of `ancestor` belongs to another run that still exists, and that may need it. */
+  async #hasOtherParent({ row }: StoredRun, ancestor: StoredRun): Promise<boolean> {
+    if (row.parent === undefined) return false
+    if (!isChildOf(row, ancestor)) return (await this.#engine.runs.read([row.parent.key])).length > 0
+    return row.parent.id !== runIdOf(ancestor.row) && (await movedParentOf(this.#engine, row)) !== undefined
   }
 
   async #read(keys: readonly string[]): Promise<StoredRun[]> {
@@ -193,6 +244,21 @@ export class Deletion {
   #isStopped(): boolean {
     return this.#rules.isStopped?.() === true
   }
+}
+
+/** The outcome of a moved run is also kept under its former key for a while, for callers that still wait. */
+function removalOfKeptOutcome({ row }: StoredRun): RunChange {
+  if (row.movedFrom === undefined) return noChange
+  return { conditions: [], then: [{ kind: 'delete', key: replacedKeyOf(row.movedFrom, runIdOf(row)) }] }
+}
+
+/** Many runs may have moved from one key, so each looks only at what the keys of its own generations begin with. */
+function descendantPrefixOf({ key, row }: StoredRun): string {
+  if (row.movedFrom === undefined) return childPrefixOf(key)
+  const last = keyBelow(row.movedFrom, generationOf(row), '')
+  let prefix = keyBelow(row.movedFrom, firstGenerationOf(row), '')
+  while (!last.startsWith(prefix)) prefix = prefix.slice(0, -1)
+  return prefix
 }
 
 function childPrefixOf(parent: string): string {
@@ -222,14 +288,15 @@ async function releasesOf(
 }
 
 export async function deleteRuns(
-  member: Pick<Participant, 'engine' | 'clock' | 'endError'>,
+  member: Participant,
   runs: string | RunFilter,
-  options: RunCallOptions,
+  options: RunDeletionOptions,
 ): Promise<RunDeletion> {
   const filter = typeof runs === 'string' ? {} : runs
   const { signal = filter.signal, timeoutMs = filter.timeoutMs } = options
   let current: WriteGuard | undefined
-  const deletion = new Deletion(member.engine, { isStopped: () => current?.isGivenUp === true })
+  const waivedBy = options.waiveUndos === true ? member : undefined
+  const deletion = new Deletion(member.engine, { waivedBy, isStopped: () => current?.isGivenUp === true })
   await request(member, { subject: 'delete runs', signal, timeoutMs }, (guard) => {
     current = guard
     return guard.write(() =>

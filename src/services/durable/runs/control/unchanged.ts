@@ -7,6 +7,7 @@ import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from
 import type { UndoneChild } from '../undos/kept-by-retry.ts'
 import { childrenToRetry } from '../wait/children.ts'
 import { wasForked } from '../state/fork-notes.ts'
+import { movedParentOf } from '../state/moved-runs.ts'
 import { isCancelAsked } from '../state/parts.ts'
 import { endOf, readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 
@@ -102,6 +103,7 @@ async function withRelatives(engine: Engine, run: StoredRun): Promise<StoredRun[
   return [...runs.values()]
 }
 
-async function awaitingParent(engine: Engine, { row: { parent } }: StoredRun): Promise<StoredRun | undefined> {
-  return parent?.awaits === true ? await readRun(engine, parent.key).catch(unlessUnreadable) : undefined
+async function awaitingParent(engine: Engine, { row }: StoredRun): Promise<StoredRun | undefined> {
+  if (row.parent?.awaits !== true) return undefined
+  return (await movedParentOf(engine, row)) ?? (await readRun(engine, row.parent.key).catch(unlessUnreadable))
 }

@@ -9,6 +9,7 @@ import type { RunPart } from '../../../../platform/run-store.ts'
 import { contentBytesMax } from '../../../contents/interface.ts'
 import { type Code, compareCode, type OfferedCode } from '../code/code.ts'
 import { unpinnableProblemOf } from '../code/pins.ts'
+import { firstKeyOf } from '../state/moved-runs.ts'
 import { unreadStartsOf } from '../start/start-with-message.ts'
 import { noChange } from '../state/changes.ts'
 import { memberLossesOf } from '../claim/crashes.ts'
@@ -246,7 +247,7 @@ export class OwnedRun {
 
   #requestFor(code: Code, executionId: number, past: Past): ExecutionRequest {
     const record = this.#record
-    const { row, key, inbox } = record
+    const { row, inbox } = record
     const { deadlineAtMs, traceContext, continuation } = row
     const isUnclaimed = isUntouched(row)
     const relation = compareCode(row, code, { isUntouched: this.#isUntouched, isOlder: past.isOlder })
@@ -256,7 +257,7 @@ export class OwnedRun {
     this.#knewOfCancel = record.isCancelAsked
     const hasLimits = row.endedAs === undefined
     return {
-      key: row.movedFrom ?? key,
+      key: firstKeyOf(record),
       moduleUrl: code.url,
       functionName: (continuation ?? row).functionName,
       terms: code.kind === 'work' ? undefined : code.terms,

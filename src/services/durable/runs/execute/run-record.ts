@@ -152,6 +152,10 @@ export class RunRecord {
     return this.#row
   }
 
+  get version(): number {
+    return this.#version
+  }
+
   get nowMs(): number {
     return this.context.member.clock.wallMs()
   }
@@ -495,7 +499,7 @@ export class RunRecord {
 
   async #cancelChild(child: string): Promise<void> {
     const attempt = async (): Promise<boolean> =>
-      await this.#tryCommit(await cancellationOfChild(this.context, this.key, child, this.nowMs))
+      await this.#tryCommit(await cancellationOfChild(this.context, this, child, this.nowMs))
     // The commit fails if the child has changed since it was read.
     while (!(await this.context.retry(attempt))) continue
   }

@@ -26,6 +26,7 @@ import {
   stoppedRun,
   type StoredRun,
 } from '../state/rows.ts'
+import { firstKeyOf, isChildOf } from '../state/moved-runs.ts'
 import { aboutEvents, EventCursor } from './event-cursor.ts'
 import { pagesOfRuns } from '../read/listing.ts'
 import { isFinal, offsetOf, type OutputSource } from './output-reader.ts'
@@ -202,11 +203,11 @@ async function calledSince(engine: Engine, run: StoredRun, known: StoredRun | un
   const first = before === undefined ? firstGenerationOf(run.row) : generationOf(before)
   const passed = generationOf(run.row) - first
   if (passed > 0)
-    for await (const page of pagesOfRuns(engine, { prefix: keyBelow(run.key, passed === 1 ? first : 0, '') }))
+    for await (const page of pagesOfRuns(engine, { prefix: keyBelow(firstKeyOf(run), passed === 1 ? first : 0, '') }))
       for (const { key, row } of readableRunsOf(page))
         if (
-          row.parent?.key === run.key &&
-          row.parent.awaits &&
+          isChildOf(row, run) &&
+          row.parent?.awaits === true &&
           (row.parent.id ?? runIdOf(run.row)) === runIdOf(run.row)
         )
           keys.push(key)

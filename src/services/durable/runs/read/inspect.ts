@@ -41,6 +41,7 @@ import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunSummary } 
 import { enter } from '../state/transitions.ts'
 import { owingText } from '../undos/owed-undos.ts'
 
+export { movedPrefixOf } from '../state/moved-runs.ts'
 export { Deletion, type DeletionRules } from '../control/deletion.ts'
 export { criteriaOf, existingRun, unreadOf }
 export { newestPages, type PageReader, pageOfRuns, pagesOfRuns, readerOf } from './listing.ts'
@@ -368,6 +369,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
     ...(job !== undefined && { priority: priorityOf(job.priority), ...(job.group !== '' && { group: job.group }) }),
     ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1, attempts: retries.attempts }),
     ...(row.movedFrom !== undefined && { movedFrom: row.movedFrom }),
+    ...(row.keepsMessages && { keepsMessages: row.keepsMessages }),
     ...(row.owedUndos !== undefined && { owedUndos: row.owedUndos }),
     // A problem of a run that has not ended would make it count as stuck.
     ...(row.owedUndos !== undefined && hasEnded(state) && { problem: `It ${owingText(row.owedUndos)}` }),

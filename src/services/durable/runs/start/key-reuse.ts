@@ -1,7 +1,7 @@
 /**
  * Decides what a start does when a run already has its key: it returns that run, or replaces it.
  *
- * An ended run is removed before the start, with all its parts. A run that has
+ * An ended run is removed before the start, with all its parts, or moves aside (`../undos/moves.ts`). A run that has
  * not begun is overwritten by the start itself, so exactly one of the two runs is stored at all times, and the new run
  * inherits the messages. In both cases the old outcome is kept in a separate row for callers that still wait.
  *
@@ -19,7 +19,7 @@ import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
-import { moveOf } from '../undos/moves.ts'
+import { moveOfRun } from '../undos/moves.ts'
 import { isOverdue } from '../control/cancelling.ts'
 import { firstRow, noChange, type RunChange, writeOf } from '../state/changes.ts'
 import { cancelPart, readableJournal } from '../state/parts.ts'
@@ -120,15 +120,22 @@ export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonl
   throw new CardumenError('run-exists', message, { hint: 'Choose another key.' })
 }
 
-/** Removes an ended run, unless it has changed since it was read. A run that owes undos moves to another key. */
+/**
+ * Removes an ended run, unless it has changed since it was read. A run that owes undos, or that is to keep its messages,
+ * moves to another key.
+ */
 export async function vacate(
   { engine, contents }: RunStores,
   run: StoredRun,
   claim: Claim,
   nowMs: number,
+  { keepsMessages = false } = {},
 ): Promise<void> {
   const { key, row } = run
   claim.isKeyUsed = true
+  const isKept = keepsMessages || row.owedUndos !== undefined
+  const move = isKept ? await moveOfRun({ engine, contents }, run, keepsMessages, nowMs) : noChange
+  if (move === undefined) return
   const state = row.state as EndedState
   const keptKey = replacedKeyOf(key, runIdOf(row))
   const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
@@ -136,7 +143,6 @@ export async function vacate(
   const journal = await readableJournal(engine, run)
   const values = [row.input, state.value, ...journal.flatMap((entry) => ('value' in entry ? [entry.value] : []))]
   const then = [...releasesOf(key, values).slice(0, releasesMax), ...(kept === undefined ? [] : [kept])]
-  const move = row.owedUndos === undefined ? noChange : await moveOf({ engine, contents }, run, nowMs)
   await removeRun(engine, run, { ...move, then })
 }
 

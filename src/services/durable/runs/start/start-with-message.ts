@@ -3,17 +3,22 @@
  *
  * The function of that run may be just about to return. So its owner ends it only while it has no notification, and lets it
  * begin again if such a message is unread. `unreadStarts` in the row keeps that from repeating without end.
+ *
+ * Without `replace`, the sender has not asked to discard anything. So an ended run whose messages may not have had their
+ * effect moves aside for the rest of its retention.
  */
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { arrivalOf } from '../end/decisions.ts'
-import { type Claim, isFree, vacate, withInstance } from './key-reuse.ts'
+import { type Claim, isFree, isOver, vacate, withInstance } from './key-reuse.ts'
 import {
   deliveryOfMessage,
+  hasUnreadMessage,
   type Message,
   messageIdOf,
   type MessageParts,
@@ -49,7 +54,9 @@ export async function startWithMessage(
     const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
     if (await wasSent(engine, key, message)) return found
     if (isFree(run, clock.wallMs(), replace)) {
-      await vacate({ engine, contents }, run, claim, clock.wallMs())
+      const isDiscarded = claim.replace !== undefined || isOver(run.row, clock.wallMs())
+      const keepsMessages = !isDiscarded && (await hasOpenMessages(engine, run))
+      await vacate({ engine, contents }, run, claim, clock.wallMs(), { keepsMessages })
       continue
     }
     const admit = async ({ row }: StoredRun): Promise<RunChange | Error> => {
@@ -67,6 +74,11 @@ export async function startWithMessage(
       if (!hasJustEnded && !isCardumenError(error, 'run-unknown')) throw error
     }
   }
+}
+
+/** A failed run may have dealt with none of those that it has read. A cancellation gives all of them up. */
+async function hasOpenMessages(engine: Engine, { key, row: { state } }: StoredRun): Promise<boolean> {
+  return state.kind === 'failed' || (state.kind === 'done' && (await hasUnreadMessage(engine, key)))
 }
 
 /** Identifies the messages of starts that stay unread after these entries. Undefined if there are none. */

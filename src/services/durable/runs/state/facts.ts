@@ -108,7 +108,7 @@ function factsOf(row: RunRow): RunFacts {
     dueMs: dueMsOf(row),
     owner: state.kind === 'running' ? state.owner : undefined,
     isInterrupted: state.kind === 'ready' && row.job !== undefined ? state.isInterrupted : undefined,
-    keepsSlot: row.keepsSlot === true && !isFinished(state) ? true : undefined,
+    keepsSlot: row.keepsSlot === true && mayKeepSlot(row) ? true : undefined,
     isExempt: job === row.job ? undefined : true,
     deadlineMs: unownedDeadlineOf(row),
     expiresMs: hasEnded(state) && row.owedUndos === undefined ? ifFinite(state.atMs + row.retentionMs) : undefined,
@@ -118,6 +118,11 @@ function factsOf(row: RunRow): RunFacts {
     attempt: failures === undefined || failures.count === 0 ? undefined : failures.count + 1,
     failure: failureOf(row),
   }
+}
+
+/** A child shares a slot by its key, which is not below that of a moved run. It could wait for that slot indefinitely. */
+function mayKeepSlot({ state, movedFrom }: RunRow): boolean {
+  return state.kind === 'waiting' && movedFrom !== undefined ? state.children === 0 : !isFinished(state)
 }
 
 export function versionRouteOf(version: string): string {

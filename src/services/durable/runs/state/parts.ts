@@ -3,7 +3,7 @@
  *
  *     journal/PAGE      the entries of one commit, written once
  *     journal/bell      the inbox has changed, so the owner must read it before it suspends the run
- *     journal/children  empty; its version changes whenever a child succeeds with open undos
+ *     journal/children  empty; its version changes whenever a child succeeds with open undos, or ends after the run
  *     inbox/ID          a message, a child's outcome, or a request to cancel
  *
  * `../output/output-rows.ts`, `../wait/tokens.ts`, `../wait/messages.ts`, `fork-notes.ts` and `../undos/shared-steps.ts`
@@ -30,7 +30,7 @@ const partsPerRead = 256
 export const inboxPrefix = 'inbox/'
 export const cancelPart = `${inboxPrefix}${cancelItem.id}`
 export const bellPart = 'journal/bell'
-export const undoableChildrenPart = 'journal/children'
+export const childrenPart = 'journal/children'
 
 export function pagePartOf(page: number): string {
   return `journal/${String(page).padStart(8, '0')}`

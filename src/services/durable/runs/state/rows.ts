@@ -223,6 +223,8 @@ export interface RunRow extends RunSpec {
   readonly seeksUndo?: boolean | undefined
   /** The run's former key, from which the keys of its steps follow (`../undos/moves.ts`). */
   readonly movedFrom?: string
+  /** The run has moved for its messages, and not only for its undos. So it may be retried. */
+  readonly keepsMessages?: true | undefined
   /** The run's journal is incomplete, as while a fork is copied. It can only be removed. */
   readonly isBeingRemoved?: true
 }

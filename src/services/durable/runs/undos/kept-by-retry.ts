@@ -3,6 +3,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import type { Entry, RetryObstacle } from '../../../../platform/journal.ts'
 import { idOf, recordsInForce } from '../../replay/recorded-steps.ts'
 import { hasEffect } from '../../replay/step-requests.ts'
+import { isChildOf } from '../state/moved-runs.ts'
 import { readableJournal } from '../state/parts.ts'
 import { endOf, readableRunOf, type RunRow, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { asRetried, awaitedKeysIn, unreadUndoneChildren } from '../wait/children.ts'
@@ -44,7 +45,7 @@ export async function judgeRetry(engine: Engine, run: StoredRun, isDropped = fal
     if (stored === undefined || child?.row.isBeingRemoved === true) {
       undoneKeys ??= new Set([...undoneKeysIn(journal), ...(await unreadUndoneChildren(engine, run.key))])
       if (undoneKeys.has(key)) return { judged, undoneChild: { key } }
-    } else if (child?.row.parent?.key === run.key) {
+    } else if (child !== undefined && isChildOf(child.row, run)) {
       const undoneChild = await undoneAmong(engine, child, isDropped ? 'dropped' : call)
       if (undoneChild !== undefined) return { judged, undoneChild }
     }

@@ -72,7 +72,7 @@ function describeUndo({ step: { name, occurrence }, reason, error }: StoredUndo)
   const message = {
     open: `The undo of step ${label} has not run to its end.`,
     unknown: `The step ${label} may have taken effect, and was not undone.`,
-    child: `The child of the call ${label} was not undone.`,
+    child: `The child of the call ${label} was not undone. If its parent has done that by hand, waive this undo: a retry would repeat it.`,
     failed: `The undo of step ${label} has failed: ${error === undefined ? '' : failureTextOf(error)}`,
   }[reason]
   return { step: name, occurrence: occurrence + 1, reason: reason === 'open' ? 'not-run' : reason, message }

@@ -1,4 +1,5 @@
 /** What an operator can do about the undos that a run owes. */
+import { warnOnce } from '../../../../base/options.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
@@ -66,6 +67,7 @@ export async function retryUndos(
     const nowMs = clock.wallMs()
     const handover = await handoverToChild(engine, run, journal, chosen, nowMs)
     if (handover !== undefined) {
+      warnOfChildUndo(run)
       if (!(await guard.transact(handover.change)).succeeded) continue
       await retryUndos(member, handover.child, guard, {})
       hasAskedChild = true
@@ -88,6 +90,16 @@ export async function retryUndos(
   }
 }
 
+/** No record says whether a `catch` of the parent has already taken the child's work back. */
+function warnOfChildUndo({ key, row }: StoredRun): void {
+  warnOnce(
+    'CARDUMEN_CHILD_UNDO',
+    `retryUndos runs the undos of a child of ${row.functionName}, which may already have undone that work by hand.`,
+    () =>
+      `Check that nothing of the run ${JSON.stringify(key)} is undone twice. Use waiveUndos where the parent has done it.`,
+  )
+}
+
 /** Only a child has the code of its undos, so it takes over what its parent owes for the call. The latest comes first. */
 async function handoverToChild(
   engine: Engine,
@@ -97,7 +109,7 @@ async function handoverToChild(
   nowMs: number,
 ): Promise<{ readonly child: string; readonly change: RunChange } | undefined> {
   const starts = new Map(journal.flatMap((entry) => (entry.kind === 'child' ? [[idOf(entry), entry]] : [])))
-  const parents = [run.row.movedFrom ?? run.key, run.row.forkedFrom?.key]
+  const parents = [run.key, run.row.movedFrom, run.row.forkedFrom?.key]
   for (const { id, reason } of undos.toReversed()) {
     const start = reason === 'child' ? starts.get(id) : undefined
     const child = start && (await readRun(engine, start.key))

@@ -82,12 +82,32 @@ export async function passingOf(
   if (passed.size === 0) return { ids: [], change: noChange }
   const remaining = narrowed(own.peers, (id) => !passed.has(id))
   const changes = [changeOfShares(own, remaining)]
-  const isOwn = ({ key, journalId }: Holder): boolean => key === own.key && journalId === own.journalId
+  const isOwn = (holder: Holder): boolean => isSameHolder(holder, own)
   for (const shares of await Promise.all(own.peers.map((peer) => readShares(engine, peer)))) {
     const peers = narrowed(shares.peers, (id, peer) => !isOwn(peer) || !passed.has(id))
     if (shares.peers.some(isOwn)) changes.push(changeOfShares(shares, peers))
   }
   return { ids: [...passed], change: together(...changes) }
+}
+
+/** The change that tells the run's peers its new key, and a condition that fails once its own part has changed. */
+export async function sharesAfterMove(
+  engine: Engine,
+  run: Run,
+  key: string,
+): Promise<{ readonly change: RunChange; readonly whileCurrent: RunChange }> {
+  const own = await readShares(engine, holderOf(run))
+  const theirs = await Promise.all(own.peers.map((peer) => readShares(engine, peer)))
+  const renamed = (peer: Peer): Peer => (isSameHolder(peer, own) ? { ...peer, key } : peer)
+  const changes = theirs
+    .filter(({ peers }) => peers.length > 0)
+    .map((shares) => changeOfShares(shares, shares.peers.map(renamed)))
+  const whileCurrent = changeOfRun({ key: run.key, ifParts: [{ name: partName, version: own.version }] })
+  return { change: together(...changes), whileCurrent }
+}
+
+function isSameHolder(left: Holder, right: Holder): boolean {
+  return left.key === right.key && left.journalId === right.journalId
 }
 
 function holderOf(run: Run): Holder {

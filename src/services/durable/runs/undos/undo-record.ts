@@ -9,7 +9,7 @@ import type { RunStores } from '../start/key-reuse.ts'
 import { readableJournal } from '../state/parts.ts'
 import { type EndedState, hasEnded, type RunRow, type StoredEntry } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
-import { movedKeyOf, moveOf } from './moves.ts'
+import { keyOfMovedJournal, moveOfJournal } from './moves.ts'
 import {
   carriedOver,
   listOfOwed,
@@ -28,6 +28,7 @@ interface UndoRecord {
   readonly context: RunStores & { readonly retry: Retry; readonly reports: FailureReports }
   readonly key: string
   readonly row: RunRow
+  readonly version: number
   readonly nowMs: number
   readonly inbox: ReadonlyMap<string, Arrival>
   readonly code: Code | undefined
@@ -100,10 +101,12 @@ export async function continueWithUndos(record: UndoRecord, next: RunRow, also: 
   const row = { ...before, state, owedUndos: listOfOwed(journal, { state }), earlierUndos: undefined }
   const fields = { ...next, hasUndos: undefined, owedUndos: undefined, earlierUndos: carriedOver(before, journal) }
   while (record.row.continuation !== next.continuation) {
-    const move = row.owedUndos && (await context.retry(() => moveOf(context, { key, row }, nowMs)))
-    await record.update(fields, together(also, move ?? noChange))
+    const run = { key, row, version: record.version }
+    const move = row.owedUndos === undefined ? noChange : await context.retry(() => moveOfJournal(context, run, nowMs))
+    // The empty update throws if the copy has failed because this member has lost the run.
+    await (move === undefined ? record.update({}, noChange) : record.update(fields, together(also, move)))
   }
-  context.reports.onStored(movedKeyOf({ key, row }), row, record.code, before)
+  context.reports.onStored(keyOfMovedJournal({ key, row }), row, record.code, before)
 }
 
 function journalOf(record: UndoRecord): Promise<readonly StoredEntry[]> {

@@ -38,7 +38,7 @@ import {
 import { withNotes } from '../end/decisions.ts'
 import { type Claim, isOver, type RunStores, vacate, withInstance } from '../start/key-reuse.ts'
 import { sentPrefix } from './messages.ts'
-import { inboxAmong, inboxPrefix, partsBelow, readableJournal, readPart, undoableChildrenPart } from '../state/parts.ts'
+import { inboxAmong, inboxPrefix, partsBelow, readableJournal, readPart, childrenPart } from '../state/parts.ts'
 import {
   cancelItem,
   type EndedState,
@@ -56,6 +56,7 @@ import {
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { isChildOf, movedParentOf } from '../state/moved-runs.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
 import { enter } from '../state/transitions.ts'
 
@@ -157,7 +158,7 @@ export async function startOfChild(
     const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
     return startOf(key, claimed ?? row)
   }
-  const isOwn = child.row.startId === undefined && (child.row.parent ?? link).key === parent.key
+  const isOwn = child.row.startId === undefined && (child.row.parent === undefined || isChildOf(child.row, parent))
   const decision = decideChild(parent.key, entry, {
     isOwn,
     isSameCall: isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)),
@@ -185,7 +186,7 @@ async function isReplaced(
   if (isOfEarlierParent(child, parent)) return isOver(child, atMs, ['ended'])
   if (!isOver(child, atMs)) return false
   // An undone child continues even after its retention, since only its journal says which step keys are used up.
-  const isRetried = child.parent?.key === parent.key && child.state.kind !== 'done' && child.isBeingRemoved !== true
+  const isRetried = isChildOf(child, parent) && child.state.kind !== 'done' && child.isBeingRemoved !== true
   return !(isRetried && (await mayHaveUndone(engine, key, child)))
 }
 
@@ -211,17 +212,23 @@ export async function reportToParent(
     engine.runs.read([row.parent.key]),
     claim && readPart(engine, row.parent.key, sentPrefix),
   ])
-  if (entry === undefined) return noChange
-  const parent = readableRunOf(entry)
+  const parent = entry && readableRunOf(entry)
+  const moved = parent && runIdOf(parent.row) === row.parent.id ? undefined : await movedParentOf(engine, row)
+  const toMoved =
+    moved === undefined
+      ? noChange
+      : together(await outcomeFor(stores, moved, key, end, row), await noteOfEndedChild(engine, moved, key, end))
+  // The run that has taken the parent's key may await this child too, if the child's key was chosen.
+  if (entry === undefined || (moved !== undefined && row.parent.isKeyChosen !== true)) return toMoved
   const item = await outcomeItemOf(stores, row.parent.key, key, end, row)
   if (parent !== undefined) {
     const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
     const noNewMessage = claimed === undefined ? noChange : partUnchanged(parent.key, sentPrefix, counter)
-    const owing = end.hasOpenUndos === true ? await owingForChild(engine, parent, key, end.atMs) : noChange
-    return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage, owing)
+    const note = await noteOfEndedChild(engine, parent, key, end)
+    return together(deliveryOf(parent, item, end.atMs, claimed), noNewMessage, note, toMoved)
   }
   // The parent's row is unreadable. The outcome waits in its inbox in case the row is repaired.
-  return together(settingAsideOf(entry), changeOfRun({ key: entry.key, parts: [inboxWriteOf(item)] }))
+  return together(settingAsideOf(entry), changeOfRun({ key: entry.key, parts: [inboxWriteOf(item)] }), toMoved)
 }
 
 /** Whether a run that has not succeeded, or one of its descendants, has begun an undo or left one to an operator. */
@@ -237,14 +244,17 @@ export async function unreadUndoneChildren(engine: Engine, key: string): Promise
   return (outcomes ?? []).flatMap((item) => (item.kind === 'child' && item.hasUndone === true ? item.key : []))
 }
 
-/**
- * A parent that has already failed owes the undos of a child that succeeds after all. If it has not, a forced end that is
- * under way must read the inbox again.
- */
+/** A forced end of the parent that is under way must read the inbox again, and so must a move of an ended parent. */
+async function noteOfEndedChild(engine: Engine, parent: StoredRun, key: string, end: EndedState): Promise<RunChange> {
+  const isLate = hasEnded(parent.row.state)
+  if (!isLate && end.hasOpenUndos !== true) return noChange
+  const note = changeOfRun({ key: parent.key, parts: [{ name: childrenPart, value: encodeRow([]) }] })
+  return isLate && end.hasOpenUndos === true ? together(note, await owingForChild(engine, parent, key, end.atMs)) : note
+}
+
+/** A parent that has already failed owes the undos of a child that succeeds after all. */
 async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
   const { state, isBeingRemoved } = parent.row
-  if (!hasEnded(state))
-    return changeOfRun({ key: parent.key, parts: [{ name: undoableChildrenPart, value: encodeRow([]) }] })
   if (state.kind === 'done' || isBeingRemoved === true) return noChange
   const journal = await readableJournal(engine, parent)
   const call = journal.findLast((entry) => entry.kind === 'child' && entry.key === key)
@@ -256,9 +266,14 @@ async function owingForChild(engine: Engine, parent: StoredRun, key: string, now
 }
 
 /** Removes a retried run's old outcome from its parent's inbox, so that the parent waits for the new outcome. */
-export function withdrawalFromParent({ key, row: { parent } }: StoredRun): RunChange {
-  if (parent?.awaits !== true) return noChange
-  return changeOfRun({ key: parent.key, parts: [{ name: inboxPrefix + outcomeIdOf(key) }] })
+export async function withdrawalFromParent(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
+  if (row.parent?.awaits !== true) return noChange
+  const moved = await movedParentOf(engine, row)
+  const parts = [{ name: inboxPrefix + outcomeIdOf(key) }]
+  return together(
+    changeOfRun({ key: row.parent.key, parts }),
+    moved ? changeOfRun({ key: moved.key, parts }) : noChange,
+  )
 }
 
 /**
@@ -272,7 +287,7 @@ export async function* awaitedChildren(
 ): AsyncGenerator<StoredRun> {
   for (const key of awaitedKeysIn(await readableJournal(engine, parent), which)) {
     const child = await readRun(engine, key).catch(unlessUnreadable)
-    if (child?.row.parent?.key === parent.key) yield child
+    if (child !== undefined && isChildOf(child.row, parent)) yield child
   }
 }
 
@@ -314,19 +329,19 @@ export async function* childrenToRetry(engine: Engine, parent: StoredRun): Async
     if (entry.kind !== 'threw') return
     const key = keys.get(idOf(entry))
     const child = key === undefined ? undefined : await readRun(engine, key).catch(unlessUnreadable)
-    if (child?.row.parent?.key === parent.key) yield child
+    if (child !== undefined && isChildOf(child.row, parent)) yield child
   }
 }
 
 /** A child with nothing to clean up ends at once, because its parent is waiting and its queue may be paused. */
 export async function cancellationOfChild(
   stores: RunStores,
-  parent: string,
+  parent: Pick<StoredRun, 'key' | 'row'>,
   key: string,
   nowMs: number,
 ): Promise<RunChange> {
   const child = await readRun(stores.engine, key).catch(unlessUnreadable)
-  if (child?.row.parent?.key !== parent || hasEnded(child.row.state)) return noChange
+  if (child === undefined || !isChildOf(child.row, parent) || hasEnded(child.row.state)) return noChange
   if (child.row.state.kind === 'running' || !isUntouched(child.row) || child.row.earlierUndos !== undefined)
     return deliveryOf(child, cancelItem, nowMs)
   const state = enter.ended('abort', nowMs, outcomeOfCancellation(key, 'cancelled'))

@@ -48,6 +48,11 @@ export interface MessageParts {
 }
 
 export const sentPrefix = 'sent/'
+const unreadPrefix = `${inboxPrefix}m`
+
+export async function hasUnreadMessage(engine: Engine, key: string): Promise<boolean> {
+  return (await engine.runs.parts(key, { prefix: unreadPrefix, partsMax: 1 })).length > 0
+}
 
 export async function wasSent(engine: Engine, key: string, message: Pick<Message, 'key'>): Promise<boolean> {
   return (await readPart(engine, key, sentPrefix + message.key)) !== undefined
@@ -70,9 +75,8 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
 
 /** Rewrites the message counter, so that the next message sorts after all unread messages. */
 export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
-  const prefix = `${inboxPrefix}m`
-  const unread = await partsBelow(engine, key, prefix)
-  const least = Number(unread.at(-1)?.name.slice(prefix.length) ?? -1) + 1
+  const unread = await partsBelow(engine, key, unreadPrefix)
+  const least = Number(unread.at(-1)?.name.slice(unreadPrefix.length) ?? -1) + 1
   const value = encodeRow({ sent: Math.max(row.received + unread.length, least) })
   return changeOfRun({ key, parts: [{ name: sentPrefix, value }] })
 }

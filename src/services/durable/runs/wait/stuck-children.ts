@@ -8,6 +8,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { idOf } from '../../replay/recorded-steps.ts'
 import { journalPageOf, pagePartOf, rowOfPart } from '../state/parts.ts'
+import { isChildOf } from '../state/moved-runs.ts'
 import {
   flawOf,
   hasEnded,
@@ -49,7 +50,7 @@ export async function holdupOf(engine: Engine, run: StoredRun, problemOf: Proble
         if (entry === undefined && (await engine.runs.read([run.key]))[0]?.version !== run.version) return undefined
         return holdupBy(key, ((entry && flawOf(() => runOf(entry))) ?? missingRow(rowNameOf(key))).message)
       }
-      if (hasEnded(child.row.state) || child.row.parent?.key !== run.key) continue
+      if (hasEnded(child.row.state) || !isChildOf(child.row, run)) continue
       const cause = await problemOf(child.row)
       const holdup = cause === undefined ? await holdupOf(engine, child, problemOf) : holdupBy(key, cause)
       if (holdup !== undefined) return holdup

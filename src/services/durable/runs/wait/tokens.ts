@@ -11,6 +11,7 @@ import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { type Token, tokenRefusal } from '../../replay/token-text.ts'
 import { changeOfRun, partUnchanged, type RunChange, together } from '../state/changes.ts'
 import { type MessageParts, storeMessage } from './messages.ts'
+import { runsMovedFrom } from '../state/moved-runs.ts'
 import { partsBelow, readPart, rowOfPart } from '../state/parts.ts'
 import { runIdOf, type StoredRun } from '../state/rows.ts'
 
@@ -31,12 +32,15 @@ export function tokenWriteOf(id: string, row: TokenRow): PartWrite {
  */
 export async function completeToken(
   parts: MessageParts,
-  { id, runKey, expiresAtMs, messageName }: Token,
+  token: Token,
   answer: { readonly key: string; readonly bytes: Uint8Array },
   progress: WriteGuard,
   heldUntilMs: number,
 ): Promise<void> {
   const { engine, clock } = parts.member
+  const { id, expiresAtMs, messageName } = token
+  // Check the token first: a caller without the secret must learn nothing, not even that the run's row is damaged.
+  const runKey = await keyOfRunWith(engine, token)
   const use = async ({ row }: StoredRun): Promise<RunChange | Error> => {
     const part = await readPart(engine, runKey, tokenPrefix + id)
     const runId = runIdOf(row)
@@ -46,13 +50,21 @@ export async function completeToken(
     const used = changeOfRun({ key: runKey, parts: [tokenWriteOf(id, { kind: 'used', runId })] })
     return together(partUnchanged(runKey, part.name, part), used)
   }
-  // Check the token first: a caller without the secret must learn nothing, not even that the run's row is damaged.
-  if ((await readPart(engine, runKey, tokenPrefix + id)) === undefined) throw tokenRefusal('callback-unknown')
   await storeMessage(parts, runKey, { ...answer, name: messageName }, progress, { heldUntilMs, admit: use }).catch(
     (error: unknown) => {
       throw isCardumenError(error, 'run-unknown') ? tokenRefusal('callback-unknown') : error
     },
   )
+}
+
+/** A run that was retried after it had moved aside has its former key in its tokens. */
+async function keyOfRunWith(engine: Engine, { id, runKey }: Token): Promise<string> {
+  const hasToken = async (key: string): Promise<boolean> =>
+    (await readPart(engine, key, tokenPrefix + id)) !== undefined
+  if (await hasToken(runKey)) return runKey
+  for await (const moved of runsMovedFrom(engine, runKey))
+    for (const { key, row } of moved) if (row.keepsMessages && row.hasTokens && (await hasToken(key))) return key
+  throw tokenRefusal('callback-unknown')
 }
 
 /** The parts of the used tokens, which `continueAs` deletes with the journal. */
