@@ -320,6 +320,7 @@ export class Wiring {
     })
     this.#servers = [new QueueServer(this.durableServer), scheduleServer, this.durableServer, this.#reports, workers]
     this.directories = new DirectoryHost(member, (capability) => this.ensureServed(capability))
+    this.directories.connection.vacated.add((name) => this.resources.onVacated(name))
     const directoryOf = (capability: Capability): Directory => this.directories.directory(capability)
     this.faults = new Faults({ member, inherited: machine.faultsTo, root, directoryOf })
     this.jobs = new RunClient(member, {

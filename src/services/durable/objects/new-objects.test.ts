@@ -57,11 +57,11 @@ async function costOf(world: World, work: (system: System) => Promise<unknown>) 
 }
 
 describe('a new object', () => {
-  it('costs about one read, four puts and one transaction among many', () =>
+  it('costs about two reads, five puts and one transaction among many', () =>
     play(async (world) => {
       const paths = pathsOf(129)
       const cost = await costOf(world, (system) => Promise.all(paths.map((path) => system.open(Counter, path).get())))
-      assert.deepEqual(cost, { reads: 136, puts: 526, transactions: 141 })
+      assert.deepEqual(cost, { reads: 265, puts: 655, transactions: 146 })
     }))
 
   it('costs a few more alone, by a call or by createObject', () =>
@@ -72,8 +72,8 @@ describe('a new object', () => {
       ]
       // The second look-up knows its way, and is one transaction that only reads.
       assert.deepEqual(costs, [
-        { reads: 5, puts: 6, transactions: 3 },
-        { reads: 4, puts: 6, transactions: 4 },
+        { reads: 6, puts: 7, transactions: 4 },
+        { reads: 5, puts: 7, transactions: 5 },
       ])
     }))
 

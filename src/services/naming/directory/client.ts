@@ -41,7 +41,14 @@ import { namesIn, namesToRow } from './paths.ts'
 
 export { absent, asFoundIn, commonMasks, copyLimitIn, masksIn, mayNotCreate, needColumn } from './access.ts'
 export { columnNames } from '../column-names.ts'
-export { decodeRemovedRow, putRemovedRow, removedPrefix, removedPrefixOf, type RemovedRow } from './rows.ts'
+export {
+  decodeRemovedRow,
+  directoryOfRow,
+  putRemovedRow,
+  removedPrefix,
+  removedPrefixOf,
+  type RemovedRow,
+} from './rows.ts'
 export {
   decodeHead,
   decodeRow,
@@ -55,6 +62,7 @@ export {
 export type { Row } from './changes.ts'
 export { NameLease, type Recall } from './leases.ts'
 export { escapedLengthMax } from './names.ts'
+export { readRoot } from './root.ts'
 export { lookUpStored } from './stored-lookup.ts'
 export { namesIn } from './paths.ts'
 export { type DirectoryChange, type Found, type Masks, namesToRow }
@@ -153,7 +161,12 @@ export class Directory {
   async remove(path: string, options: { readonly expected?: number } = {}): Promise<number> {
     warnOfUnknownOptions('remove', options, ['expected'])
     const { expected } = options
-    return this.#write(path, (client, names, call) => client.remove({ path: names, expected }, call))
+    const names = namesToRow(path)
+    const removal = this.#ask('change', names, {}, (client, rest, call) =>
+      client.remove({ path: rest, expected }, call),
+    )
+    const { version } = await about(path, this.#changing(removal, [names]))
+    return version ?? unanswered()
   }
 
   /** Changes which rights the holders of each column get through a name. */
@@ -181,6 +194,7 @@ export class Directory {
     const input = { source: namesToRow(source), target: namesToRow(target) }
     const moved = this.#changing(
       this.#connection.change(this.capability, {}, (client, call) => client.move(input, call)),
+      [input.source],
     )
     const folder = folderOf(target)
     const { version } = await about(target, moved, folder === '/' ? source : `${source} or ${folder}`)
@@ -227,6 +241,7 @@ export class Directory {
     const input = { changes: changes.map(sentOf) }
     const { version } = await this.#changing(
       this.#connection.change(this.capability, {}, (client, call) => client.install(input, call)),
+      input.changes.filter(({ kind }) => kind === 'remove').map(({ path }) => path),
     )
     return version
   }
@@ -303,11 +318,12 @@ export class Directory {
   }
 
   /** Clears the cache even after an error, since a failed change may have been executed. */
-  async #changing<Answer>(change: Promise<Answer>): Promise<Answer> {
+  async #changing<Answer>(change: Promise<Answer>, vacated: readonly (readonly string[])[] = []): Promise<Answer> {
     try {
       return await change
     } finally {
       this.#cache.clear()
+      for (const names of vacated) this.#connection.vacated.tell(names.at(-1) ?? '')
     }
   }
 

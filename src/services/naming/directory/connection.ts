@@ -8,6 +8,7 @@ import type { Port } from '../../../base/identifiers.ts'
 import { isServerGone, mayCallAgain } from '../../../base/temporary-errors.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { withCauseOf } from '../../../kernel/ending.ts'
+import { Listeners } from '../../../kernel/listeners.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { CallOptions, Client } from '../../../kernel/service.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
@@ -37,6 +38,8 @@ type Calling<Answer> = (client: DirectoryClient, options: CallOptions) => Promis
 
 export class DirectoryConnection {
   readonly member: Pick<Member, 'open' | 'clock' | 'engine' | 'endError' | 'ports'>
+  /** Reports each name that this member has moved or removed, or may have, without its directory. */
+  readonly vacated: Listeners<string>
   readonly #ensure: Ensure | undefined
   readonly #checkCaller: CheckCaller | undefined
   readonly #clients = new WeakMap<Capability, DirectoryClient>()
@@ -49,6 +52,7 @@ export class DirectoryConnection {
   ) {
     this.#checkCaller = checkCaller
     this.member = member
+    this.vacated = new Listeners(member.clock)
     this.#ensure = ensure
   }
 

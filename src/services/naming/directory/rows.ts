@@ -65,6 +65,10 @@ export function rowKeyOf(directory: number, name: string): string {
   return rowsPrefixOf(directory) + name
 }
 
+export function directoryOfRow(key: string): number {
+  return Number.parseInt(key.slice(rowsPrefix.length, rowsPrefix.length + numberDigits), 16)
+}
+
 export function encodeHead({ columns, count, changes, modifiedMs, hasReplacements }: Head): Uint8Array {
   const packed = changes.map(({ kind, name, before, after }) => [changeKinds.indexOf(kind), name, before, after])
   if (hasReplacements) return encodeFields([columns, count, packed, modifiedMs ?? null, true])

@@ -4,7 +4,8 @@
  * The member checks the capability itself, since it also writes the rows of a lock itself. It trusts an answer for a
  * second, so that a lock can be taken again without a message; a revocation or a new mask takes that long to apply.
  * Durable objects are many, and a start should wait only for its commit. So the answers for objects and queues are renewed
- * from memory while nothing on their path has changed.
+ * from memory while nothing on their path has changed. An answer ends early once the member knows that a name on its
+ * path has gone, since the next user of that path may be another customer.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
@@ -75,9 +76,16 @@ interface Verified {
   readonly isNew?: true
 }
 
-interface Known extends Verified {
+/** What a look-up depends on, and when it began by the count of `NameChanges`. */
+interface Basis {
+  readonly names: readonly string[]
+  readonly mark: number
+}
+
+interface Known extends Verified, Basis {
   untilMs: number
-  readonly renewal: { readonly names: readonly string[]; readonly mark: number; readonly untilMs: number } | undefined
+  /** Undefined unless the answer can be renewed from memory. */
+  readonly renewedUntilMs: number | undefined
 }
 
 export { checkTarget }
@@ -92,7 +100,7 @@ export class Resources {
   readonly #removers: Removers
   readonly #changes: NameChanges
   readonly #known = new BoundedMap<ResourceTarget, Known>(resourcesKnownMax)
-  readonly #finding = new Map<ResourceTarget, Promise<Verified>>()
+  readonly #finding = new Map<ResourceTarget, Basis & { readonly verified: Promise<Verified> }>()
   /** Look-ups, batched by the path of their directory. */
   readonly #lookups = new Batches<string, Found | undefined>(lookupsAtOnceMax, async (_, gather) =>
     chunksOf(gather(), pathsPerLookupMax).flatMap((paths) => lookUpTogether(this.#root(), paths)),
@@ -115,14 +123,15 @@ export class Resources {
   /** Answers from memory; undefined if `open` is needed. */
   cached(target: ResourceTarget, kind: ResourceKind, right: ResourceRight): Resource | undefined {
     const known = this.#known.get(target)
-    const isValid = known?.resource.kind === kind && (this.#member.clock.now() < known.untilMs || this.#renew(known))
+    if (known?.resource.kind !== kind || this.#changes.hasSeenChange(known)) return undefined
+    const isValid = this.#member.clock.now() < known.untilMs || this.#renew(known)
     return isValid && allows(known.grant, right) ? known.resource : undefined
   }
 
   /**
    * Creates the resource if its path does not exist. Waits while the engine or the directory is unavailable.
-   * @throws CardumenError `wrong-kind`, `right-missing`, `object-unknown`, `timed-out`, `cancelled`, what refuses a
-   * capability, and what the directory throws.
+   * @throws CardumenError `wrong-kind`, `right-missing`, `object-unknown`, `name-clash`, `timed-out`, `cancelled`, what
+   * refuses a capability, and what the directory throws.
    */
   async open(
     target: ResourceTarget,
@@ -159,6 +168,11 @@ export class Resources {
     throw new CardumenError('right-missing', `${subject} is ${withArticle(kind)}, and this use of it needs ${missing}.`)
   }
 
+  /** This member has moved or removed a name. Its next call must not wait for a watch to learn that. */
+  onVacated(name: string): void {
+    this.#changes.onChanged(name)
+  }
+
   /** Finds a resource without creating it. @throws CardumenError `name-unknown`, `wrong-kind`. */
   async existing(target: ResourceTarget, kinds: readonly ResourceKind[]): Promise<Resource> {
     const expected = kinds.join(' or ')
@@ -190,36 +204,37 @@ export class Resources {
   }
 
   #renew(known: Known): boolean {
-    const { renewal } = known
-    if (renewal === undefined || !this.#changes.areUnchanged(renewal.names, renewal.mark)) return false
+    const { renewedUntilMs } = known
+    if (renewedUntilMs === undefined || !this.#changes.hasSeenAllSince(known.mark)) return false
     const nowMs = this.#member.clock.now()
     // The other half of `trustedMs` allows for the watch's delay in reporting a change.
-    known.untilMs = Math.min(nowMs + trustedMs / 2, renewal.untilMs)
+    known.untilMs = Math.min(nowMs + trustedMs / 2, renewedUntilMs)
     return nowMs < known.untilMs
   }
 
   #findOnce(target: ResourceTarget, kind: ResourceKind): Promise<Verified> {
-    const finding = this.#finding.get(target) ?? this.#find(target, kind).finally(() => this.#finding.delete(target))
-    this.#finding.set(target, finding)
-    return finding
+    const earlier = this.#finding.get(target)
+    if (earlier !== undefined && !this.#changes.hasSeenChange(earlier)) return earlier.verified
+    const basis = { names: typeof target === 'string' ? namesToRow(target) : [], mark: this.#changes.mark }
+    const verified = this.#find(target, kind, basis).finally(() => this.#finding.delete(target))
+    this.#finding.set(target, { ...basis, verified })
+    return verified
   }
 
-  async #find(target: ResourceTarget, kind: ResourceKind): Promise<Verified> {
+  async #find(target: ResourceTarget, kind: ResourceKind, { names: way, mark }: Basis): Promise<Verified> {
     const { clock } = this.#member
     const untilMs = clock.now() + trustedMs
     // A program that adds one job and ends has no use for the watches.
     const isRenewed = kind === 'object' || (kind === 'queue' && this.#known.has(target))
-    const mark = isRenewed ? await this.#changes.mark() : undefined
-    const way = typeof target === 'string' ? namesToRow(target) : []
+    if (isRenewed) await this.#changes.watch()
     const verified = await (typeof target === 'string'
       ? this.#findOrCreate(target, way, kind)
       : this.#verify(target, target, kind))
     const { resource, grant } = verified
     const expiryMs = clock.now() + grant.expiresAtMs - clock.wallMs()
     const names = [String(resource.object), ...way]
-    const renewal =
-      mark === undefined ? undefined : { names, mark, untilMs: Math.min(clock.now() + renewedMsMax, expiryMs) }
-    this.#known.set(target, { resource, grant, renewal, untilMs: Math.min(untilMs, expiryMs) })
+    const renewedUntilMs = isRenewed ? Math.min(clock.now() + renewedMsMax, expiryMs) : undefined
+    this.#known.set(target, { resource, grant, names, mark, renewedUntilMs, untilMs: Math.min(untilMs, expiryMs) })
     return verified
   }
 
@@ -286,6 +301,8 @@ class NameChanges {
   readonly #onDestroyed: (object: number) => void
   readonly #changedAt = new Map<string, number>()
   #allChangedAt = 0
+  /** The names of changes up to this count were dropped to bound the memory. */
+  #forgottenAt = 0
   #count = 0
   readonly #watching = new Lazy(() => this.#start())
 
@@ -294,17 +311,32 @@ class NameChanges {
     this.#member = member
   }
 
-  /** Call this before the look-up. @throws CardumenError what the engine throws. */
-  async mark(): Promise<number> {
-    const count = this.#count
-    await this.#watching.get()
-    return count
+  /** Read this before the look-up. */
+  get mark(): number {
+    return this.#count
+  }
+
+  /** Call this before a look-up that is to be renewed. @throws CardumenError what the engine throws. */
+  watch(): Promise<void> {
+    return this.#watching.get()
+  }
+
+  hasSeenChange({ names, mark }: Basis): boolean {
+    if (mark === this.#count) return false
+    return this.#forgottenAt > mark || names.some((name) => (this.#changedAt.get(name) ?? 0) > mark)
   }
 
   /** A member that cannot renew its lease may be missing changes too. */
-  areUnchanged(names: readonly string[], mark: number): boolean {
-    if (this.#allChangedAt > mark || !this.#member.ownership.isHeld()) return false
-    return names.every((name) => (this.#changedAt.get(name) ?? 0) <= mark)
+  hasSeenAllSince(mark: number): boolean {
+    return this.#allChangedAt <= mark && this.#member.ownership.isHeld()
+  }
+
+  onChanged(name: string): void {
+    if (this.#changedAt.size >= namesMax) {
+      this.#changedAt.clear()
+      this.#forgottenAt = this.#count
+    }
+    this.#changedAt.set(name, ++this.#count)
   }
 
   async #start(): Promise<void> {
@@ -313,7 +345,7 @@ class NameChanges {
     const stopper = signalSource()
     const watches = [headsPrefix, resourcePrefix, ...revocationPrefixes].map((prefix) =>
       watchAfter(engine, prefix, now, stopper.signal, (change) => {
-        if (revocationPrefixes.includes(prefix) || this.#changedAt.size >= namesMax) this.#onAllChanged()
+        if (revocationPrefixes.includes(prefix)) this.#onAllChanged()
         else if (prefix === headsPrefix) this.#onHeadChanged(change)
         else if (change.kind === 'delete') this.#onResourceDeleted(change.key.slice(prefix.length))
       }),
@@ -330,17 +362,15 @@ class NameChanges {
   /** Only an empty directory loses its head. A head that cannot be read ends the watch. */
   #onHeadChanged(change: Change): void {
     if (change.kind === 'delete') return
-    for (const { kind, name } of decodeHead(change).changes)
-      if (kind !== 'entered') this.#changedAt.set(name, ++this.#count)
+    for (const { kind, name } of decodeHead(change).changes) if (kind !== 'entered') this.onChanged(name)
   }
 
   #onResourceDeleted(object: string): void {
-    this.#changedAt.set(object, ++this.#count)
+    this.onChanged(object)
     this.#onDestroyed(Number(object))
   }
 
   #onAllChanged(): void {
     this.#allChangedAt = ++this.#count
-    this.#changedAt.clear()
   }
 }

@@ -3,7 +3,8 @@
  *
  * A lock may be held while its name is removed, and the next use creates it again. Both must then be the same lock. So
  * the id of a resource is a hash of its name and its directory's id, which is derived in the same way. Directories keep
- * their first id, because processes with different roots reach them by different paths.
+ * their first id, because processes with different roots reach them by different paths. `moved.ts` refuses an id
+ * whose resource is now elsewhere.
  */
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
@@ -15,7 +16,7 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
-import type { Entry } from '../../../platform/engine.ts'
+import type { Engine, Entry, Operation } from '../../../platform/engine.ts'
 import { Batches } from '../../../store/batches.ts'
 import {
   asFoundIn,
@@ -26,15 +27,21 @@ import {
   mayNotCreate,
   namesToRow,
   openOrCreate,
+  readRoot,
   rowsPrefixOf,
 } from '../directory/client.ts'
 import { changesPerInstallMax } from '../directory/interface.ts'
 import type { Resource, ResourceKind } from './interface.ts'
+import { idsWithState, movedAmong, wouldShare } from './moved.ts'
 import {
+  type Addition,
   addResources,
   agreeOnFolderId,
   folderKeyOf,
   mayBeResource,
+  originIn,
+  originKeyOf,
+  putOrigin,
   readResource,
   resourceKeyOf,
   type ResourceRow,
@@ -52,11 +59,12 @@ interface Wanted {
   readonly way: readonly string[]
 }
 
-type Added = readonly (ResourceRow & { readonly name: string; readonly object: number })[]
+type Added = readonly (ResourceRow & Addition & { readonly name: string; readonly wasUsed: boolean })[]
 
 interface Folder {
   readonly directory: Directory
   readonly id: string
+  readonly object: number
 }
 
 /** The resources that wait for the same directory are entered together, because each change of it rewrites its head. */
@@ -66,8 +74,8 @@ export class Creations {
   readonly #root: Directory
   /** The ids of directories, by the keys of the rows that keep them. */
   readonly #folderIds = new BoundedMap<string, string>(foldersRememberedMax)
-  /** Maps a directory's path to the id that it had when this member last created something there. */
-  readonly #expectedIds = new BoundedMap<string, string>(foldersRememberedMax)
+  /** Maps a directory's path to what it led to when this member last created something there. */
+  readonly #expected = new BoundedMap<string, Folder>(foldersRememberedMax)
   /**
    * Creations, batched by the path of their directory. A batch is gathered before the directory is opened, so that no
    * creation uses rights that had ended before it was requested.
@@ -84,7 +92,7 @@ export class Creations {
 
   /**
    * Returns the resource as a look-up would give it, or undefined if another process was first.
-   * @throws CardumenError `right-missing`, and what the directory throws.
+   * @throws CardumenError `right-missing`, `name-clash`, and what the directory throws.
    */
   create(names: readonly string[], kind: ResourceKind): Promise<Resource | undefined> {
     const way = names.slice(0, -1)
@@ -94,12 +102,11 @@ export class Creations {
   async #createAll(first: Wanted, batch: readonly Wanted[]): Promise<Promise<Resource | undefined>[]> {
     const way = first.way.join('/')
     const chunks = chunksOf(batch, changesPerInstallMax)
-    const expectedId = this.#expectedIds.get(way)
-    this.#expectedIds.delete(way)
+    const expected = this.#expected.get(way)
+    this.#expected.delete(way)
     // A resource is out of reach until it has a name, so it can be written while its directory is opened.
     // If that fails, `#enter` writes it again.
-    const early =
-      expectedId === undefined ? [] : chunks.map((chunk) => this.#add(expectedId, chunk).catch(() => undefined))
+    const early = expected === undefined ? [] : chunks.map((chunk) => this.#add(expected, chunk).catch(() => undefined))
     let folder: Folder
     try {
       folder = await this.#openFolder(first)
@@ -109,8 +116,8 @@ export class Creations {
       // The error's message names a path, so each resource needs its own error.
       return batch.map(async (each) => await (await this.#createAll(each, [each]))[0])
     }
-    this.#expectedIds.set(way, folder.id)
-    if (folder.id !== expectedId) await this.#discard(early.splice(0))
+    this.#expected.set(way, folder)
+    if (folder.id !== expected?.id || folder.object !== expected.object) await this.#discard(early.splice(0))
     return chunks.flatMap((chunk, index) => {
       const entering = this.#enter(folder, chunk, early[index])
       return chunk.map(async (_, at) => await (await entering)[at])
@@ -124,7 +131,8 @@ export class Creations {
       directory = await openOrCreate(directory, name, path)
       id = await this.#idOfFolder(directory, `${id}/${name}`)
     }
-    if (hasRights(directory.capability.rights, rights.modify)) return { directory, id }
+    if (hasRights(directory.capability.rights, rights.modify))
+      return { directory, id, object: Capability.partsOf(directory.capability).object }
     throw mayNotCreate(path, 'the right modify in its directory')
   }
 
@@ -136,15 +144,36 @@ export class Creations {
     return id
   }
 
-  #add(folderId: string, batch: readonly Wanted[]): Promise<Added> {
+  async #add(folder: Folder, batch: readonly Wanted[]): Promise<Added> {
     const { engine, crypto, random } = this.#member
     const rows = batch.map(({ name, path, kind }) => ({
       name,
       path,
       kind,
-      id: idOf(crypto, `${folderId}/${name}/${kind}`),
+      id: idOf(crypto, `${folder.id}/${name}/${kind}`),
     }))
-    return addResources(engine, random, rows)
+    const [added, withState] = await Promise.all([
+      addResources(engine, random, folder.object, rows),
+      idsWithState(engine, rows),
+    ])
+    return added.map((row) => ({ ...row, wasUsed: row.earlier !== undefined || withState.has(row.id) }))
+  }
+
+  /** Returns the ids that belong to resources elsewhere, after removing what was stored for them here. */
+  async #withdrawMoved(folder: Folder, added: Added): Promise<ReadonlySet<string>> {
+    const { engine } = this.#member
+    const reuses = added.filter(({ wasUsed }) => wasUsed).map((row) => ({ ...row, origin: originIn(row.earlier) }))
+    if (reuses.length === 0) return new Set()
+    const moved = await movedAmong(engine, [await readRoot(this.#member), this.#root.capability], folder.object, reuses)
+    const writes = reuses.flatMap(({ id, object, earlier, origin }): Operation[] => {
+      if (!moved.has(id)) return earlier === undefined || origin === folder.object ? [] : [putOrigin(id, folder.object)]
+      const keys = earlier === undefined ? [resourceKeyOf(object), originKeyOf(id)] : [resourceKeyOf(object)]
+      return keys.map((key) => ({ kind: 'delete', key }))
+    })
+    // Two spellings of one path have the same origin row.
+    if (writes.length > 0)
+      await engine.transact({ then: [...new Map(writes.map((each) => [each.key, each])).values()] })
+    return moved
   }
 
   async #discard(early: readonly Promise<Added | undefined>[]): Promise<void> {
@@ -153,13 +182,21 @@ export class Creations {
   }
 
   async #enter(
-    { directory, id: folderId }: Folder,
+    folder: Folder,
     batch: readonly Wanted[],
     early: Promise<Added | undefined> | undefined,
   ): Promise<Promise<Resource | undefined>[]> {
+    const added = (await early) ?? (await this.#add(folder, batch))
+    const moved = await this.#withdrawMoved(folder, added)
+    const free = added.filter(({ id }) => !moved.has(id))
+    const named = free.length === 0 ? [] : this.#name(folder, free)
+    return added.map((row) => named[free.indexOf(row)] ?? Promise.reject(wouldShare(row)))
+  }
+
+  #name({ directory }: Folder, added: Added): Promise<Resource | undefined>[] {
     const { engine } = this.#member
     const masks = masksIn(directory.capability)
-    const resources = ((await early) ?? (await this.#add(folderId, batch))).map((row) => ({
+    const resources = added.map((row) => ({
       row,
       minted: this.#issuer.mintNew(row.object),
     }))
@@ -184,7 +221,7 @@ export class Creations {
 /**
  * For a thin client, which cannot ask the directory: reads the rows on the way from the system's root. If the path does not
  * exist yet, it returns the id that the resource will have when a member creates it.
- * @throws CardumenError `wrong-kind`, `not-a-directory`.
+ * @throws CardumenError `wrong-kind`, `not-a-directory`, `name-clash`.
  */
 export async function resourceAt(
   { engine, crypto }: Pick<Member, 'engine' | 'crypto'>,
@@ -195,7 +232,9 @@ export async function resourceAt(
   const names = namesToRow(path)
   let found: Capability | undefined = root
   let seed = folderKeyOf(root)
+  let directory: number | undefined
   for (const name of names) {
+    directory = found && Capability.partsOf(found).object
     let id = idOf(crypto, seed)
     if (found !== undefined) {
       if (Capability.portOf(found) !== Capability.portOf(root))
@@ -206,12 +245,32 @@ export async function resourceAt(
     }
     seed = `${id}/${name}`
   }
-  if (found === undefined) return { id: idOf(crypto, `${seed}/${kind}`), path }
+  if (found === undefined) {
+    const future = { id: idOf(crypto, `${seed}/${kind}`), kind, path }
+    await checkNotMoved(engine, root, directory, { ...future, name: names.at(-1) ?? '' })
+    return future
+  }
   const row = mayBeResource(found) ? await readResource(engine, Capability.partsOf(found).object) : undefined
   if (row?.kind === kind) return row
   throw new CardumenError('wrong-kind', `${path} is not a ${kind}.`, {
     hint: 'Each kind needs a path of its own; "cardumen ls -l" shows what each one is.',
   })
+}
+
+/** A queue of thin clients may never get a name. Its origin row then says so, which spares later calls the search. */
+async function checkNotMoved(
+  engine: Engine,
+  root: Capability,
+  directory: number | undefined,
+  row: ResourceRow & { readonly name: string },
+): Promise<void> {
+  const key = originKeyOf(row.id)
+  const entry = await engine.get(key)
+  const origin = originIn(entry)
+  const wasUsed = entry === undefined ? (await idsWithState(engine, [row])).size > 0 : origin !== undefined
+  if (wasUsed && (await movedAmong(engine, [root], directory, [{ ...row, origin }])).size > 0) throw wouldShare(row)
+  if (entry === undefined)
+    await engine.transact({ conditions: [{ kind: 'absent', key }], then: [putOrigin(row.id, null)] })
 }
 
 function idOf(crypto: Crypto, text: string): string {

@@ -3,8 +3,11 @@
  *
  *     place/<object>                  version, id, kind, path
  *     place-folder/<port>/<object>    version, id of a directory on the way to a resource
+ *     place-origin/<id>               version, the directory in which the id was last given a name; null if only thin
+ *                                     clients have used it
  */
-import type { Condition, Engine, Entry } from '../../../platform/engine.ts'
+import { entriesAt } from '../../../kernel/engine-rows.ts'
+import type { Condition, Engine, Entry, Operation } from '../../../platform/engine.ts'
 import { Capability, decodeHeader } from '../../../kernel/capabilities/capability.ts'
 import type { Random } from '../../../base/random.ts'
 import { decodeFields, encodeFields } from '../../../store/rows.ts'
@@ -27,22 +30,54 @@ export function resourceKeyOf(object: number): string {
   return resourcePrefix + object
 }
 
-/** Stores resources in one transaction, and returns them with the numbers that it has drawn. */
+/** A lock and its kin store nothing, and their first path must lead to them wherever they have moved. */
+function hasOrigin({ kind }: ResourceRow): boolean {
+  return kind !== 'lock' && kind !== 'semaphore' && kind !== 'leader'
+}
+
+export function originKeyOf(id: string): string {
+  return `place-origin/${id}`
+}
+
+export function putOrigin(id: string, directory: number | null): Operation {
+  return { kind: 'put', key: originKeyOf(id), value: encodeFields([directory]) }
+}
+
+export function originIn(entry: Entry | undefined): number | undefined {
+  return (entry && (decodeFields(entry)[1] as number | null)) ?? undefined
+}
+
+export interface Addition {
+  readonly object: number
+  /** The origin row that its id had already. */
+  readonly earlier: Entry | undefined
+}
+
+/** Stores resources and the origins of new ids in one transaction, and returns them with the numbers that it has drawn. */
 export async function addResources<Row extends ResourceRow>(
   engine: Engine,
   random: Random,
+  directory: number,
   rows: readonly Row[],
-): Promise<(Row & { readonly object: number })[]> {
+): Promise<(Row & Addition)[]> {
+  const origins = new Map<string, Entry>()
   for (;;) {
     // Neighbouring keys share the engine's pages.
     const first =
       firstObject + Math.min(random.below(2 ** 20) * 2 ** 20 + random.below(2 ** 20), objectCount - rows.length)
-    const added = rows.map((row, at) => ({ ...row, object: first + at }))
+    const added = rows.map((row, at) => ({ ...row, object: first + at, earlier: origins.get(originKeyOf(row.id)) }))
+    // Two spellings of one path give the same id.
+    const newIds = [...new Set(added.filter((row) => hasOrigin(row) && row.earlier === undefined).map(({ id }) => id))]
+    const puts = [
+      ...added.map((row): Operation => ({ kind: 'put', key: resourceKeyOf(row.object), value: encodeResource(row) })),
+      ...newIds.map((id) => putOrigin(id, directory)),
+    ]
     const { succeeded } = await engine.transact({
-      conditions: added.map(({ object }) => ({ kind: 'absent', key: resourceKeyOf(object) })),
-      then: added.map((row) => ({ kind: 'put', key: resourceKeyOf(row.object), value: encodeResource(row) })),
+      conditions: puts.map(({ key }) => ({ kind: 'absent', key })),
+      then: puts,
     })
     if (succeeded) return added
+    for (const entry of await entriesAt(engine, newIds.map(originKeyOf))) origins.set(entry.key, entry)
   }
 }
 

@@ -9,7 +9,7 @@ import type { ObjectHooks } from '../../../kernel/standard/standard-objects.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { askSubstitute, closeForSubstitute } from '../../members/status/client.ts'
 import { type Describers, ResourceService, resourcesIdentity, type Removers } from './interface.ts'
-import { resourceKeyOf, readResource } from './rows.ts'
+import { originKeyOf, resourceKeyOf, readResource } from './rows.ts'
 
 /** Serves until the member leaves, unless a member serves already. */
 export async function serveResources(
@@ -29,9 +29,15 @@ export async function serveResources(
       return (await describers[resource.kind]?.(resource.id)) ?? resource.kind
     },
     destroy: async (object) => {
-      const removeResource = (): Promise<unknown> => engine.delete(resourceKeyOf(object))
       const resource = await readResource(engine, object)
-      if (resource !== undefined) await removers[resource.kind]?.(resource.id, removeResource)
+      if (resource === undefined) return
+      const keys = [resourceKeyOf(object), originKeyOf(resource.id)]
+      const removeResource = (): Promise<unknown> =>
+        engine.transact({
+          conditions: [{ kind: 'present', key: resourceKeyOf(object) }],
+          then: keys.map((key) => ({ kind: 'delete', key })),
+        })
+      await removers[resource.kind]?.(resource.id, removeResource)
       await removeResource()
     },
   }

@@ -1,0 +1,126 @@
+/**
+ * Keeps a new resource from sharing the state of one that has moved away from its path.
+ *
+ * An id follows from the first path, so that a resource survives the removal of its name. It may be used again only if
+ * no other name leads to it. Nothing records a move, least of all that of a directory above, so the names are searched.
+ * Only an id that was used before, and not destroyed, pays for that search.
+ */
+import { CardumenError } from '../../../base/cardumen-error.ts'
+import { attempt } from '../../../base/thrown.ts'
+import { Capability } from '../../../kernel/capabilities/capability.ts'
+import { entriesAt, pagesOf } from '../../../kernel/engine-rows.ts'
+import type { Engine } from '../../../platform/engine.ts'
+import { decodeRow, directoryOfRow, rowsPrefix, rowsPrefixOf } from '../directory/client.ts'
+import type { ResourceKind } from './interface.ts'
+import { resourcePrefix, type ResourceRow, resourceRowOf } from './rows.ts'
+
+/**
+ * Where releases without origin rows keep the state of an id: a key, or a prefix that ends in "/". Stored keys never
+ * change, so this need not follow the services.
+ */
+const earlierStateAt: { readonly [Kind in ResourceKind]?: (id: string) => string } = {
+  object: (id) => `object/row/${id}`,
+  queue: (id) => `queues/${id}`,
+  schedule: (id) => `schedule/row/${id}`,
+  segment: (id) => `memory/${id}`,
+  service: (id) => `service/row/${id}`,
+  topic: (id) => `topic/head/${id}/`,
+  space: (id) => `tuple/${id}/`,
+  group: (id) => `group/${id}/`,
+  event: (id) => `counter/${id}/value`,
+  'signalling semaphore': (id) => `counter/${id}/value`,
+}
+
+/** A creation with an id that was used before. */
+export interface Reuse {
+  readonly id: string
+  readonly name: string
+  /** The new resource, if it is stored already. */
+  readonly object?: number
+  /** The directory in which the id was last given a name, if that is known. */
+  readonly origin: number | undefined
+}
+
+/** Those of the ids that have stored state. */
+export async function idsWithState(engine: Engine, rows: readonly ResourceRow[]): Promise<Set<string>> {
+  const ids = new Map<string, string>()
+  for (const { id, kind } of rows) {
+    const key = earlierStateAt[kind]?.(id)
+    if (key !== undefined) ids.set(key, id)
+  }
+  const keys = [...ids.keys()].filter((key) => !key.endsWith('/'))
+  const prefixes = [...ids.keys()].filter((key) => key.endsWith('/'))
+  const [entries, pages] = await Promise.all([
+    entriesAt(engine, keys),
+    Promise.all(prefixes.map((prefix) => engine.list(prefix, { entriesMax: 1 }))),
+  ])
+  const found = [...entries.map(({ key }) => key), ...prefixes.filter((_, at) => pages[at]?.entries.length === 1)]
+  return new Set(found.flatMap((key) => ids.get(key) ?? []))
+}
+
+/**
+ * Returns the ids that belong to a resource elsewhere: one with another name, or one whose directory has moved.
+ * @param roots - a name counts if it can be reached from one of them.
+ * @param directory - where the new names are to be entered; undefined if it does not exist.
+ */
+export async function movedAmong(
+  engine: Engine,
+  roots: readonly Capability[],
+  directory: number | undefined,
+  reuses: readonly Reuse[],
+): Promise<Set<string>> {
+  const open = new Map(reuses.map((reuse) => [reuse.id, reuse]))
+  // Most often another member is creating the same name. The search ends as soon as that name is there.
+  const isSettled = async (): Promise<boolean> => {
+    if (directory === undefined) return false
+    const ids = new Map([...open.values()].map(({ id, name }) => [rowsPrefixOf(directory) + name, id]))
+    for (const { key } of await entriesAt(engine, [...ids.keys()])) open.delete(ids.get(key) ?? '')
+    return open.size === 0
+  }
+  const moved = new Set<string>()
+  if (await isSettled()) return moved
+
+  const earlier = new Map<number, Reuse>()
+  for await (const { entries } of pagesOf(engine, resourcePrefix)) {
+    for (const entry of entries) {
+      const object = Number(entry.key.slice(resourcePrefix.length))
+      const reuse = open.get(attempt(() => resourceRowOf(entry))?.id ?? '')
+      if (reuse !== undefined && reuse.object !== object) earlier.set(object, reuse)
+    }
+    if (await isSettled()) return moved
+  }
+  if (earlier.size === 0) return moved
+
+  const directoryPorts = new Set(roots.map((root) => Capability.portOf(root)))
+  const children = new Map<number, Set<number>>()
+  for await (const { entries } of pagesOf(engine, rowsPrefix)) {
+    for (const entry of entries)
+      for (const capability of attempt(() => decodeRow(entry))?.capabilities ?? []) {
+        const { port, object } = Capability.partsOf(capability)
+        if (!directoryPorts.has(port) && !earlier.has(object)) continue
+        const parent = directoryOfRow(entry.key)
+        children.set(parent, (children.get(parent) ?? new Set<number>()).add(object))
+      }
+    if (await isSettled()) return moved
+  }
+
+  // A directory whose name was removed keeps its rows, but they no longer name anything.
+  const reached = new Set(roots.map((root) => Capability.partsOf(root).object))
+  for (const object of reached) for (const child of children.get(object) ?? []) reached.add(child)
+  for (const [object, { id, origin }] of earlier) {
+    const hasDirectoryMoved = origin !== undefined && origin !== directory && reached.has(origin)
+    if (open.has(id) && (reached.has(object) || hasDirectoryMoved)) moved.add(id)
+  }
+  return moved
+}
+
+/** It does not name the other path, which the caller may have no right to know. */
+export function wouldShare({ path, kind }: ResourceRow): CardumenError {
+  return new CardumenError(
+    'name-clash',
+    `${path} cannot be created: it would share the state of another ${kind}, because that one or a directory on its path was moved or given another name.`,
+    {
+      hint: `Use the other ${kind} under its present path. For a new one, choose an unused path; you can then move it here.`,
+    },
+  )
+}
