@@ -4,9 +4,8 @@
  * It returns as soon as a majority agrees. The other calls run on, so that a slow replica does not miss a change. Without
  * a majority it fails only when all have ended, so that the error can say what each replica did.
  */
-import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, type Executed, invalidOption, restated } from '../../base/cardumen-error.ts'
-import { encode } from '../../base/codec/codec.ts'
+import { isSameValue } from '../../base/codec/same-value.ts'
 import { type Address, memberOf, type Port } from '../../base/identifiers.ts'
 import { checkCount } from '../../base/options.ts'
 import { checked } from '../../base/schema-check.ts'
@@ -98,24 +97,6 @@ function isSameAnswer({ value, error }: Answer, other: Answer): boolean {
     error.code !== 'handler-failed' ||
     (error.message === other.error?.message && isSameValue(error.cause, other.error.cause))
   )
-}
-
-/** Compares decoded values. The order of an object's fields does not count, nor do an error's stack and further fields. */
-function isSameValue(left: unknown, right: unknown): boolean {
-  if (typeof left !== 'object' || typeof right !== 'object' || left === null || right === null)
-    return Object.is(left, right)
-  if (left instanceof Uint8Array && right instanceof Uint8Array) return equalBytes(left, right)
-  if (Object.getPrototypeOf(left) !== Object.getPrototypeOf(right)) return false
-  const [ours, theirs] = [partsOf(left), partsOf(right)]
-  return ours.length === theirs.length && ours.every((part, index) => isSameValue(part, theirs[index]))
-}
-
-function partsOf(value: object): readonly unknown[] {
-  if (Array.isArray(value)) return value
-  if (value instanceof Map || value instanceof Set) return [...value]
-  if (value instanceof Error) return [value.name, value.message, (value as { code?: unknown }).code, value.cause]
-  if (Object.getPrototypeOf(value) !== Object.prototype) return [encode(value)]
-  return Object.entries(value).sort(([left], [right]) => (left < right ? -1 : 1))
 }
 
 function failureOf(subject: string, answers: readonly Answer[]): CardumenError {

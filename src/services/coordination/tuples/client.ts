@@ -7,7 +7,6 @@ import { toHex } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { checkCount, warnOfUnknownOptions } from '../../../base/options.ts'
-import { checked } from '../../../base/schema-check.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -20,6 +19,7 @@ import { request, type RequestOptions, warnOfRequestOptions, type WriteGuard } f
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
 import { resourceIs, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
+import { tupleToStore, validated } from './checked-tuple.ts'
 import { countTuples } from './inspect.ts'
 import type { FailedTuple, TakenTuple, TupleSpace, TupleTakeOptions } from './interface.ts'
 import {
@@ -242,7 +242,7 @@ export class TupleSpaces {
     const entry = await engine.get(prefixOf(id, 'value/') + name)
     if (entry === undefined) return undefined
     const row = decodeRow(entry) as TupleRow
-    const tuple = await validated(search.schema, row.tuple).catch(recoverWith(undefined, 'input-refused'))
+    const tuple = await validated(search.schema, row.tuple, search.use).catch(recoverWith(undefined, 'input-refused'))
     if (tuple === undefined) return undefined
     if (search.use === 'rd') return { tuple }
     const conditions: Condition[] = [{ kind: 'present', key: entry.key }, isUnchanged]
@@ -407,9 +407,8 @@ export class TupleSpaces {
     const { crypto, ownership } = this.#member
     const key = `tuple-receipt/${this.#newName()}`
     const added: { readonly name: string; readonly tuple: unknown }[] = []
-    // Readers check the stored tuple, so a schema that refuses its own output would hide it from all of them.
     for (const input of inputs)
-      added.push({ name: this.#newName(), tuple: await validated(space.schema, await validated(space.schema, input)) })
+      added.push({ name: this.#newName(), tuple: await tupleToStore(space.schema, input, subject) })
     const oldReceipts = this.#oldReceipts.splice(0, receiptsDeletedMax)
     let wasInDoubt = false
     let mayHaveReceipt = false
@@ -462,8 +461,4 @@ export class TupleSpaces {
 
 function nameOf({ key }: Entry): string {
   return key.slice(key.lastIndexOf('/') + 1)
-}
-
-async function validated(schema: StandardSchemaV1, value: unknown): Promise<unknown> {
-  return await checked(schema, value, { code: 'input-refused', executed: 'no', subject: 'out' }, (tuple) => tuple)
 }

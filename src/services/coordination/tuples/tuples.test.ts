@@ -196,3 +196,46 @@ test('a tuple that kills its workers is set aside', () =>
       assert.equal(await system.standard(path).info(), 'space of 1 tuple: 0 waiting, 0 taken, 1 failed')
     })
   }))
+
+test('out and done refuse a tuple that its schema would convert again', () =>
+  inMember(async (system) => {
+    const inPlace = (list: unknown): unknown => Object.assign(list as number[], [Number((list as number[])[0]) * 100])
+    const fields: [z.ZodType, unknown][] = [
+      [z.number().transform((euros) => euros * 100), 5],
+      [z.number().transform(async (euros) => Math.min(euros * 100, 10_000)), 5],
+      [
+        z
+          .number()
+          .transform((euros) => euros * 100)
+          .default(5),
+        undefined,
+      ],
+      [z.boolean().transform((value) => !value), true],
+      [z.date().transform((date) => new Date(date.getTime() + 1)), new Date(0)],
+      [z.unknown().transform(inPlace), [5]],
+    ]
+    await system.tuples(path, Item).out({ kind: 'task', n: 1 })
+    for (const [field, value] of fields) {
+      const space = system.tuples(path, z.union([Item, z.object({ value: field })]))
+      const refusal = { code: 'input-refused', executed: 'no', message: /changes its own output/ }
+      await assert.rejects(space.out({ value }), refusal)
+      await using task = await space.in({})
+      await assert.rejects(task.done({ value }), refusal)
+    }
+    assert.equal((await system.tuples(path, Item).describe()).waiting, 1)
+  }))
+
+test('a schema may normalise a tuple and fill in defaults', () =>
+  inMember(async (system) => {
+    let drawn = 0
+    const lower = z.string().toLowerCase()
+    const schema = z.object({
+      name: lower,
+      language: lower.default('ES'),
+      at: z.coerce.date(),
+      id: z.number().default(() => ++drawn),
+    })
+    const space = system.tuples(path, schema)
+    await space.out({ name: 'Ana', at: 5 })
+    assert.deepEqual(await space.rd({ language: 'es' }), { name: 'ana', language: 'es', at: new Date(5), id: drawn })
+  }))

@@ -21,7 +21,7 @@ import type { System } from '../../system.ts'
 import type { PlannedStart, Starts } from '../runs/client.ts'
 import { type Call, operationsOf } from './operations.ts'
 import type { Alarms } from './rows.ts'
-import { copyOfState, encodeBounded, encodeState, frozenState } from './state.ts'
+import { copyOfState, encodeBounded, encodeToStore, frozenState } from './state.ts'
 import { encodeKeeping } from './stored-state.ts'
 import type { ChangeContext, ObjectCallOptions, ObjectTransaction } from './types.ts'
 
@@ -206,7 +206,7 @@ export class Invocation implements ChangeContext<unknown> {
     const unknownNames = this.#unknownNames
     const state =
       unknownNames === undefined
-        ? encodeState(service, this.state, subject, 'yes')
+        ? encodeToStore(service, this.state, subject, 'yes')
         : encodeKeeping(service, { before: this.#before.state, state: this.state, unknownNames }, subject)
     return state instanceof Promise ? state.then(effectOf) : effectOf(state)
   }

@@ -1,7 +1,10 @@
 /** Checks and copies the state of an object. Between calls it exists as bytes, which no handler can reach. */
+import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
-import { checked } from '../../../base/schema-check.ts'
+import { isConvertedAgain } from '../../../base/repeated-conversion.ts'
+import { checked, refused } from '../../../base/schema-check.ts'
+import { attempt } from '../../../base/thrown.ts'
 import type { ObjectService } from '../../../kernel/service.ts'
 
 /** The limit applies to a result too. Each change decodes and encodes the whole state on the main thread. */
@@ -9,20 +12,43 @@ const stateBytesMax = 16 * 1_048_576
 /** The services whose schema has no default of its own. Finding that out costs an error with its stack. */
 const withFieldDefaults = new WeakSet<ObjectService>()
 
+type Encoding = Uint8Array | Promise<Uint8Array>
+
 export function versionOf({ objects }: ObjectService): number {
   return objects.migrations?.length ?? 0
 }
 
 /** @throws CardumenError `state-refused`, `cannot-travel`, `too-large`. */
-export function encodeState(
-  { objects }: ObjectService,
-  state: unknown,
-  subject: string,
-  executed: Executed,
-): Uint8Array | Promise<Uint8Array> {
+export function encodeState({ objects }: ObjectService, state: unknown, subject: string, executed: Executed): Encoding {
   return checked(objects.state, state, { code: 'state-refused', executed, subject }, (accepted) =>
     encodeBounded(accepted, `The state of ${subject}`, executed),
   )
+}
+
+/**
+ * Like `encodeState`, for a state that will be stored. That state is checked again with each change and by each owner,
+ * so the schema must leave its own output as it is.
+ */
+export function encodeToStore(service: ObjectService, state: unknown, subject: string, executed: Executed): Encoding {
+  // A schema may change its argument in place, or strip what cannot be encoded.
+  const before = attempt(() => encode(state))
+  const given = (): unknown => (before === undefined ? state : copyOfState(before))
+  const check = (value: unknown, next: (bytes: Uint8Array) => Encoding): Encoding => {
+    const bytes = encodeState(service, value, subject, executed)
+    return bytes instanceof Promise ? bytes.then(next) : next(bytes)
+  }
+  const checkAgain = (first: Uint8Array): Encoding =>
+    check(copyOfState(first), (second) => {
+      if (equalBytes(first, second) || !isConvertedAgain(given(), copyOfState(first), copyOfState(second))) return first
+      return check(given(), (repeated) => {
+        // A schema that stamps the state with the time or a random value has not converted anything.
+        if (!equalBytes(first, repeated)) return first
+        const why =
+          'its schema changes its own output, so each call would convert it again; convert in a handler instead'
+        throw refused({ code: 'state-refused', executed, subject }, why)
+      })
+    })
+  return check(state, (first) => (before !== undefined && equalBytes(before, first) ? first : checkAgain(first)))
 }
 
 export function encodeBounded(value: unknown, what: string, executed: Executed): Uint8Array {
@@ -41,10 +67,11 @@ export function encodeBounded(value: unknown, what: string, executed: Executed):
 
 /** The schema's default, or that of each of its fields. */
 export async function firstState(service: ObjectService, path: string): Promise<Uint8Array> {
-  const from = async (seed: unknown): Promise<Uint8Array> => encodeState(service, seed, `the new object ${path}`, 'no')
+  const subject = `the new object ${path}`
+  const from = async (seed: unknown): Promise<Uint8Array> => encodeState(service, seed, subject, 'no')
   try {
     const whole = withFieldDefaults.has(service) ? undefined : await from(undefined).catch(() => undefined)
-    const state = await from(copyOfState(whole ?? (await from({}))))
+    const state = await encodeToStore(service, copyOfState(whole ?? (await from({}))), subject, 'no')
     if (whole === undefined) withFieldDefaults.add(service)
     return state
   } catch (error) {

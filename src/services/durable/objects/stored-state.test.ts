@@ -202,3 +202,36 @@ describe('two releases of a service', () => {
       )
     }))
 })
+
+describe('a schema that changes its own output', () => {
+  const state = z.object({ cents: count.transform((euros) => euros * 100) })
+  const refusal = { code: 'state-refused', message: /changes its own output/ }
+
+  it('cannot convert a stored state, with or without unknown fields', async () => {
+    assert.match(await examined(serviceOf(state), rowOf({ cents: 500 })), refusal.message)
+    await assert.rejects(
+      changed(state, { cents: 0, note: '' }, (context) => (context.state.cents = 5)),
+      refusal,
+    )
+  })
+
+  it('fails a change, and keeps nothing of it', () =>
+    playOnHosts(
+      (world) =>
+        world.on('m1', async (system) => {
+          const Account = defineService('account', { pay: { input: z.number(), output: z.number() } }, { state })
+          await system.serve(Account, { pay: (sum, context) => (context.state.cents += sum) })
+          await assert.rejects(system.open(Account, '/ana').pay(5), refusal)
+          assert.equal(await system.open(Account, '/ana').pay(0), 0)
+        }),
+      { members: 1, hosts: 1, sites: 1 },
+    ))
+
+  it('may stamp the state with the time', async () => {
+    let nowMs = 0
+    const stamped = z.object({ count, atMs: count.transform(() => ++nowMs) })
+    assert.partialDeepStrictEqual(await changed(stamped, { count: 1, atMs: 0 }, (context) => context.state.count++), {
+      count: 2,
+    })
+  })
+})

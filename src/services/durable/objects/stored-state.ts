@@ -14,7 +14,7 @@ import { messageOf } from '../../../base/thrown.ts'
 import type { ObjectService } from '../../../kernel/service.ts'
 import type { Contents } from '../../contents/client.ts'
 import type { ObjectRow } from './rows.ts'
-import { copyOfState, encodeBounded, encodeState, versionOf, withHint } from './state.ts'
+import { copyOfState, encodeBounded, encodeState, encodeToStore, versionOf, withHint } from './state.ts'
 
 /** Each probe checks the whole state once more. */
 const probesMax = 32
@@ -96,7 +96,7 @@ export async function openState(service: ObjectService, row: ObjectRow, stored: 
     for (const [index, migration] of service.objects.migrations?.entries() ?? [])
       if (index >= version) value = migrated(value, migration, index + 1, path)
     const given = version < versionOf(service) ? encodeBounded(value, `The state of ${path}`, 'no') : stored
-    const state = await encodeState(service, value, path, 'no')
+    const state = await encodeToStore(service, value, path, 'no')
     if (equalBytes(state, given)) return { state, kept: [], defaulted: [] }
     const opened = await withUnknownFields(service, path, given, state)
     // A migration that has changed the state may leave the old field behind, as in `{ ...old, credit: old.balance }`.
@@ -113,7 +113,7 @@ export function unknownNamesOf({ kept }: OpenedState): string[] | undefined {
 }
 
 /**
- * Like `encodeState`, for the change of an object that has unknown fields. The handler's copy has them, so they move and
+ * Like `encodeToStore`, for the change of an object that has unknown fields. The handler's copy has them, so they move and
  * are removed with the objects that they belong to.
  * @throws CardumenError `state-refused` also if the handler has built a nested object again without them.
  */
@@ -122,15 +122,18 @@ export async function encodeKeeping(
   change: { readonly before: Uint8Array; readonly state: unknown; readonly unknownNames: readonly string[] },
   subject: string,
 ): Promise<Uint8Array> {
-  const split = async (bytes: Uint8Array): Promise<{ whole: unknown; known: unknown; unknown: Path[] }> => {
+  const split = async (
+    bytes: Uint8Array,
+    check: typeof encodeState,
+  ): Promise<{ whole: unknown; known: unknown; unknown: Path[] }> => {
     const whole = copyOfState(bytes)
-    const known = copyOfState(await encodeState(service, copyOfState(bytes), subject, 'yes'))
+    const known = copyOfState(await check(service, copyOfState(bytes), subject, 'yes'))
     alignItems(whole, known)
     const unknown = changesBetween(whole, known).removed.filter((path) => change.unknownNames.includes(nameOf(path)))
     return { whole, known, unknown }
   }
-  const after = await split(encodeBounded(change.state, `The state of ${subject}`, 'yes'))
-  const before = await split(change.before)
+  const after = await split(encodeBounded(change.state, `The state of ${subject}`, 'yes'), encodeToStore)
+  const before = await split(change.before, encodeState)
   copyFields(after.whole, after.known, after.unknown)
   const lost = overwrittenFields(before.whole, after.known, fewerIn(after.unknown, before.unknown))
   // A new root is still the state of the same object. A new nested object may stand for something else.

@@ -1,0 +1,19 @@
+/** Recognises a schema that converts its own output, which would change a stored value each time that it is checked. */
+import { isSameValue } from './codec/same-value.ts'
+
+/**
+ * Whether the second check has changed something that the program gave. What it did not give is a default, which some
+ * schemas check for the first time in their second pass.
+ * @param first - a decoded copy of the first check's result, as `second` is of the second's.
+ */
+export function isConvertedAgain(given: unknown, first: unknown, second: unknown): boolean {
+  if (given === undefined) return false
+  if (!hasFields(given) || !hasFields(first) || !hasFields(second)) return !isSameValue(first, second)
+  if (Array.isArray(first) && first.length !== second['length']) return true
+  return Object.keys(first).some((name) => isConvertedAgain(given[name], first[name], second[name]))
+}
+
+function hasFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+}
