@@ -33,13 +33,19 @@ export function piecesOf(
 
   async function* pieces(): AsyncGenerator<Buffer> {
     if (waitsForContinue(request, response)) response.writeContinue()
+    const wasRead = request.readableDidRead
     let sizeBytes = 0
+    let emittedBytes = 0
+    request.on('data', (piece: Buffer) => (emittedBytes += piece.length))
+    if (wasRead && request.readableEnded) throw readElsewhere()
     for await (const piece of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       sizeBytes += piece.length
       checksums.update(piece)
       yield piece
     }
     if (!request.complete) throw new Refusal(400, 'cancelled', 'The body of the request is incomplete.')
+    // An earlier reader may have put its bytes back, but only a known length can show that.
+    if (emittedBytes > sizeBytes || (wasRead && sizeBytes !== Number(headers['content-length']))) throw readElsewhere()
     checkLength(request, sizeBytes)
     for (const { header, algorithm, hex } of [...claims, ...claimedChecksums(request.trailers)])
       if ((checksums.hexOf(algorithm) ?? hex) !== hex)
@@ -67,9 +73,11 @@ export async function readBody(
   return Buffer.concat(pieces)
 }
 
-/** What a body parser of the user's server has made of the body; undefined if the body is still unread. */
+/** What a body parser of the user's server has made of the body; undefined if no parser has read it. */
 export function parsedBody(request: IncomingMessage): { readonly body?: unknown } | undefined {
-  return request.readableEnded ? (request as { readonly body?: unknown }) : undefined
+  const parsed = request as { readonly body?: unknown }
+  const isLost = request.readableDidRead && parsed.body === undefined
+  return request.readableEnded && !isLost ? parsed : undefined
 }
 
 /** Node sends "100 Continue" itself, unless its server has a listener for `checkContinue`. Only its field tells. */
@@ -81,8 +89,10 @@ export function waitsForContinue({ headers, httpVersion }: IncomingMessage, resp
 /**
  * Reads and drops what is left of the body after the answer. A connection that is closed with unread bytes is reset, and
  * a client that is still sending then loses the answer (RFC 9112, section 9.6). Call it before answering.
+ * Until then the body waits for its reader, even if the user's server listens to it too.
  */
 export function dropUnreadBody(request: IncomingMessage, response: ServerResponse): void {
+  if (request.readableFlowing === true) request.pause()
   response.prependOnceListener('finish', () => {
     const { socket } = request
     request.resume()
@@ -114,6 +124,11 @@ function checkLength({ headers }: IncomingMessage, sizeBytes: number): void {
     if (!/^\d+$/.test(claimed)) throw new Refusal(400, 'header-invalid', `The header "${header}" must be a number.`)
     if (Number(claimed) !== sizeBytes) throw damaged(`has ${sizeBytes} bytes, but "${header}" says ${claimed}`)
   }
+}
+
+export function readElsewhere(): Refusal {
+  const message = 'Another part of the server has read the body of the request. Mount this handler before it.'
+  return new Refusal(400, 'input-refused', message)
 }
 
 function damaged(problem: string): Refusal {

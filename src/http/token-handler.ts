@@ -10,7 +10,7 @@ import { parseExactJson } from '../base/exact-json.ts'
 import { checkCount, checkOptionNames } from '../base/options.ts'
 import type { System } from '../services/system.ts'
 import { failureOf, Refusal, statusOf } from './failure.ts'
-import { dropUnreadBody, parsedBody, readBody } from './request-body.ts'
+import { dropUnreadBody, parsedBody, readBody, readElsewhere } from './request-body.ts'
 
 const bodyBytesMaxDefault = 1_048_576
 const statusByCode: Readonly<Record<string, number>> = {
@@ -86,7 +86,8 @@ export function tokenHandler(system: Pick<System, 'runs'>, options: TokenHandler
   return handle as TokenHandler
 }
 
-async function readFetched({ headers, body }: Request, sizeBytesMax: number): Promise<unknown> {
+async function readFetched({ headers, body, bodyUsed }: Request, sizeBytesMax: number): Promise<unknown> {
+  if (bodyUsed) throw readElsewhere()
   checkSize(Number(headers.get('content-length') ?? 0), sizeBytesMax)
   const pieces: Uint8Array[] = []
   let sizeBytes = 0

@@ -1,5 +1,6 @@
 /** `startMany`: starts a run for each item, and reads the items no faster than their runs are stored. */
 import { CardumenError, invalidOption, isCardumenError, restated } from '../base/cardumen-error.ts'
+import { holdSource } from '../base/held-source.ts'
 
 /** Two waves are on their way at a time: one is encoded while the engine commits the other. */
 const startsPerWave = 512
@@ -23,6 +24,7 @@ export async function startMany<Target extends { readonly options: object }>(
     throw new CardumenError('option-invalid', 'startMany needs an array or another iterable of items.')
   if (optionsOf !== undefined && typeof optionsOf !== 'function')
     throw invalidOption('The second argument of startMany', typeof optionsOf, 'a function that returns options')
+  const held = holdSource(items, { subject: 'The source of startMany', isShareable: true }).source
   const counts = { started: 0, existing: 0 }
   let failure: { readonly index: number; readonly error: unknown } | undefined
   let earlier: Promise<unknown> | undefined
@@ -45,13 +47,13 @@ export async function startMany<Target extends { readonly options: object }>(
   }
   try {
     // Starts share a commit only if nothing is awaited between them.
-    if (Symbol.asyncIterator in items) {
-      for await (const item of items) {
+    if (Symbol.asyncIterator in held) {
+      for await (const item of held) {
         await add(item)
         if (failure !== undefined) break
       }
     } else {
-      for (const item of items) {
+      for (const item of held) {
         const room = add(item)
         if (room !== undefined) await room
         if (failure !== undefined) break

@@ -34,6 +34,7 @@ import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 import { messageOf } from '../base/thrown.ts'
+import { withInput, withInputs } from './compute/programs/held-input.ts'
 import {
   isWork,
   type ServedWork,
@@ -42,6 +43,7 @@ import {
   type WorkClient,
   workKey,
 } from './durable/work/interface.ts'
+import { consuming } from './files/consuming.ts'
 import type { Directory } from './naming/directory/client.ts'
 import { directoryIdentity } from './naming/directory/interface.ts'
 import type { MemberGate } from '../store/member-gate.ts'
@@ -52,7 +54,7 @@ import type { SystemEnvironment, Wiring } from './wiring.ts'
 import type { DurableModule, Queue, QueueOptions, Runs } from './durable/types.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './naming/environment.ts'
 import type { Files } from './files/interface.ts'
-import { consuming, lazyFiles } from './files/lazy-files.ts'
+import { lazyFiles } from './files/lazy-files.ts'
 import type { RegionOptions, Region, Segment, Segments } from './memory/interface.ts'
 import type { KeepOptions, ModuleUrl, ServiceDescription, Services } from './compute/keeper/interface.ts'
 import type { Group } from './coordination/groups/interface.ts'
@@ -511,9 +513,9 @@ export class System implements AsyncDisposable {
       make,
       (current): Partial<Files> => ({
         put: (path, source, options) =>
-          consuming(source, () => gate.call(options, (rest) => current().put(path, source, rest))),
+          consuming(source, (held) => gate.call(options, (rest) => current().put(path, held, rest))),
         create: (source, options) =>
-          consuming(source, () => gate.call(options, (rest) => current().create(source, rest))),
+          consuming(source, (held) => gate.call(options, (rest) => current().create(held, rest))),
         withoutHashing: () => (unhashed ??= this.#followFiles(() => current().withoutHashing())),
         at: (directory) => this.#followFiles(() => current().at(directory)),
       }),
@@ -630,13 +632,15 @@ export class System implements AsyncDisposable {
       'bundle',
       'startsSuspended',
     ])
-    const given = { capabilities: options?.kind === 'user' ? {} : this.environment, ...options }
-    return this.#gate.call({ signal: options?.signal }, () => {
-      if (!this.#wiring.faults.concerns(given)) return this.#wiring.jobs.runProgram(module, given)
-      return this.#wiring.faults
-        .environmentOf(given)
-        .then((env) => this.#wiring.jobs.runProgram(module, { ...given, env }))
-    })
+    const wanted = { capabilities: options?.kind === 'user' ? {} : this.environment, ...options }
+    return withInput(wanted, (given) =>
+      this.#gate.call({ signal: options?.signal }, () => {
+        if (!this.#wiring.faults.concerns(given)) return this.#wiring.jobs.runProgram(module, given)
+        return this.#wiring.faults
+          .environmentOf(given)
+          .then((env) => this.#wiring.jobs.runProgram(module, { ...given, env }))
+      }),
+    )
   }
 
   /**
@@ -649,10 +653,12 @@ export class System implements AsyncDisposable {
     programs: Programs,
     options: TogetherOptions = {},
   ): Promise<{ -readonly [Index in keyof Programs]: RemoteProgram }> {
-    const runTogether = this.#machine.runTogether ?? (await import('./compute/together/client.ts')).runTogether
-    const started = await this.#gate.call(options, (rest) =>
-      runTogether({ client: this.#wiring.jobs, member: this.#member, run: this.run.bind(this) }, programs, rest),
-    )
+    const started = await withInputs<TogetherProgram, RemoteProgram[]>(programs, async (held) => {
+      const runTogether = this.#machine.runTogether ?? (await import('./compute/together/client.ts')).runTogether
+      return await this.#gate.call(options, (rest) =>
+        runTogether({ client: this.#wiring.jobs, member: this.#member, run: this.run.bind(this) }, held, rest),
+      )
+    })
     return started as { [Index in keyof Programs]: RemoteProgram }
   }
 
@@ -671,10 +677,12 @@ export class System implements AsyncDisposable {
       'timeoutMs',
       'memoryMegabytesMax',
     ])
-    return await this.#gate.call({ signal: options.signal }, async () => {
-      const executables = await this.#wiring.executables()
-      return await executables.start(file, { ...options, capabilities: options.capabilities ?? this.environment })
-    })
+    return await withInput(options, (given) =>
+      this.#gate.call({ signal: options.signal }, async () => {
+        const executables = await this.#wiring.executables()
+        return await executables.start(file, { ...given, capabilities: options.capabilities ?? this.environment })
+      }),
+    )
   }
 
   /**

@@ -7,6 +7,7 @@
  * once for each delivered call that its handler has ended. A broken invariant is never sent to a caller: it stops the
  * member.
  */
+import { holdSource } from '../../base/held-source.ts'
 import type { CallScope } from '../../platform/call-scope.ts'
 import type { Clock } from '../../platform/clock.ts'
 import { BrokenInvariant } from '../../base/assert.ts'
@@ -288,7 +289,7 @@ export class Dispatch {
     if (!isAsyncIterable(iterable)) return this.#refuse(running, notAStream())
     const share = this.#streamShareOf(running.context.caller)
     const takeSlot = (): Promise<void> | undefined => share.take()
-    running.pump = new StreamPump(iterable, takeSlot, {
+    running.pump = new StreamPump(heldResult(iterable), takeSlot, {
       onItem: (value) => share.onSent(this.#send(running, definition, value)),
       onEnd: () => this.#reply(running, 'ok', nothing),
       onError: (error) => this.#failed(running, error),
@@ -467,7 +468,13 @@ function notAStream(): CardumenError {
 async function* fromPromise(promise: PromiseLike<unknown>): AsyncGenerator<unknown> {
   const iterable = await promise
   if (!isAsyncIterable(iterable)) throw new UnfitResult(notAStream())
-  yield* iterable
+  yield* heldResult(iterable)
+}
+
+/** A generator is made for its call, and need not pay for a hold. A stream may have had another reader. */
+function heldResult(iterable: AsyncIterable<unknown>): AsyncIterable<unknown> {
+  if ('next' in iterable) return iterable
+  return holdSource(iterable, { subject: 'The stream that the handler returned', isShareable: true }).source
 }
 
 function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

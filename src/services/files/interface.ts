@@ -13,6 +13,7 @@ import { isDigest } from '../../platform/content-files.ts'
 import { blockBytes } from '../members/content-operations.ts'
 import type { FileHandle, FileTransaction, FileTransactionOptions, OpenFileOptions } from './access/interface.ts'
 import type { Durability } from '../contents/interface.ts'
+import type { FileData } from './file-data.ts'
 
 export { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
 
@@ -55,9 +56,9 @@ export type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
 /**
  * Text is stored as UTF-8. A function gets the offset from which an upload continues. If the call fails, a Node stream
- * is destroyed, as by `pipeline`.
+ * is destroyed, as by `pipeline`. A stream that has lost bytes to another reader is refused with `input-refused`.
  */
-export type FileSource = string | Uint8Array | Pieces | ((offset: number) => Pieces) | { readonly file: string }
+export type FileSource = FileData | ((offset: number) => Pieces) | { readonly file: string }
 
 /**
  * The version that a row must have, or an earlier result of `stat` for it. The latter also notices that the path now leads

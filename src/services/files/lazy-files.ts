@@ -1,7 +1,8 @@
 /** `system.files` without its code, which is loaded at the first call. */
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { FileStore } from './client.ts'
-import type { BasicFiles, Files, FileSource, FileTarget, ListFilesOptions, Stat } from './interface.ts'
+import { consuming } from './consuming.ts'
+import type { BasicFiles, Files, FileTarget, ListFilesOptions, Stat } from './interface.ts'
 
 /** @param root - only called for paths, so that a process without a root directory can use capabilities. */
 export function lazyFiles(store: () => Promise<FileStore>, root: () => Capability, hashes = true): Files {
@@ -12,8 +13,8 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     return (loaded ??= ready.below(root, hashes))
   }
   const all: Files = {
-    put: (path, source, options) => consuming(source, async () => (await files()).put(path, source, options)),
-    create: (source, options) => consuming(source, async () => (await files()).create(source, options)),
+    put: (path, source, options) => consuming(source, async (held) => (await files()).put(path, held, options)),
+    create: (source, options) => consuming(source, async (held) => (await files()).create(held, options)),
     read: async (...given) => (loaded ?? (await files())).read(...given),
     text: async (...given) => (await files()).text(...given),
     stat: async (...given) => (await files()).stat(...given),
@@ -54,25 +55,4 @@ export function lazyFiles(store: () => Promise<FileStore>, root: () => Capabilit
     withoutHashing: () => (hashes ? (unhashed ??= lazyFiles(store, root, false)) : all),
   }
   return all
-}
-
-interface NodeStream {
-  on(event: 'error', listener: () => void): unknown
-  destroy(): unknown
-}
-
-/**
- * Owns a Node stream from the moment of the call, as `pipeline` does. Without a listener, a stream that fails before it
- * is read would end the process; reading it reports the same error.
- */
-export async function consuming<Result>(source: FileSource, store: () => Promise<Result>): Promise<Result> {
-  const stream = source as Partial<NodeStream> | undefined
-  if (typeof stream?.on !== 'function' || typeof stream.destroy !== 'function') return await store()
-  stream.on('error', () => {})
-  try {
-    return await store()
-  } catch (error) {
-    stream.destroy()
-    throw error
-  }
 }

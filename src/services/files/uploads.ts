@@ -5,6 +5,7 @@
  * by its inode, size and times, so that its upload continues only while it is unchanged.
  */
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import { holdSource } from '../../base/held-source.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -14,6 +15,7 @@ import type { Contents, OpenDraft } from '../contents/client.ts'
 import type { WaitQueues } from '../coordination/locks/client.ts'
 import type { Directory } from '../naming/directory/client.ts'
 import type { Resources } from '../naming/resources/client.ts'
+import { isBlob } from './file-data.ts'
 import { type CreateFileOptions, type FileSource, pieceBytesMax } from './interface.ts'
 import { checkNotCancelled } from './options.ts'
 
@@ -41,6 +43,7 @@ export class Uploads {
   async stage<Result>(source: FileSource, options: CreateFileOptions, commit: Commit<Result>): Promise<Result> {
     checkNotCancelled(options)
     if (typeof source === 'string') return await this.stage(toUtf8(source), options, commit)
+    if (source instanceof ArrayBuffer) return await this.stage(new Uint8Array(source), options, commit)
     if (source instanceof Uint8Array && source.length <= pieceBytesMax) {
       // A copy, so that the bytes on disk have their digest even if the caller changes them.
       const result = await commit(new Uint8Array(source))
@@ -48,10 +51,18 @@ export class Uploads {
       return result
     }
     if (source instanceof Uint8Array) return await this.#stream((offset) => after([source], offset), options, commit)
-    if (typeof source === 'function') return await this.#stream(source, options, commit)
+    if (typeof source === 'function') {
+      const use = { subject: 'What the source of a file returns' }
+      return await this.#stream((offset) => holdSource(source(offset), use).source, options, commit)
+    }
     if (isPieces(source)) return await this.#stream((offset) => after(source, offset), options, commit)
+    if (isBlob(source)) return await this.#stream((offset) => after(source.stream() as Pieces, offset), options, commit)
     if (typeof source?.file === 'string') return await this.#stageFile(source.file, options, commit)
-    throw invalidOption('The source of a file', typeof source, 'text, bytes, an iterable of bytes, or { file: path }')
+    throw invalidOption(
+      'The source of a file',
+      typeof source,
+      'text, bytes, a Blob, an iterable of bytes, or { file: path }',
+    )
   }
 
   async #stageFile<Result>(path: string, options: CreateFileOptions, commit: Commit<Result>): Promise<Result> {

@@ -5,6 +5,7 @@
  * There are three ways to share it (A. Tanenbaum, *Distributed Operating Systems*, 1995, chapter 4): a team, a
  * dispatcher and a pipeline. All are made of pools.
  */
+import { holdSource } from '../../base/held-source.ts'
 import { checkCount, warnOfUnknownOptions } from '../../base/options.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
@@ -76,7 +77,8 @@ export class Organisation<Request, Answer> implements AsyncDisposable {
    */
   async *answers(requests: Iterable<Request> | AsyncIterable<Request>): AsyncGenerator<Answer, void, undefined> {
     const underWay: Promise<Answer>[] = []
-    for await (const request of requests) {
+    const { source } = holdSource(requests, { subject: 'The source of answers', isShareable: true })
+    for await (const request of source) {
       const answer = this.submit(request)
       // A caller that stops early, or at an error, does not await the later answers.
       answer.catch(() => undefined)

@@ -8,6 +8,7 @@
  */
 import { showCallSite } from '../../../base/call-site.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { type Hold, holdSource } from '../../../base/held-source.ts'
 import { checkCount } from '../../../base/options.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import type { Interruptions } from './remote-call.ts'
@@ -57,7 +58,7 @@ export interface MapCalls {
 }
 
 export class FunctionMap<Result> implements RemoteMap<Result> {
-  readonly #items: Items<unknown>
+  readonly #hold: Hold<Items<unknown>>
   readonly #calls: MapCalls
   readonly #options: MapOptions
   readonly #stop = signalSource()
@@ -77,7 +78,7 @@ export class FunctionMap<Result> implements RemoteMap<Result> {
   constructor(items: Items<unknown>, options: MapOptions, calls: MapCalls) {
     const { concurrency } = options
     if (concurrency !== undefined) checkCount('concurrency', concurrency, 1, concurrencyMax)
-    this.#items = items
+    this.#hold = holdSource(items, { subject: 'The source of map', isShareable: true })
     this.#options = options
     this.#calls = calls
   }
@@ -160,7 +161,7 @@ export class FunctionMap<Result> implements RemoteMap<Result> {
   /** Starts a call for each item. If the map ends before the items do, it closes their iterator. */
   async #feed(concurrency: number, ahead: number): Promise<void> {
     try {
-      const source = sourceOf(this.#items)
+      const source = sourceOf(this.#hold.source)
       for (;;) {
         const next = (await this.#unlessFailed(source.next()))?.value
         if (next?.done === true) break
@@ -230,6 +231,7 @@ export class FunctionMap<Result> implements RemoteMap<Result> {
   /** Keeps the first failure and cancels the calls in progress. */
   #fail(error: unknown): void {
     this.#failure ??= { error }
+    this.#hold.release()
     this.#stop.abort(error)
     this.#changed()
   }
@@ -240,7 +242,7 @@ export class FunctionMap<Result> implements RemoteMap<Result> {
 
   get #total(): number | undefined {
     if (this.#isFed) return this.#started
-    const items = this.#items as { readonly length?: unknown; readonly size?: unknown }
+    const items = this.#hold.source as { readonly length?: unknown; readonly size?: unknown }
     const size = items.length ?? items.size
     return typeof size === 'number' ? size : undefined
   }

@@ -6,6 +6,7 @@
  * program never waits for a reader that does not exist. The standard output of an executable is a true pipe instead: it
  * loses nothing, and a reader that leaves early closes it.
  */
+import { describeLoss } from '../../../base/held-source.ts'
 import { checkCount, checkOneOf, warnOfUnknownOptions } from '../../../base/options.ts'
 import {
   type SystemFolder,
@@ -19,7 +20,7 @@ import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import type { Client } from '../../../kernel/service.ts'
 import { concatBytes } from '../../../base/bytes.ts'
-import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import type { MemberId } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { fromUtf8, toUtf8 } from '../../../base/text.ts'
@@ -113,6 +114,7 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
   readonly #chunks: Uint8Array[] = []
   #keptBytes = 0
   #isRead = false
+  #hasYielded = false
   #end: { readonly error: Error | undefined } | undefined
   #wake: (() => void)[] = []
 
@@ -134,6 +136,7 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
         if (chunk !== undefined) {
           this.#keptBytes -= chunk.length
           this.#changed()
+          this.#hasYielded = true
           yield chunk
         } else if (this.#end === undefined) await this.#change()
         else if (this.#end.error !== undefined) throw this.#end.error
@@ -142,6 +145,13 @@ export class ProgramOutput implements AsyncIterable<Uint8Array> {
     } finally {
       this.#onReaderLeft()
     }
+  }
+
+  /** @internal */
+  [describeLoss](): string | undefined {
+    if (this.droppedBytes > 0) return `${this.droppedBytes} bytes of this output were dropped while nothing was reading`
+    const isDrained = this.#hasYielded && this.#end !== undefined && this.#chunks.length === 0
+    return this.#isClosed || isDrained ? 'this output has been read already' : undefined
   }
 
   /** The whole output, decoded as UTF-8. @throws CardumenError `output-refused` if it is not valid UTF-8. */
@@ -229,7 +239,7 @@ export class RemoteProgram {
   readonly #exit: Promise<ExitStatus>
   readonly #process: ProcessClient
   readonly #asker: Asker
-  /** Why the input of an executable broke off. */
+  /** Why the input broke off. */
   #inputFailure: { readonly error: unknown } | undefined
 
   /** Made by `system.run` and `system.exec`. */
@@ -257,7 +267,6 @@ export class RemoteProgram {
     void this.#readOutput()
     if (stdin === undefined) return
     this.#feed(stdin).catch((error: unknown) => {
-      if (!isExecutable) return
       // Kill the program: ending its input normally would make the partial input look complete.
       this.#inputFailure = { error }
       this.kill('SIGKILL', waiting).catch(() => undefined)
@@ -367,7 +376,9 @@ export class RemoteProgram {
         throw error
       }
     }
-    await retryCall(this.#asker, { mayRunTwice: true }, (options) => this.#process.endInput(undefined, options))
+    await retryCall(this.#asker, { mayRunTwice: true }, (options) => this.#process.endInput(undefined, options)).catch(
+      recoverWith(undefined, 'process-unknown'),
+    )
   }
 
   /** Sends the chunks one after another, so that none overtakes one that has to be sent again. */

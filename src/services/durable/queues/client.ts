@@ -1,6 +1,7 @@
 /** Declares, steers and describes queues. It works on the engine alone, so it needs no live worker. */
 import { isUnexpected } from '../../../base/background-errors.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { withSource } from '../../../base/held-source.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import {
   checkCount,
@@ -367,13 +368,15 @@ class QueueClient implements Queue {
     checkOptionNames('remove', options, ['signal', 'timeoutMs'])
     if (!(Symbol.iterator in Object(keys) || Symbol.asyncIterator in Object(keys)))
       throw invalidOption('The first argument of remove', keys, 'the key of a job, or an iterable of keys')
-    const { id, ask } = await this.#open(steer, options)
-    let count = 0
-    for await (const page of inPages(typeof keys === 'string' ? [keys] : keys, keysPerPage)) {
-      const parts = this.#parts()
-      count += await new Removal(parts, id, ask).remove([...new Set(page.map((key) => parts.runs.get(key).key))])
-    }
-    return count
+    return await withSource(keys, { subject: 'The source of remove', isShareable: true }, async (held) => {
+      const { id, ask } = await this.#open(steer, options)
+      let count = 0
+      for await (const page of inPages(typeof held === 'string' ? [held] : held, keysPerPage)) {
+        const parts = this.#parts()
+        count += await new Removal(parts, id, ask).remove([...new Set(page.map((key) => parts.runs.get(key).key))])
+      }
+      return count
+    })
   }
 
   async clean(options: QueueCleanOptions = {}): Promise<number> {

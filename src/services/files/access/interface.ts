@@ -1,5 +1,6 @@
 /** What programs see of `files.open` and `files.transaction`. `docs/reference/files.md` has the promises in full. */
 import type { Signal } from '../../../base/signal.ts'
+import type { FileData } from '../file-data.ts'
 
 export const semanticsNames = ['unix', 'session', 'immutable'] as const
 export const transferNames = ['whole', 'remote'] as const
@@ -70,8 +71,8 @@ export interface FileTransaction {
   exists(path: string): Promise<boolean>
   read(path: string, range?: FileRange): Promise<Uint8Array>
   text(path: string): Promise<string>
-  /** Creates or replaces a file, in a folder that exists. */
-  put(path: string, data: Uint8Array | string | Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void>
+  /** Creates or replaces a file, in a folder that exists. Each attempt needs a new stream or generator. */
+  put(path: string, data: FileData): Promise<void>
   remove(path: string): Promise<void>
 }
 

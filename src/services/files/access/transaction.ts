@@ -8,6 +8,8 @@ import { checkOptionNames, checkWait } from '../../../base/options.ts'
 import { fromUtf8Lenient } from '../../../base/text.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { changesPerInstallMax } from '../../naming/directory/interface.ts'
+import { consuming } from '../consuming.ts'
+import type { FileData } from '../file-data.ts'
 import type { BasicFiles, FileChange, FileStat, Stat } from '../interface.ts'
 import type { FileRange, FileTransaction, FileTransactionOptions } from './interface.ts'
 import {
@@ -74,12 +76,7 @@ class Attempt {
     exists: (path) => this.#serialised(path, ({ now }) => now !== undefined),
     read: (path, range) => this.#read(path, range),
     text: async (path) => fromUtf8Lenient(await this.#read(path)),
-    put: (path, data) =>
-      this.#change(path, async (row) => {
-        const kept = keptFrom(row.now && asVersion(path, row.now))
-        if (!row.hasFolder) throw missing(folderOf(path))
-        row.now = await this.#files.create(data, kept)
-      }),
+    put: (path, data) => this.#put(path, data),
     remove: (path) =>
       this.#change(path, (row) => {
         fileOf(path, row)
@@ -122,6 +119,20 @@ class Attempt {
 
   #read(path: string, range?: FileRange): Promise<Uint8Array> {
     return this.#serialised(path, (row) => this.#files.read(fileOf(path, row).capability, range))
+  }
+
+  #put(path: string, data: FileData): Promise<void> {
+    const stored = consuming(data, (held) =>
+      this.#change(path, async (row) => {
+        const kept = keptFrom(row.now && asVersion(path, row.now))
+        if (!row.hasFolder) throw missing(folderOf(path))
+        row.now = await this.#files.create(held, kept)
+      }),
+    )
+    // A refused source is a failed change too.
+    const noted = stored.catch((error: unknown) => (this.#failedChange ??= { error }))
+    this.#lastCall = Promise.all([this.#lastCall, noted])
+    return stored
   }
 
   /** A change that fails ends the transaction even if its error is caught or ignored: it is all or nothing. */
