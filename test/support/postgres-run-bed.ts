@@ -11,8 +11,7 @@ export class PostgresRunBed extends RunBed {
   /** Only `engine` goes through it. */
   proxy!: PostgresProxy
 
-  static async on(server: TestPostgres): Promise<PostgresRunBed> {
-    const bed = new PostgresRunBed()
+  static async on(server: TestPostgres, bed: PostgresRunBed = new PostgresRunBed()): Promise<PostgresRunBed> {
     const stack = new AsyncDisposableStack()
     const direct = server.newSystem()
     bed.proxy = stack.use(await PostgresProxy.start(server.port))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { describe, it } from 'node:test'
-import { isThorough, slow } from '../../support/effort.ts'
+import { isThorough } from '../../support/effort.ts'
 import { fc } from '../../support/seeded-properties.ts'
 import { shown } from '../source.ts'
 import { play, shrink } from './play.ts'
@@ -378,13 +378,13 @@ const found: Record<string, Saga> = {
 
 describe('no undo is lost or built on after', () => {
   for (const [title, saga] of Object.entries(found))
-    it(title, slow, async () => {
+    it(title, async () => {
       for (const isDeclared of [false, true]) await assertKeepsRules({ ...saga, isDeclared })
     })
 })
 
 for (const kind of ['cancel', 'force'] as const)
-  it(`a child that succeeds at the moment of its parent's ${kind} is reported`, slow, async () => {
+  it(`a child that succeeds at the moment of its parent's ${kind} is reported`, async () => {
     const program = [
       around('Promise.all', act({ durationMs: 3_000, heedsSignal: true }), around('child', book({ durationMs: 300 }))),
     ]
