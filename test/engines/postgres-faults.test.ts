@@ -1,7 +1,8 @@
 /** The PostgreSQL engine under the faults of a real server, of its connections and of its clients. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { renameSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -13,7 +14,6 @@ import { createAuthority, issueLeaf } from '../../src/node/hosts/certificates.ts
 import type { Engine } from '../../src/platform/engine.ts'
 import { bytes, failsWith, textOf, WatchReader, within } from '../conformance/engine-assertions.ts'
 import { faketimeVariables } from '../hosts/bed/fake-clock.ts'
-import { eventually } from '../support/eventually.ts'
 import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -82,7 +82,7 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
     assert.ok(leases.every((lease) => !lease.isLive()))
     await pause
     server.signal('SIGCONT')
-    await eventually(() => engine.put('k/a', bytes('second')))
+    await engine.put('k/a', bytes('second'))
     await until(() => leases.every((lease) => lease.isLive()))
     await engine.put('k/b', bytes('last'))
     for (let key; key !== 'k/b'; ) [key] = await watch.takeKeys(1)
@@ -143,7 +143,7 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
     for (let count = 0; count < 50; count++) lost = await writer.put('token', bytes('x'))
     await reader.get('token')
     await server.stop('immediate')
-    rmSync(server.data, { recursive: true })
+    await rm(server.data, { recursive: true })
     renameSync(copy, server.data)
     await server.resume()
     assert.ok((await innocent.put('token', bytes('y'))) > lost)
@@ -298,12 +298,21 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
   it('too many connections are named, and waited out', async () => {
     await shared.sql("create role few login password 'hunter2' connection limit 0; grant create on database app to few")
     const address = `postgres://few:hunter2@127.0.0.1:${shared.port}/app?schema=few`
-    await eventually(() => refuses(open(address, 6_000), 'engine-failed', /has no free connection.*use a pooler/))
+    await refuses(open(address, 6_000), 'engine-failed', /has no free connection.*use a pooler/)
     const opening = open(address)
     await shared.sql('alter role few connection limit 3')
     await using engine = await opening
     await hold(engine, 'held', 10_000)
     await Promise.all(Array.from({ length: 8 }, () => engine.database.query('select pg_sleep(0.05)')))
+  })
+
+  it('too many connections are named even if the time runs out during a later login', async () => {
+    await shared.sql("create role crowded login password 'hunter2' connection limit 0")
+    using proxy = await PostgresProxy.start(shared.port)
+    // Only the connections after the first are silent.
+    proxy.fateOf = () => void (proxy.isAsleep = true)
+    const address = `postgres://crowded:hunter2@127.0.0.1:${proxy.port}/app?sslmode=disable`
+    await refuses(open(address), 'engine-failed', /has no free connection/)
   })
 
   it('a database that takes seconds to wake is waited for', async () => {

@@ -9,7 +9,6 @@ import { revision } from '../../src/base/identifiers.ts'
 import { routinesVersion } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { bytes, textOf, WatchReader } from '../conformance/engine-assertions.ts'
-import { eventually } from '../support/eventually.ts'
 import { needsPooler, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
 import { until } from '../support/until.ts'
@@ -95,7 +94,7 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
         assert.match(failure.message, /waiting for a synchronous standby|statement timeout/)
 
       await server.failOver()
-      await eventually(() => writer.put('k/after', bytes('x')))
+      await writer.put('k/after', bytes('x'))
       assert.deepEqual(await watched, ['k/after'])
       assert.deepEqual([await reader.get('k/lost'), await textOf(reader, 'k/before')], [undefined, 'x'])
     })
@@ -122,9 +121,11 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
     await assertWaitsForStandby(server, engine.staging.read({ except: [] }))
   })
 
-  it('a standby that has not replayed the system yet does not end an engine', async () => {
+  it('a standby that has not replayed the system yet does not end an engine, nor does its promotion', async (test) => {
     await using server = await TestPostgres.start()
     await using standby = await server.standby()
+    // A standby that pauses before it streams would never receive the system.
+    await until(async () => (await server.sql("select from pg_stat_replication where state = 'streaming'")).length > 0)
     await standby.sql('select pg_wal_replay_pause()')
     let port = server.port
     await using proxy = createServer((socket) => {
@@ -135,13 +136,23 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
         .pipe(socket)
     }).listen(0, '127.0.0.1')
     await once(proxy, 'listening')
-    await using engine = await eventually(() => open(server.newSystem((proxy.address() as AddressInfo).port)))
-    await eventually(() => engine.put('key', bytes('x')))
+    await using engine = await open(server.newSystem((proxy.address() as AddressInfo).port))
+    await engine.put('key', bytes('x'))
     port = standby.port
     await server.stop()
     await assert.rejects(engine.get('key'), { code: 'engine-failed', message: /is a standby/ })
-    await standby.run('pg_ctl', 'promote', '-D', standby.data)
-    assert.equal(await eventually(() => textOf(engine, 'key')), 'x')
+
+    // The promotion comes just after the standby has failed a statement.
+    const query = engine.database.query.bind(engine.database)
+    let promoted: Promise<string> | undefined
+    test.mock.method(engine.database, 'query', (...given: Parameters<typeof query>) =>
+      query(...given).catch(async (error: unknown) => {
+        promoted ??= standby.run('pg_ctl', 'promote', '-D', standby.data)
+        await promoted
+        throw error
+      }),
+    )
+    assert.equal(await textOf(engine, 'key'), 'x')
   })
 
   it('a reader needs no commit for what a writer has confirmed', async () => {
@@ -191,7 +202,7 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
       await maintenance.query('rollback')
       await standby?.resume()
       await until(() => lease.isLive())
-      await eventually(() => Promise.all([engine.put('key', bytes('y')), engine.get('key')]))
+      await Promise.all([engine.put('key', bytes('y')), engine.get('key')])
       await until(() => lines.at(-1)?.includes('works again') === true)
       assert.equal(lines.filter((line) => cause.test(line)).length, 1, lines.join('\n'))
     })

@@ -2,16 +2,8 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import {
-  appendFileSync,
-  existsSync,
-  globSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { appendFileSync, existsSync, globSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
@@ -150,7 +142,7 @@ export class TestPostgres {
       await using standby = this.#standby as TestPostgres
       await this.stop('immediate')
       await standby.stop()
-      rmSync(this.data, { recursive: true })
+      await rm(this.data, { recursive: true })
       renameSync(standby.data, this.data)
     }
     writeFileSync(join(this.data, 'postgresql.auto.conf'), "synchronous_standby_names = '*'\n")
@@ -201,7 +193,8 @@ export class TestPostgres {
     for (const pooler of this.#poolers) pooler.kill('SIGKILL')
     await this.#standby?.close()
     await this.stop('immediate')
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 3 })
+    // This takes seconds on a busy machine, and must not block the logins of the tests that share this process.
+    await rm(this.folder, { recursive: true, force: true, maxRetries: 3 })
   }
 
   [Symbol.asyncDispose](): Promise<void> {

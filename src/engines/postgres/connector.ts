@@ -11,7 +11,15 @@ import { messageOf } from '../../base/thrown.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { PostgresAddress, Server } from './address.ts'
 import { passwordInFile } from './password-file.ts'
-import { Obstacle, isNotAdmitted, isPassing, isWithoutTls, isWrongLogin, sqlStateOf } from './postgres-failure.ts'
+import {
+  Obstacle,
+  isNotAdmitted,
+  isPassing,
+  isWithoutTls,
+  isWrongLogin,
+  silentLogin,
+  sqlStateOf,
+} from './postgres-failure.ts'
 import { nameOf } from './server-name.ts'
 import { askForToken, noAnswer } from '../shared-password.ts'
 
@@ -101,7 +109,7 @@ export class Connector {
           continue
         }
         const cause = isWithoutTls(failed.cause) ? (inOtherMode.get(server) ?? failed.cause) : failed.cause
-        failures.set(server, failed === error ? cause : silence(limitMs))
+        failures.set(server, failed === error ? cause : silentLogin(limitMs))
         if (server.sslMode !== sslMode) this.#passOver(failed.login.index)
         if (failures.size === servers.length || monotonicMs() >= endMs) throw this.#summaryOf(failures)
       }
@@ -157,7 +165,7 @@ export class Connector {
     const { config, servers, found } = this.#address
     const hasChoice = servers.length > 1
     const onLate = (): void => {
-      if (login.isWaitingForToken !== true) client.connection.stream.destroy(silence(config.serverTimeoutMs))
+      if (login.isWaitingForToken !== true) client.connection.stream.destroy(silentLogin(config.serverTimeoutMs))
     }
     if (hasChoice) login.timer = setTimeout(onLate, config.serverTimeoutMs)
     // An error also fails the login or the statement.
@@ -224,10 +232,6 @@ async function checkAcceptsWrites(client: pg.Client): Promise<void> {
   // Close the connection gracefully, so that the server logs no error.
   await client.end()
   throw new Error(objection)
-}
-
-function silence(limitMs: number): Error {
-  return new Error(`no answer to a new connection for ${Math.round(limitMs)} ms`)
 }
 
 function tokenFailure(failure: string): Obstacle {

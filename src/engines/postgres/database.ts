@@ -17,7 +17,7 @@ import { binaryParserOf } from './binary-rows.ts'
 import { Connector } from './connector.ts'
 import { directSocket } from './direct-socket.ts'
 import { NamedClient, type Statement } from './named-client.ts'
-import { isPassing, Obstacle, postgresFailure, stillWaiting } from './postgres-failure.ts'
+import { isPassing, isSilentLogin, Obstacle, postgresFailure, sqlStateOf, stillWaiting } from './postgres-failure.ts'
 import type { Result } from './routine-call.ts'
 import { parseBytea } from './wire.ts'
 import { UntracedPool } from './untraced.ts'
@@ -65,6 +65,8 @@ export interface QueryOptions {
   readonly timeoutMs?: number | undefined
   /** If false, a statement that may have run is not sent again. */
   readonly isRepeatable?: boolean
+  /** The caller has sent it before, with an unknown outcome. */
+  readonly mayHaveRun?: boolean
   /** A failure then has `executed: 'no'`. */
   readonly isRead?: boolean
   /** Asks for the result in binary. Its columns must have the types of `binary-rows.ts`. */
@@ -170,6 +172,7 @@ export class Database {
     {
       timeoutMs = requestTimeoutMs,
       isRepeatable = true,
+      mayHaveRun = false,
       isRead = false,
       isBinary = false,
       isBackground = false,
@@ -178,7 +181,7 @@ export class Database {
   ): Promise<Result<Row>> {
     let nowMs = monotonicMs()
     const endMs = nowMs + timeoutMs
-    let mayHaveRun = false
+    let refusedLogin: unknown
     for (let attempt = 0; ; attempt++) {
       const executed = mayHaveRun && !isRead ? 'unknown' : 'no'
       if (this.#endError !== undefined)
@@ -195,7 +198,10 @@ export class Database {
         this.#failed = undefined
         this.#onOutcome?.(isRead)
         return result
-      } catch (error) {
+      } catch (thrown) {
+        // A crowded server is also slow. Its refusal says more than a later login that runs out of time.
+        const error = isSilentLogin(thrown) ? (refusedLogin ?? thrown) : thrown
+        refusedLogin = sending?.isSent === false && sqlStateOf(error) !== undefined ? error : undefined
         const mayPass = isPassing(error)
         if (!isBackground) this.#failed = mayPass ? { error, atMs: monotonicMs() } : undefined
         mayHaveRun ||= sending?.isSent === true && mayPass

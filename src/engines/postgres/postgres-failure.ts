@@ -15,6 +15,8 @@ const noTls = /does not support SSL/
 const wrongLogin = /authentication failed|no such (?:database|user)/
 const noPassword = /password must be|empty password/
 const noOptions = /unsupported startup parameter/
+/** Unlike a class, a code survives the way through a host's pooler. */
+const silentLoginCode = 'SILENT_LOGIN'
 
 const waits = {
   standby: [
@@ -42,6 +44,15 @@ export class Obstacle extends Error {
     super(message)
     this.hint = hint
   }
+}
+
+export function silentLogin(limitMs: number): Error {
+  const message = `no answer to a new connection for ${Math.round(limitMs)} ms`
+  return Object.assign(new Error(message), { code: silentLoginCode })
+}
+
+export function isSilentLogin(error: unknown): boolean {
+  return (Object(error) as { code?: string }).code === silentLoginCode
 }
 
 export function isWrongLogin(error: unknown): boolean {

@@ -128,8 +128,17 @@ export class StoredSystem {
     })
   }
 
-  /** @param sql - its first two parameters are filled in here. */
-  async call(database: Database, sql: string, values: Values, options?: QueryOptions): Promise<Row> {
+  /**
+   * @param sql - its first two parameters are filled in here.
+   * @param isOnPrimary - the server is known to be a primary, so a system that is missing there has been removed.
+   */
+  async call(
+    database: Database,
+    sql: string,
+    values: Values,
+    options?: QueryOptions,
+    isOnPrimary = false,
+  ): Promise<Row> {
     const own: unknown[] = [this.id, Number(Atomics.load(this.seen, 0))]
     const all: Values = (isRepeat) => own.concat(typeof values === 'function' ? values(isRepeat) : values)
     try {
@@ -141,6 +150,9 @@ export class StoredSystem {
       if (!isCardumenError(error)) throw error
       const isRemoved = ['3F000', '42P01', '42883'].includes(sqlStateOf(error) ?? '')
       if (isRemoved && (await isStandby(database))) throw postgresFailure(notReplayed, database.address, error.executed)
+      // A standby may have failed the statement, and been promoted since.
+      if (isRemoved && !isOnPrimary)
+        return await this.call(database, sql, values, { ...options, mayHaveRun: error.executed !== 'no' }, true)
       const message = `The system at ${database.address.label} was removed.`
       const failure = isRemoved
         ? new CardumenError('state-damaged', message, { executed: error.executed, cause: error.cause })
