@@ -118,7 +118,8 @@ it('leaves out the child of a forked run and the parent of a cancelled one, but 
 
   const sleeper = await callsNap.with({ key: 'sleeper' }).start()
   assert.equal(await reasonOf('sleeper', 'retry'), 'under-way')
-  await eventually(async () => assert.ok(await system.runs.get('sleeper/child').cancel()))
+  await eventually(() => system.runs.get('sleeper/child').describe())
+  assert.ok(await system.runs.get('sleeper/child').cancel())
   await assert.rejects(sleeper.result())
   assert.equal(await reasonOf('sleeper', 'retry'), 'cancelled')
 })

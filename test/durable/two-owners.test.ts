@@ -4,7 +4,6 @@ import { describe, it } from 'node:test'
 import { execute, type Order, receiptsOf, serveAccounts } from '../../src/scenarios/durable/bank.ts'
 import { slow } from '../support/effort.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
-import { eventually } from '../support/eventually.ts'
 import { workUrl } from '../hosts/bed/probe-work.ts'
 import { Shop } from './fixtures/shop.ts'
 
@@ -18,20 +17,21 @@ for (const engine of ['SQLite', 'etcd'] as const)
         await using shop = await Shop.on(engine)
         const owner = await shop.addMember({ leaseTtlMs: 4_000, program: 'stalling-banker.ts' })
         const heir = await shop.join()
+        const ask = (order: Order) => execute(heir, order, 90_000)
         const read: Order = {
           name: 'read',
           kind: 'call',
           hasKey: false,
           steps: accounts.map((account) => ({ account })),
         }
-        const entries = async () => (await eventually(() => execute(heir, read))).map((state) => state.entries)
+        const entries = async () => (await ask(read)).map((state) => state.entries)
         const booking = (name: string, extra: 'none' | 'run'): Order => ({
           name,
           kind,
           hasKey: true,
           steps: accounts.map((account) => ({ account, booking: { entry: `bank.${name}`, sum: 0, extra } })),
         })
-        const first = await eventually(() => execute(heir, booking('first', 'none')))
+        const first = await ask(booking('first', 'none'))
         owner.tell(JSON.stringify(booking('late', 'run')))
         await owner.line('stopping')
 
@@ -46,8 +46,8 @@ for (const engine of ['SQLite', 'etcd'] as const)
         assert.match(await owner.line('read '), /refused$/)
 
         assert.deepEqual(await receiptsOf(heir, 'bank'), [])
-        assert.deepEqual(await eventually(() => execute(heir, booking('first', 'none'))), first)
-        await eventually(() => execute(heir, booking('next', 'none')))
+        assert.deepEqual(await ask(booking('first', 'none')), first)
+        await ask(booking('next', 'none'))
         assert.deepEqual(
           await entries(),
           accounts.map(() => ['bank.first', 'bank.next']),

@@ -1,4 +1,4 @@
-/** Waits for a system to reach a state, by repeating an attempt. */
+/** Waits for a system to reach a state, by repeating a check. Repeating the operation under test would hide its failures. */
 import { setTimeout as delay } from 'node:timers/promises'
 
 const retryDelayMs = 100

@@ -116,9 +116,12 @@ export function isGuardOpen({ entries }: AccountState): boolean {
 }
 
 /** Resolves to the state that each step found. */
-export function execute(system: System, { name, kind, hasKey, steps }: Order): Promise<readonly AccountState[]> {
+export function execute(
+  system: System,
+  { name, kind, hasKey, steps }: Order,
   // Some calls outlast a lease. A guard may never open.
-  const timeoutMs = steps[0]?.booking?.extra === 'guard' ? 1_000 : pick(system.random, [5_000, 18_000])
+  timeoutMs: number = steps[0]?.booking?.extra === 'guard' ? 1_000 : pick(system.random, [5_000, 18_000]),
+): Promise<readonly AccountState[]> {
   const options = { timeoutMs, ...(hasKey && { key: name }) }
   const serviceOf = (account: string) => (isReplicated(account) ? ReplicatedAccount : Account)
   if (kind === 'call')
