@@ -146,6 +146,31 @@ describe('an owed undo', () => {
       assert.deepEqual([await owing(), bank.refundKeys], [[], []])
     }))
 
+  it('stays if another occurrence of its step is waived', () =>
+    play(
+      () => charge().then(order),
+      async ({ run, owing }) => {
+        await run.cancel({ force: true })
+        await run.waiveUndos({ step: 'charge', occurrence: 2 })
+        await run.retryUndos()
+        assert.deepEqual([await owing(), bank.refundKeys.length, bank.charges], [[], 1, 1])
+      },
+    ))
+
+  it('of a deleted child is not run by a later run with its key', () =>
+    play(
+      () => (step.run.key === 'k' ? step.call('child', charge).then(ship) : charge()),
+      async ({ system, run, start, settle }) => {
+        await run.cancel()
+        await settle()
+        await system.runs.delete('k/child')
+        await (await start({ key: 'k/child' })).result()
+        assert.equal(await refusalOf((options) => run.retryUndos(options)), 'cannot-undo')
+        await settle()
+        assert.deepEqual([bank.charges, bank.refundKeys], [2, []])
+      },
+    ))
+
   it('goes to a fork of its run', () =>
     play(order, async ({ run, owing }) => {
       await run.cancel({ force: true })

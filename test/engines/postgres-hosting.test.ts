@@ -53,6 +53,12 @@ describe('a process on PostgreSQL', needsPostgres, () => {
       }
     })
 
+    it('prepares no statement', async () => {
+      await using engine = await openPostgresEngine({ address: server.newSystem(await server.pooler()) })
+      for (let read = 0; read < 40; read++) await engine.get('key')
+      assert.equal((await engine.database.query('select from pg_prepared_statements')).rowCount, 0)
+    })
+
     it('keeps its lease while the server recovers from a crashed process', async () => {
       await using own = await TestPostgres.start()
       using proxy = await PostgresProxy.start(await own.pooler())

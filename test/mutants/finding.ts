@@ -1,4 +1,4 @@
-/** The first seed of a scenario that fails, and how it is read from the output of `search-process.ts`. */
+/** The first seed or test that fails, and how it is read from the output of `search-process.ts` or of a test file. */
 
 export interface Finding {
   readonly seed: number
@@ -17,7 +17,7 @@ export interface SearchLine {
 export interface Ending {
   readonly output: string
   readonly errors: string
-  /** Whether it had to be killed because a seed did not end. */
+  /** Whether it had to be killed because a seed or a test did not end. */
   readonly isHung: boolean
   readonly code: number | null
 }
@@ -35,4 +35,15 @@ export function findingOf({ output, errors, isHung, code }: Ending): Finding | u
   if (seed === undefined) throw new Error(`The scenario could not be run:\n${errors}`)
   if (isHung) return { seed, claim: 'hangs', text: 'the run never ended' }
   return { seed, claim: 'crashes', text: `the process ended with ${code}: ${errors.slice(-1_000)}` }
+}
+
+/**
+ * The name of the first test that fails, from a report in TAP.
+ * @throws Error if no test ran, or if none accounts for a failure. A bug that only breaks the setup has not been found.
+ */
+export function failedTestOf({ output, errors, code }: Ending): string | undefined {
+  const failures = output.matchAll(/^ *not ok \d+ - (.*)\n[^]*?failureType: '(\w+)'/gm)
+  for (const [, name, type] of failures) if (type === 'testCodeFailure') return name
+  if (code === 0 && /^# pass [1-9]/m.test(output)) return undefined
+  throw new Error(`The tests could not be run:\n${output.slice(-2_000)}${errors}`)
 }

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { findingOf } from './finding.ts'
+import { failedTestOf, findingOf } from './finding.ts'
 import { withMutant } from './mutant.ts'
-import { mutants } from './mutants.ts'
+import { mutants, testedMutants } from './mutants.ts'
 import { root } from '../../scripts/tools.ts'
 
 const planted = { name: 'a-bug', file: 'a.ts', find: 'a < b', replace: 'a <= b' }
@@ -14,13 +14,21 @@ const ended = { errors: '', isHung: false, code: 0 }
 describe('the list of planted bugs', () => {
   it('has at least thirty, each with a name of its own', () => {
     assert.ok(mutants.length >= 30)
-    assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length)
+    const names = [...mutants, ...testedMutants].map(({ name }) => name)
+    assert.equal(new Set(names).size, names.length)
   })
 
   for (const mutant of mutants) {
     it(`${mutant.name} fits its file`, () => {
       assert.notEqual(withMutant(readFileSync(join(root, mutant.file), 'utf8'), mutant), '')
       assert.ok(mutant.scenarios.length > 0)
+    })
+  }
+
+  for (const { test, ...bug } of testedMutants) {
+    it(`${bug.name} fits its file and its test`, () => {
+      assert.notEqual(withMutant(readFileSync(join(root, bug.file), 'utf8'), bug), '')
+      assert.ok(readFileSync(join(root, test.file), 'utf8').includes(test.title ?? ''))
     })
   }
 })
@@ -63,5 +71,21 @@ describe('a search for a planted bug', () => {
 
   it('fails if the planted code could not even be read', () => {
     assert.throws(() => findingOf({ ...ended, output: '', errors: 'SyntaxError', code: 1 }), /SyntaxError/)
+  })
+})
+
+describe('a test of a planted bug', () => {
+  const failure = (name: string, type: string): string => `  not ok 1 - ${name}\n    ---\n    failureType: '${type}'\n`
+
+  it('gives the test that has failed, or none', () => {
+    const output = failure('a limit holds', 'testCodeFailure') + failure('claims', 'subtestsFailed')
+    assert.equal(failedTestOf({ ...ended, output, code: 1 }), 'a limit holds')
+    assert.equal(failedTestOf({ ...ended, output: '# pass 3\n' }), undefined)
+  })
+
+  it('fails if the tests were skipped, or could not be loaded or set up', () => {
+    const setup = failure('a limit holds', 'cancelledByParent') + failure('claims', 'hookFailed')
+    for (const ending of [{ output: '# pass 0\n' }, { output: '', code: 1 }, { output: setup, code: 1 }])
+      assert.throws(() => failedTestOf({ ...ended, ...ending }), /could not be run/)
   })
 })

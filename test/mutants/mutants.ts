@@ -2,6 +2,7 @@
  * All planted bugs, in the order in which they are run. The list was fixed before it was first run.
  */
 import { capabilityMutants } from './capability-mutants.ts'
+import { claimMutants } from './claim-mutants.ts'
 import { controlMutants } from './control-mutants.ts'
 import { deploymentMutants } from './deployment-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
@@ -15,9 +16,11 @@ import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import { moveMutants } from './move-mutants.ts'
-import type { Mutant } from './mutant.ts'
+import type { Mutant, TestedMutant } from './mutant.ts'
 import { neighbourMutants } from './neighbour-mutants.ts'
 import { objectMutants } from './object-mutants.ts'
+import { poolMutants } from './pool-mutants.ts'
+import { poolerMutants } from './pooler-mutants.ts'
 import { protocolMutants } from './protocol-mutants.ts'
 import { queueMutants } from './queue-mutants.ts'
 import { rejoiningMutants } from './rejoining-mutants.ts'
@@ -25,6 +28,7 @@ import { standstillMutants } from './standstill-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { serverMutants } from './server-mutants.ts'
 import { topicMutants } from './topic-mutants.ts'
+import { undoMutants } from './undo-mutants.ts'
 import { memoryMutants } from './memory-mutants.ts'
 
 export const mutants: readonly Mutant[] = [
@@ -52,4 +56,11 @@ export const mutants: readonly Mutant[] = [
   ...hostMutants,
   ...keeperMutants,
   ...rejoiningMutants,
+]
+
+export const testedMutants: readonly TestedMutant[] = [
+  ...claimMutants,
+  ...undoMutants,
+  ...poolMutants,
+  ...poolerMutants,
 ]

@@ -1,18 +1,19 @@
 /**
- * A copy of the tree in which bugs are planted, one at a time. Scenarios run on it in separate processes.
+ * A copy of the tree in which bugs are planted, one at a time. Scenarios and tests run on it in separate processes.
  *
- * Only the files that the scenarios need are copied; the packages of the checkout are linked. The checkout itself is never changed.
+ * Only the files that they need are copied; the packages of the checkout are linked. The checkout itself is never changed.
  */
 import { spawn } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import process from 'node:process'
 import { temporaryFolder } from '../support/temporary-folder.ts'
-import { type Ending, type Finding, findingOf } from './finding.ts'
-import { type Mutant, withMutant } from './mutant.ts'
+import { type Ending, failedTestOf, type Finding, findingOf } from './finding.ts'
+import { type Bug, type Mutant, type TestChoice, withMutant } from './mutant.ts'
 
 /** A seed that takes this long hangs. The slowest ones take a few seconds. */
 const seedMsMax = 90_000
+const testMsMax = 300_000
 const loadMsMax = 600_000
 /** It halves the time to load the sources, which is most of a search. */
 const hooks = 'scripts/test-hooks.mjs'
@@ -26,8 +27,11 @@ export class PlantedTree implements Disposable {
   constructor(root: string, signal: AbortSignal) {
     this.#signal = signal
     this.#folder = temporaryFolder().path
-    for (const part of ['src', join('test', 'mutants'), hooks, 'package.json'])
-      cpSync(join(root, part), join(this.#folder, part), { recursive: true })
+    for (const part of ['src', 'test', 'scripts', 'examples', 'package.json'])
+      cpSync(join(root, part), join(this.#folder, part), {
+        recursive: true,
+        filter: (path) => basename(path) !== 'node_modules',
+      })
     symlinkSync(join(root, 'node_modules'), join(this.#folder, 'node_modules'), 'junction')
   }
 
@@ -38,15 +42,25 @@ export class PlantedTree implements Disposable {
     first: number,
     last: number,
   ): Promise<Finding | undefined> {
-    using restore = new DisposableStack()
-    if (mutant !== undefined) {
-      const path = join(this.#folder, mutant.file)
-      const source = readFileSync(path, 'utf8')
-      writeFileSync(path, withMutant(source, mutant))
-      restore.defer(() => writeFileSync(path, source))
-    }
-    const script = join(this.#folder, 'test', 'mutants', 'search-process.ts')
-    return findingOf(await ended([script, scenario, String(first), String(last)], this.#folder, this.#signal))
+    using _ = mutant && this.#plant(mutant)
+    const list = ['test/mutants/search-process.ts', scenario, String(first), String(last)]
+    return findingOf(await ended(list, this.#folder, this.#signal, seedMsMax))
+  }
+
+  /** Resolves to the name of the first test that fails. @throws Error like `search`, and if the tests are skipped. */
+  async test(bug: Bug | undefined, { file, title }: TestChoice): Promise<string | undefined> {
+    using _ = bug && this.#plant(bug)
+    const selection = title === undefined ? [] : [`--test-name-pattern=${RegExp.escape(title)}`]
+    const list = ['--import=./scripts/untracked-promises.ts', '--test-reporter=tap', ...selection, file]
+    const effort = { THOROUGH: title === undefined ? '' : '1' }
+    return failedTestOf(await ended(list, this.#folder, this.#signal, testMsMax, effort))
+  }
+
+  #plant(bug: Bug): Disposable {
+    const path = join(this.#folder, bug.file)
+    const source = readFileSync(path, 'utf8')
+    writeFileSync(path, withMutant(source, bug))
+    return { [Symbol.dispose]: () => writeFileSync(path, source) }
   }
 
   [Symbol.dispose](): void {
@@ -54,19 +68,25 @@ export class PlantedTree implements Disposable {
   }
 }
 
-function ended(list: readonly string[], folder: string, signal: AbortSignal): Promise<Ending> {
+function ended(
+  list: readonly string[],
+  folder: string,
+  signal: AbortSignal,
+  silenceMsMax: number,
+  variables: NodeJS.ProcessEnv = {},
+): Promise<Ending> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ['--max-old-space-size=1024', `--import=./${hooks}`, ...list], {
-      ...{ stdio: ['ignore', 'pipe', 'pipe'], signal, killSignal: 'SIGKILL' },
+      ...{ cwd: folder, stdio: ['ignore', 'pipe', 'pipe'], signal, killSignal: 'SIGKILL' },
       // Node checks each entry against the text of its module, so a planted file is compiled again.
-      env: { ...process.env, NODE_COMPILE_CACHE: join(folder, 'compile-cache') },
+      env: { ...process.env, ...variables, NODE_COMPILE_CACHE: join(folder, 'compile-cache') },
     })
     let output = ''
     let errors = ''
     let deadline = setTimeout(() => child.kill('SIGKILL'), loadMsMax)
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       clearTimeout(deadline)
-      deadline = setTimeout(() => child.kill('SIGKILL'), seedMsMax)
+      deadline = setTimeout(() => child.kill('SIGKILL'), silenceMsMax)
       if (output.length < outputCharactersMax) output += chunk
     })
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => {

@@ -1,9 +1,9 @@
 /**
- * Plants each of our own bugs in a copy of the tree, and checks that the gate's seeds find it: `npm run mutants`.
+ * Plants each of our own bugs in a copy of the tree, and checks that the gate's seeds or tests find it: `npm run mutants`.
  *
  *     npm run mutants -- [--seeds N] [--only PART OF A NAME] [--json]
  *
- * Every scenario also runs on the unchanged tree, since one that fails there would seem to find every bug. Exits with 1 if it does, if a bug
+ * Every scenario and test also runs on the unchanged tree, since one that fails there would seem to find every bug. Exits with 1 if it does, if a bug
  * survives unexpectedly or needs more seeds than the gate runs, or if one that is listed as surviving is found.
  */
 import { availableParallelism } from 'node:os'
@@ -14,15 +14,17 @@ import { ProgressBar } from '../../src/cli/shell/progress-bar.ts'
 import { type Column, tableOf } from '../../src/cli/shell/table.ts'
 import type { Finding } from './finding.ts'
 import { gateSeedsOf, rareSeeds } from './gate-seeds.ts'
-import type { Mutant } from './mutant.ts'
-import { mutants } from './mutants.ts'
+import type { Bug, Mutant, TestChoice } from './mutant.ts'
+import { mutants, testedMutants } from './mutants.ts'
 import { PlantedTree } from './planted-tree.ts'
 
 interface Row {
   /** The name of the bug; null for the unchanged tree. */
   readonly mutant: string | null
+  /** The name of a scenario, or the path of a test file. */
   readonly scenario: string
-  readonly finding?: Finding
+  /** The claim of a test is its name. */
+  readonly finding?: Partial<Finding>
   readonly complaint?: string
 }
 
@@ -34,7 +36,7 @@ interface Options {
 
 const columns: readonly Column<Row>[] = [
   { title: 'planted bug', cell: ({ mutant }) => mutant ?? '(none)' },
-  { title: 'scenario', cell: ({ scenario }) => scenario },
+  { title: 'scenario or test', cell: ({ scenario }) => scenario },
   { title: 'first seed', align: 'right', cell: ({ finding }) => String(finding?.seed ?? '-') },
   { title: 'claim', cell: ({ finding }) => finding?.claim ?? '-' },
 ]
@@ -62,13 +64,17 @@ function optionsOf(): Options {
 
 async function runMutants(options: Options): Promise<number> {
   const chosen = mutants.filter(({ name }) => name.includes(options.only))
-  if (chosen.length === 0) throw new Error(`no planted bug has "${options.only}" in its name`)
+  const tested = testedMutants.filter(({ name }) => name.includes(options.only))
+  const count = chosen.length + tested.length
+  if (count === 0) throw new Error(`no planted bug has "${options.only}" in its name`)
   const started = performance.now()
   const rows = await runTrials([
     ...[...new Set(chosen.flatMap((mutant) => mutant.scenarios))].map(
       (scenario) => (tree: PlantedTree) => tryUnchanged(tree, scenario, options),
     ),
     ...chosen.map((mutant) => (tree: PlantedTree) => tryMutant(tree, mutant, options)),
+    ...[...new Set(tested.map(({ test }) => test))].map((test) => (tree: PlantedTree) => tryTest(tree, test)),
+    ...tested.map((mutant) => (tree: PlantedTree) => tryTest(tree, mutant.test, mutant)),
   ])
   const seconds = Math.round((performance.now() - started) / 1_000)
   const complaints = rows.flatMap(({ complaint }) => complaint ?? [])
@@ -77,7 +83,7 @@ async function runMutants(options: Options): Promise<number> {
     tableOf(columns, rows),
     '',
     ...chosen.flatMap(({ name, survives }) => (survives === undefined ? [] : `known to survive: ${name}: ${survives}`)),
-    `${found} of ${chosen.length} planted bugs found (${seconds} s)`,
+    `${found} of ${count} planted bugs found (${seconds} s)`,
     ...complaints.map((complaint) => `✖ ${complaint}`),
   ]
   process.stdout.write(`${options.json ? JSON.stringify({ seconds, rows }) : lines.join('\n')}\n`)
@@ -122,6 +128,14 @@ async function tryMutant(tree: PlantedTree, mutant: Mutant, { seedsOf }: Options
     return { mutant: name, scenario, finding, complaint }
   }
   return { ...missed, complaint: `${name} survives.` }
+}
+
+async function tryTest(tree: PlantedTree, test: TestChoice, bug?: Bug): Promise<Row> {
+  const claim = await tree.test(bug, test)
+  const row = { mutant: bug?.name ?? null, scenario: test.file }
+  if (claim === undefined) return bug === undefined ? row : { ...row, complaint: `${bug.name} survives.` }
+  const failed = { ...row, finding: { claim } }
+  return bug === undefined ? { ...failed, complaint: `"${claim}" fails without a planted bug.` } : failed
 }
 
 function unsoundText(scenario: string, { seed, text }: Finding): string {

@@ -89,6 +89,11 @@ describe('a step that has begun', () => {
     assert.deepEqual([log, owedBy(run)], [['a unknown', 'a unknown'], []])
   })
 
+  it('is reported if the function catches its timeout and succeeds', async () => {
+    const run = await finished(() => step('a', untilAborted, { undo, timeoutMs: 10 }).catch(() => book('b')))
+    assert.deepEqual([run.end?.kind, owedBy(run)], ['done', ['a unknown']])
+  })
+
   it('is reported if its error wraps a timeout', async () => {
     const error = new Error('The charge failed.', { cause: new DOMException('Too slow.', 'TimeoutError') })
     const run = await finished(() => step('a', () => Promise.reject(error), { undo }))

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:
 import { connect } from 'node:net'
 import { dirname } from 'node:path'
 import process from 'node:process'
-import { after, before, describe, it } from 'node:test'
+import { after, afterEach, before, describe, it } from 'node:test'
 import { parsePostgresAddress, type PoolerLocation } from '../../../src/engines/postgres/address.ts'
 import { Listener } from '../../../src/engines/postgres/listener.ts'
 import { engineDatabase } from '../../../src/engines/postgres/pooled-database.ts'
@@ -101,6 +101,45 @@ describe("a host's pooler", { ...needsPostgres, concurrency: 2 }, () => {
     assert.equal(statSync(dirname(path)).mode & 0o777, 0o700)
     await Promise.all(users.map((user) => user.close()))
     await until(() => !isAlive(third))
+  })
+
+  describe('a statement', { concurrency: 1 }, () => {
+    const singleAttempt = { isRepeatable: false, timeoutMs: 60_000 }
+    const sleepers = "from pg_stat_activity where query = 'select pg_sleep(600)'"
+    const untilAsleep = (count: number) => until(async () => (await server.sql(`select ${sleepers}`)).length === count)
+    const endSleeps = () => server.sql(`select pg_terminate_backend(pid, 60000) ${sleepers}`)
+    let started: Awaited<ReturnType<typeof startedPooler>>
+    before(async () => (started = await startedPooler(suite)))
+    afterEach(endSleeps)
+
+    it('of a lease passes reads that fill their connections', async () => {
+      await using reader = engineDatabase(started.address, { role: 'reads', connectionsMax: 3 })
+      void Promise.allSettled([1, 2, 3].map(() => reader.query('select pg_sleep(600)', [], singleAttempt)))
+      await untilAsleep(3)
+      assert.equal(await started.servingPid(), started.pid)
+    })
+
+    it("with a wrong password does not get another member's connection", async () => {
+      const address = { ...started.address, config: { ...started.address.config, password: 'wrong' } }
+      await using user = engineDatabase(address, { role: 'reads', connectionsMax: 1 })
+      await assert.rejects(user.query('select'), { code: 'engine-refused' })
+    })
+
+    it('that gets no connection was not executed', async () => {
+      await server.sql("create role few login password 'few' connection limit 0")
+      const address = { ...started.address, config: { ...started.address.config, user: 'few', password: 'few' } }
+      await using user = engineDatabase(address, { role: 'writes', connectionsMax: 1 })
+      await assert.rejects(user.query('select', [], { timeoutMs: 1_500 }), { code: 'engine-failed', executed: 'no' })
+    })
+
+    const faults = { connection: endSleeps, pooler: async () => process.kill(started.pid, 'SIGKILL') }
+    for (const [part, end] of Object.entries(faults))
+      it(`whose ${part} dies is known to have been sent`, async () => {
+        await using user = engineDatabase(started.address, { role: 'writes', connectionsMax: 1 })
+        const sending = { sql: 'select pg_sleep(600)', values: [], isBinary: false, limitMs: 60_000, isSent: false }
+        await Promise.all([assert.rejects(user.sendOnce(sending, 0)), untilAsleep(1).then<unknown>(end)])
+        assert.equal(sending.isSent, true)
+      })
   })
 
   it('serves the others while a user reads nothing, dies in a message or sends a malformed one', async () => {

@@ -1,0 +1,72 @@
+/** Planted bugs of the processor pool; `mutant.ts` explains the fields. */
+import type { TestedMutant } from './mutant.ts'
+
+const room = { file: 'src/node/detached/pool/room.test.ts' }
+const ledger = { file: 'src/node/detached/pool/admission.test.ts' }
+
+export const poolMutants: readonly TestedMutant[] = [
+  {
+    name: 'pool-slices-share-memory',
+    breaks: 'Gangs in different time slices are given the same memory.',
+    file: 'src/node/detached/pool/room.ts',
+    find: "(name === 'cores' ? byRow : [held])",
+    replace: 'byRow',
+    test: room,
+  },
+  {
+    name: 'pool-room-kept-for-one-rank',
+    breaks: 'Small programs starve a waiting gang.',
+    file: 'src/node/detached/pool/room.ts',
+    find: 'Math.min(ranks, perHost,',
+    replace: 'Math.min(1, ranks, perHost,',
+    test: room,
+  },
+  {
+    name: 'pool-gang-runs-out-of-turn',
+    breaks: 'A gang runs out of turn if only one of its hosts is idle.',
+    file: 'src/node/detached/pool/time-slices.ts',
+    find: 'gang.shares.every(',
+    replace: 'gang.shares.some(',
+    test: room,
+  },
+  {
+    name: 'pool-grant-unconditional',
+    breaks: 'Two requests at the same moment are given the same room.',
+    file: 'src/node/detached/pool/admission.ts',
+    find: 'conditions: [unchanged], then, runs',
+    replace: 'then, runs',
+    test: ledger,
+  },
+  {
+    name: 'pool-grant-unfenced',
+    breaks: 'A former owner of a run reserves room that no undo releases.',
+    file: 'src/node/detached/pool/admission.ts',
+    find: '[unchanged], then, runs }',
+    replace: '[unchanged], then }',
+    test: ledger,
+  },
+  {
+    name: 'pool-grant-forgotten',
+    breaks: 'A repeated step waits for the room that it already holds.',
+    file: 'src/node/detached/pool/admission.ts',
+    find: 'if (granted !== undefined) return { reservation: granted, writes: [] }',
+    replace: '',
+    test: ledger,
+  },
+  {
+    name: 'pool-namesake-keeps-room',
+    breaks: 'An abandoned reservation stays while a later run has its key.',
+    file: 'src/node/detached/pool/reservations.ts',
+    find: 'starts.get(run.key) !== run.startedAtMs',
+    replace: '!starts.has(run.key)',
+    test: ledger,
+  },
+  {
+    name: 'pool-waiting-run-loses-room',
+    breaks: 'The reservation of a run that waits is taken for abandoned.',
+    file: 'src/node/detached/pool/reservations.ts',
+    find: "['ready', 'running', 'waiting']",
+    replace: "['ready', 'running']",
+    test: ledger,
+  },
+]

@@ -1,0 +1,65 @@
+/** Planted bugs of undos; `mutant.ts` explains the fields. */
+import type { TestedMutant } from './mutant.ts'
+
+const replay = { file: 'test/durable/replay/open-undos.test.ts' }
+const owed = { file: 'test/durable/owed-undos.test.ts' }
+const sagas = { file: 'test/workflows/sagas/sagas.test.ts' }
+
+export const undoMutants: readonly TestedMutant[] = [
+  {
+    name: 'undo-unknown-forgotten-by-success',
+    breaks: 'A run that succeeds does not report a step that may have taken effect.',
+    file: 'src/services/durable/replay/undo-ledger.ts',
+    find: " || reason === 'unknown' || isDue",
+    replace: ' || isDue',
+    test: replay,
+  },
+  {
+    name: 'undo-waived-runs',
+    breaks: 'An undo runs although an operator has waived it.',
+    file: 'src/services/durable/replay/undos.ts',
+    find: 'if (ledger?.released.has(step.id) === true && !isRecorded) return',
+    replace: '',
+    test: replay,
+  },
+  {
+    name: 'undo-dropped-by-sibling',
+    breaks: 'A point of no return drops the undos of the branches beside it.',
+    file: 'src/services/durable/replay/undos.ts',
+    find: 'areSiblings(step.branch, branch) || this',
+    replace: 'this',
+    test: replay,
+  },
+  {
+    name: 'undo-overdue-settled',
+    breaks: 'An undo settles a step whose body may still take effect.',
+    file: 'src/services/durable/replay/undo-ledger.ts',
+    find: "if (entry.kind === 'done' && this.overdue.has(id) && entry.isRequested !== true) return",
+    replace: '',
+    test: replay,
+  },
+  {
+    name: 'undo-winner-retried',
+    breaks: 'A retry repeats the undone winner of a race, against the records of the losers.',
+    file: 'src/services/durable/replay/undos.ts',
+    find: "if (isFixed === true) return { reason: 'fixed', step: name }",
+    replace: '',
+    test: sagas,
+  },
+  {
+    name: 'undo-choice-ignores-occurrence',
+    breaks: 'Waiving one occurrence of a step waives all of them.',
+    file: 'src/services/durable/runs/undos/retry-and-waive.ts',
+    find: ' && undo.occurrence === occurrence',
+    replace: '',
+    test: owed,
+  },
+  {
+    name: 'undo-given-to-namesake',
+    breaks: "A parent's repeated undos undo a later run under the key of its child.",
+    file: 'src/services/durable/runs/undos/retry-and-waive.ts',
+    find: 'if (child.row.startedAtMs > start.atMs) continue',
+    replace: '',
+    test: owed,
+  },
+]
