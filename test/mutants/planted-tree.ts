@@ -52,7 +52,7 @@ export class PlantedTree implements Disposable {
     using _ = bug && this.#plant(bug)
     const selection = title === undefined ? [] : [`--test-name-pattern=${RegExp.escape(title)}`]
     const list = ['--import=./scripts/untracked-promises.ts', '--test-reporter=tap', ...selection, file]
-    const effort = { THOROUGH: title === undefined ? '' : '1' }
+    const effort = { THOROUGH: '', SLOW: title === undefined ? '' : '1' }
     return failedTestOf(await ended(list, this.#folder, this.#signal, testMsMax, effort))
   }
 
