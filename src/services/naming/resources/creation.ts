@@ -32,7 +32,7 @@ import {
 } from '../directory/client.ts'
 import { changesPerInstallMax } from '../directory/interface.ts'
 import type { Resource, ResourceKind } from './interface.ts'
-import { idsWithState, movedAmong, wouldShare } from './moved.ts'
+import { idsWithState, movedAmong, type Reuse, wouldShare } from './moved.ts'
 import {
   type Addition,
   addResources,
@@ -51,6 +51,7 @@ const idBytes = 16
 const foldersRememberedMax = 1_024
 /** The installs of one batch share a commit where the engine allows it. Other changes of the directory wait behind them. */
 const creationsAtOnceMax = 8 * changesPerInstallMax
+const searchesAtOnceMax = 1_024
 
 interface Wanted {
   readonly name: string
@@ -83,6 +84,13 @@ export class Creations {
   readonly #batches = new Batches<Wanted, Resource | undefined>(creationsAtOnceMax, (first, gather) =>
     this.#createAll(first, gather()),
   )
+  /** A search reads all names, so the creations in all directories share one. Each gets its own ids that have moved. */
+  readonly #searches = new Batches<readonly Reuse[], ReadonlySet<string>>(searchesAtOnceMax, async (_, gather) => {
+    const roots = [await readRoot(this.#member), this.#root.capability]
+    const batch = gather()
+    const moved = await movedAmong(this.#member.engine, roots, batch.flat())
+    return batch.map((reuses) => new Set(reuses.filter((reuse) => moved.has(reuse)).map(({ id }) => id)))
+  })
 
   constructor(member: Member, issuer: Issuer, root: Directory) {
     this.#member = member
@@ -162,9 +170,11 @@ export class Creations {
   /** Returns the ids that belong to resources elsewhere, after removing what was stored for them here. */
   async #withdrawMoved(folder: Folder, added: Added): Promise<ReadonlySet<string>> {
     const { engine } = this.#member
-    const reuses = added.filter(({ wasUsed }) => wasUsed).map((row) => ({ ...row, origin: originIn(row.earlier) }))
+    const reuses = added
+      .filter(({ wasUsed }) => wasUsed)
+      .map((row) => ({ ...row, directory: folder.object, origin: originIn(row.earlier) }))
     if (reuses.length === 0) return new Set()
-    const moved = await movedAmong(engine, [await readRoot(this.#member), this.#root.capability], folder.object, reuses)
+    const moved = await this.#searches.add('', reuses)
     const writes = reuses.flatMap(({ id, object, earlier, origin }): Operation[] => {
       if (!moved.has(id)) return earlier === undefined || origin === folder.object ? [] : [putOrigin(id, folder.object)]
       const keys = earlier === undefined ? [resourceKeyOf(object), originKeyOf(id)] : [resourceKeyOf(object)]
@@ -268,7 +278,7 @@ async function checkNotMoved(
   const entry = await engine.get(key)
   const origin = originIn(entry)
   const wasUsed = entry === undefined ? (await idsWithState(engine, [row])).size > 0 : origin !== undefined
-  if (wasUsed && (await movedAmong(engine, [root], directory, [{ ...row, origin }])).size > 0) throw wouldShare(row)
+  if (wasUsed && (await movedAmong(engine, [root], [{ ...row, directory, origin }])).size > 0) throw wouldShare(row)
   if (entry === undefined)
     await engine.transact({ conditions: [{ kind: 'absent', key }], then: [putOrigin(row.id, null)] })
 }

@@ -180,6 +180,22 @@ describe('the former path of a moved resource', () => {
       assert.equal(await add('v'), 1)
     }))
 
+  it('is told from the removed paths of many directories by a shared search', (test) =>
+    play(async (system) => {
+      const paths = Array.from({ length: 12 }, (_, at) => `/${at}/x`)
+      const add = (path: string) => system.open(Counter, path).add().catch(recoverWith(0, 'name-clash'))
+      await Promise.all(paths.map(add))
+      for (const [at, path] of paths.entries())
+        await (at % 2 === 0 ? system.directory.move(path, `${path}2`) : system.directory.remove(path))
+      const { mock } = test.mock.method(system.internals.member.engine, 'list')
+      assert.deepEqual(
+        await Promise.all(paths.map(add)),
+        paths.map((_, at) => (at % 2 === 0 ? 0 : 2)),
+      )
+      const searches = mock.calls.filter((call) => call.arguments[0] === 'place/').length
+      assert.ok(searches >= 1 && searches <= 3, `${searches} searches`)
+    }))
+
   it('goes to only one of two directories with the same first path, if both create it at once', () =>
     play(async (system) => {
       await system.open(Counter, '/a/first').add()

@@ -35,6 +35,8 @@ const earlierStateAt: { readonly [Kind in ResourceKind]?: (id: string) => string
 export interface Reuse {
   readonly id: string
   readonly name: string
+  /** Where the name is to be entered; undefined if that directory does not exist. */
+  readonly directory: number | undefined
   /** The new resource, if it is stored already. */
   readonly object?: number
   /** The directory in which the id was last given a name, if that is known. */
@@ -59,33 +61,34 @@ export async function idsWithState(engine: Engine, rows: readonly ResourceRow[])
 }
 
 /**
- * Returns the ids that belong to a resource elsewhere: one with another name, or one whose directory has moved.
+ * Returns the reuses whose ids belong to a resource elsewhere: one with another name, or one whose directory has moved.
  * @param roots - a name counts if it can be reached from one of them.
- * @param directory - where the new names are to be entered; undefined if it does not exist.
  */
 export async function movedAmong(
   engine: Engine,
   roots: readonly Capability[],
-  directory: number | undefined,
   reuses: readonly Reuse[],
-): Promise<Set<string>> {
-  const open = new Map(reuses.map((reuse) => [reuse.id, reuse]))
+): Promise<Set<Reuse>> {
+  const open = new Set(reuses)
   // Most often another member is creating the same name. The search ends as soon as that name is there.
   const isSettled = async (): Promise<boolean> => {
-    if (directory === undefined) return false
-    const ids = new Map([...open.values()].map(({ id, name }) => [rowsPrefixOf(directory) + name, id]))
-    for (const { key } of await entriesAt(engine, [...ids.keys()])) open.delete(ids.get(key) ?? '')
+    const byRow = Map.groupBy(open, ({ directory, name }) =>
+      directory === undefined ? undefined : rowsPrefixOf(directory) + name,
+    )
+    const keys = [...byRow.keys()].filter((key) => key !== undefined)
+    for (const { key } of await entriesAt(engine, keys)) for (const reuse of byRow.get(key) ?? []) open.delete(reuse)
     return open.size === 0
   }
-  const moved = new Set<string>()
+  const moved = new Set<Reuse>()
   if (await isSettled()) return moved
 
-  const earlier = new Map<number, Reuse>()
+  const byId = Map.groupBy(open, ({ id }) => id)
+  const earlier = new Map<number, readonly Reuse[]>()
   for await (const { entries } of pagesOf(engine, resourcePrefix)) {
     for (const entry of entries) {
       const object = Number(entry.key.slice(resourcePrefix.length))
-      const reuse = open.get(attempt(() => resourceRowOf(entry))?.id ?? '')
-      if (reuse !== undefined && reuse.object !== object) earlier.set(object, reuse)
+      const others = byId.get(attempt(() => resourceRowOf(entry))?.id ?? '')?.filter((reuse) => reuse.object !== object)
+      if (others !== undefined && others.length > 0) earlier.set(object, others)
     }
     if (await isSettled()) return moved
   }
@@ -107,10 +110,12 @@ export async function movedAmong(
   // A directory whose name was removed keeps its rows, but they no longer name anything.
   const reached = new Set(roots.map((root) => Capability.partsOf(root).object))
   for (const object of reached) for (const child of children.get(object) ?? []) reached.add(child)
-  for (const [object, { id, origin }] of earlier) {
-    const hasDirectoryMoved = origin !== undefined && origin !== directory && reached.has(origin)
-    if (open.has(id) && (reached.has(object) || hasDirectoryMoved)) moved.add(id)
-  }
+  for (const [object, others] of earlier)
+    for (const reuse of others) {
+      const { origin, directory } = reuse
+      const hasDirectoryMoved = origin !== undefined && origin !== directory && reached.has(origin)
+      if (open.has(reuse) && (reached.has(object) || hasDirectoryMoved)) moved.add(reuse)
+    }
   return moved
 }
 
