@@ -47,6 +47,8 @@ const webState = {
 }
 /** The sources that a call holds or has used up, each with the reason to refuse it to the next call. */
 const taken = new WeakMap<object, string>()
+/** Hand-written iterators that were read to their end. Some start again for each loop, which only a read can show. */
+const finished = new WeakSet<object>()
 
 /** Call this before the first `await`. Any other value passes through, and so does a source that is held already. */
 export function holdSource<Source>(source: Source, use: SourceUse): Hold<Source> {
@@ -75,6 +77,7 @@ class HeldSource<Source extends object> implements Hold<Source> {
   readonly refusal: CardumenError | undefined
   readonly #given: Source
   readonly #use: SourceUse
+  readonly #wasFinished: boolean
   #iterator: AsyncIterator<unknown> | undefined
   #state: 'held' | 'reading' | 'over' = 'held'
   #receivedCount = 0
@@ -88,6 +91,7 @@ class HeldSource<Source extends object> implements Hold<Source> {
   constructor(given: Source, use: SourceUse) {
     this.#given = given
     this.#use = use
+    this.#wasFinished = finished.has(given)
     const isAsync = Symbol.asyncIterator in given
     this.source = (
       isAsync ? { [Symbol.asyncIterator]: () => this.#readAsync() } : { [Symbol.iterator]: () => this.#read() }
@@ -122,6 +126,7 @@ class HeldSource<Source extends object> implements Hold<Source> {
         this.#receivedCount++
         yield item
       }
+      this.#finish()
     } catch (error) {
       this.#hasThrown = true
       throw error
@@ -144,7 +149,7 @@ class HeldSource<Source extends object> implements Hold<Source> {
         isBegun = true
         this.#iterator ??= (this.#given as AsyncIterable<unknown>)[Symbol.asyncIterator]()
         const step = await this.#iterator.next()
-        if (step.done === true) this.#end()
+        if (step.done === true) this.#finish()
         else this.#receivedCount++
         if (this.#emittedCount > this.#receivedCount) throw this.#refusalFor(readElsewhere)
         return step
@@ -162,6 +167,17 @@ class HeldSource<Source extends object> implements Hold<Source> {
     this.#state = 'reading'
     const loss = this.#use.isShareable === true || isNodeStream(this.#given) ? undefined : lossOf(this.#given)
     if (loss !== undefined) throw this.#refusalFor(loss)
+  }
+
+  /** The source has reported its end. */
+  #finish(): void {
+    const given = this.#given
+    const wasClosed = this.#state === 'over'
+    this.#end()
+    if (wasClosed || !mayStartAgain(given)) return
+    taken.delete(given)
+    if (this.#receivedCount > 0) finished.add(given)
+    else if (this.#wasFinished) throw this.#refusalFor(usedUp)
   }
 
   #end(): void {
@@ -188,6 +204,10 @@ function isReadOnce(value: unknown): value is object {
   if (isNodeStream(value) || isLineReader(value) || 'getReader' in value || describeLoss in value) return true
   // A hand-written iterable with only `next` may start again for each loop.
   return 'next' in value && ('return' in value || Symbol.toStringTag in value)
+}
+
+function mayStartAgain(source: object): boolean {
+  return 'next' in source && !(Symbol.toStringTag in source || describeLoss in source)
 }
 
 function isNodeStream(value: object): value is NodeStream {

@@ -129,6 +129,24 @@ describe('a source is read whole or refused', () => {
     }
   })
 
+  it('from a hand-written iterator for a second time, only if it starts again', async () => {
+    const cursorOf = (rewinds: boolean): AsyncIterableIterator<Uint8Array> => {
+      let pieces = generated()
+      return {
+        next: () => pieces.next(),
+        return: () => pieces.return(undefined),
+        [Symbol.asyncIterator]() {
+          if (rewinds) pieces = generated()
+          return this
+        },
+      }
+    }
+    const [rewinding, single] = [cursorOf(true), cursorOf(false)]
+    for (const cursor of [rewinding, rewinding, single]) assert.equal(await put(cursor), 'abc')
+    await assert.rejects(put(single), refused)
+    await assert.rejects(put(single), refused)
+  })
+
   it('by a second try, which succeeds only if the first has not touched it', async () => {
     const untouched = generated()
     await assert.rejects(system.files.put('/missing/file', untouched), { code: 'name-unknown' })
