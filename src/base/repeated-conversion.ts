@@ -13,6 +13,14 @@ export function isConvertedAgain(given: unknown, first: unknown, second: unknown
   return Object.keys(first).some((name) => isConvertedAgain(given[name], first[name], second[name]))
 }
 
+/** The given value without the fields that the check has consumed or stripped. */
+export function withoutDroppedFields(given: unknown, checked: unknown): unknown {
+  if (!hasFields(given) || !hasFields(checked)) return given
+  if (Array.isArray(given)) return given.map((item, at) => withoutDroppedFields(item, checked[at]))
+  const kept = Object.keys(given).filter((name) => Object.hasOwn(checked, name))
+  return Object.fromEntries(kept.map((name) => [name, withoutDroppedFields(given[name], checked[name])]))
+}
+
 function hasFields(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null) return false
   return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype

@@ -6,6 +6,7 @@ import { encode } from './codec.ts'
 export function isSameValue(left: unknown, right: unknown): boolean {
   if (typeof left !== 'object' || typeof right !== 'object' || left === null || right === null)
     return Object.is(left, right)
+  if (left === right) return true
   if (left instanceof Uint8Array && right instanceof Uint8Array) return equalBytes(left, right)
   if (Object.getPrototypeOf(left) !== Object.getPrototypeOf(right)) return false
   const [ours, theirs] = [partsOf(left), partsOf(right)]

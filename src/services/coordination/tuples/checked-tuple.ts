@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { restated } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { isSameValue } from '../../../base/codec/same-value.ts'
-import { isConvertedAgain } from '../../../base/repeated-conversion.ts'
+import { isConvertedAgain, withoutDroppedFields } from '../../../base/repeated-conversion.ts'
 import { checked, refused } from '../../../base/schema-check.ts'
 
 /** A schema that adds the time gives another result whenever the clock ticks between two checks. */
@@ -30,6 +30,10 @@ export async function tupleToStore(schema: StandardSchemaV1, input: unknown, sub
     const second = await check(first.tuple)
     if (isSameValue(first.copy, second.copy)) return second.tuple
     if (isConvertedAgain(input, first.copy, second.copy)) continue
+    // A field that was computed from a dropped one looks like a default, but the second check has lost its value.
+    const kept = withoutDroppedFields(input, first.copy)
+    const bare = isSameValue(input, kept) ? undefined : await check(kept).catch(() => undefined)
+    if (bare !== undefined && isSameValue(bare.copy, second.copy)) continue
     if (isSameValue(second.copy, (await check(second.tuple)).copy)) return second.tuple
   }
   const why = 'its schema changes its own output, so each reader would convert the tuple again'

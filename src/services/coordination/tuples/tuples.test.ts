@@ -213,6 +213,7 @@ test('out and done refuse a tuple that its schema would convert again', () =>
       [z.boolean().transform((value) => !value), true],
       [z.date().transform((date) => new Date(date.getTime() + 1)), new Date(0)],
       [z.unknown().transform(inPlace), [5]],
+      [z.object({ euros: z.number().default(0) }).transform(({ euros }) => ({ cents: euros * 100 })), { euros: 5 }],
     ]
     await system.tuples(path, Item).out({ kind: 'task', n: 1 })
     for (const [field, value] of fields) {
