@@ -5,7 +5,7 @@
  *     conversion                  present while there are such rows; no process uses the system meanwhile
  *     conversion/queue/REVISION.N a change of a queue
  *     durable/run/KEY             a run, in format 3
- *     durable/SECTION/"KEY"/…     a part, with its bytes unchanged (`rowNameOf`)
+ *     durable/SECTION/"KEY"/…     a part of any name, with its bytes unchanged (`rowNameOf`)
  */
 import { decode, encode } from '../base/codec/codec.ts'
 import { sortableNumber } from '../base/sortable-number.ts'
@@ -16,6 +16,8 @@ import { type RunEntry, rowNameOf } from './run-store.ts'
 
 export const conversionKey = 'conversion'
 export const carriedQueuePrefix = 'conversion/queue/'
+/** The conversion of 0.4.0 leaves these rows behind, so a system that is in use may have them too. */
+export const strandedPrefix = 'durable/shared/'
 /** Releases before 0.4.0 have formats 1 and 2 under the same keys. */
 const carriedFormat = 3
 

@@ -352,19 +352,29 @@ export function operationsOf({ ifVersion, put, parts, removes }: RunWrite): numb
   return (put === undefined && removes === undefined ? 0 : own + (put?.facts.tags?.length ?? 0)) + (parts?.length ?? 0)
 }
 
+export const sharedStepsPart = 'shared/steps'
 /**
- * The name of a run or its part as the holder of a large value, and in errors. Holds are stored under it.
- * @param part - begins with "journal/", "inbox/" or "sent/".
+ * Earlier releases have stored rows and holds of these parts as `durable/SECTION/"KEY"/REST`. The list is closed: any other
+ * part is `durable/part/"KEY"/NAME`. The form alone cannot tell, since rows such as `durable/bundle/"MODULE"/…` have it too.
  */
+const earlierSections = ['journal', 'inbox', 'sent']
+
+/** The names of all parts but `sharedStepsPart` have one of these prefixes. */
+export const partRowPrefixes: readonly string[] = [...earlierSections, 'part'].map((section) => `durable/${section}/`)
+
+/** The name of a run or of any part: in a copy of the system, as the holder of a large value, and in errors. */
 export function rowNameOf(key: string, part?: string): string {
   if (part === undefined) return `durable/run/${key}`
-  const end = part.indexOf('/')
-  return `durable/${part.slice(0, end)}/${JSON.stringify(key)}${part.slice(end)}`
+  const section = part.slice(0, Math.max(0, part.indexOf('/')))
+  if (earlierSections.includes(section) || part === sharedStepsPart)
+    return `durable/${section}/${JSON.stringify(key)}${part.slice(section.length)}`
+  return `durable/part/${JSON.stringify(key)}/${part}`
 }
 
 /** The inverse of `rowNameOf`. Undefined for any other name. */
 export function parseRowName(name: string): { readonly key: string; readonly part?: string } | undefined {
   if (name.startsWith('durable/run/')) return { key: name.slice('durable/run/'.length) }
-  const [, section, quoted, rest] = /^durable\/(journal|inbox|sent)\/("(?:[^"\\]|\\.)*")(\/.*)$/s.exec(name) ?? []
-  return quoted === undefined ? undefined : { key: JSON.parse(quoted) as string, part: `${section}${rest}` }
+  const [, section = '', quoted = '', rest = ''] = /^durable\/(\w+)\/("(?:[^"\\]|\\.)*")\/(.*)$/s.exec(name) ?? []
+  if (section !== 'part' && section !== 'shared' && !earlierSections.includes(section)) return undefined
+  return { key: JSON.parse(quoted) as string, part: section === 'part' ? rest : `${section}/${rest}` }
 }

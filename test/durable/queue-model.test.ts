@@ -1,13 +1,17 @@
 /** The model of queues on every store. SEEDS=100 plays that many fleets on each. */
+import { execFile } from 'node:child_process'
 import process from 'node:process'
 import { describe, it } from 'node:test'
+import { promisify } from 'node:util'
+import { root } from '../../scripts/tools.ts'
 import { join } from '../../src/cardumen.ts'
+import { backUpSnapshot, lockState } from '../../src/engines/sqlite/backup.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
-import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
-import { Machines } from '../hosts/enrolment/fixtures/machines.ts'
+import { slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
 import { isThorough, type SkipOptions, slow } from '../support/effort.ts'
 import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
+import { moveSystem } from '../support/simulated-move.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
 import { membersMax, playQueueModel, playUnequalDistances, type Site } from './fixtures/queue-model.ts'
@@ -20,7 +24,9 @@ function simulated(play: Play): Promise<void> {
   return playOnHosts(
     async (world) => {
       const unused = [...world.names]
+      const mover = unused.pop() as string
       await play({
+        move: (kind) => world.on(mover, (system) => moveSystem(system, kind)),
         async join(release) {
           const name = unused.shift() as string
           world.system(name).internals.versions.release = release
@@ -33,9 +39,25 @@ function simulated(play: Play): Promise<void> {
   )
 }
 
-async function inThisProcess(play: Play, optionsOf: (isFar: boolean) => Parameters<typeof join>[0]): Promise<void> {
+async function command(home: string, ...words: readonly string[]): Promise<void> {
+  await promisify(execFile)(process.execPath, [`${root}/src/cli/main.ts`, '--home', home, ...words])
+}
+
+async function inThisProcess(
+  play: Play,
+  optionsOf: (isFar: boolean) => { readonly home: string; readonly engine?: string },
+  migrate: () => Promise<void>,
+): Promise<void> {
   await using members = new AsyncDisposableStack()
   await play({
+    async move(kind) {
+      if (kind === 'migrate') return await migrate()
+      using folder = temporaryFolder()
+      const { home, engine } = optionsOf(false)
+      const words = [`${folder.path}/backup.db`, ...(engine === undefined ? [] : ['--engine', engine])]
+      await command(home, 'backup', ...words)
+      await command(home, 'restore', ...words)
+    },
     async join(release, isFar) {
       const system = members.use(await join({ ...optionsOf(isFar), release }))
       return (act) => act(system)
@@ -47,7 +69,15 @@ async function inThisProcess(play: Play, optionsOf: (isFar: boolean) => Paramete
 async function onSqlite(play: Play): Promise<void> {
   using folder = temporaryFolder()
   const home = folder.path
-  await inThisProcess(play, () => ({ home }))
+  // Without a server, this writes the state as one would, and lets it arrive as from one.
+  const migrate = async (): Promise<void> => {
+    {
+      using state = await lockState(home)
+      await backUpSnapshot(state, `${home}/carried.db`, {})
+    }
+    await command(home, 'restore', `${home}/carried.db`)
+  }
+  await inThisProcess(play, () => ({ home }), migrate)
 }
 
 async function onPostgres(play: Play, hasPooler: boolean): Promise<void> {
@@ -55,17 +85,29 @@ async function onPostgres(play: Play, hasPooler: boolean): Promise<void> {
   const port = hasPooler ? await server.pooler() : server.port
   using proxy = await PostgresProxy.start(port)
   proxy.delayMs = 20
-  const near = server.newSystem(port)
-  const far = near.replace(`:${port}/`, `:${proxy.port}/`)
+  let near = server.newSystem(port)
+  const far = (): string => near.replace(`:${port}/`, `:${proxy.port}/`)
   using folder = temporaryFolder()
   const home = folder.path
-  await inThisProcess(play, (isFar) => ({ home, engine: isFar ? far : near }))
+  const migrate = async (): Promise<void> => {
+    const from = near
+    near = server.newSystem(port)
+    await command(home, 'migrate', '--from', from, '--to', near)
+  }
+  await inThisProcess(play, (isFar) => ({ home, engine: isFar ? far() : near }), migrate)
 }
 
 async function onEtcd(play: Play): Promise<void> {
-  await using machines = new Machines()
-  const { home } = await machines.init()
-  await inThisProcess(play, () => ({ home }))
+  await using etcd = await startEtcd()
+  using folder = temporaryFolder()
+  const home = folder.path
+  const enrolment = [etcd.access('shop').address, '--address', '127.0.0.1']
+  await command(home, 'init', '--engine', ...enrolment)
+  const migrate = async (): Promise<void> => {
+    await command(home, 'migrate', '--to', 'sqlite')
+    await command(home, 'migrate', '--to', ...enrolment)
+  }
+  await inThisProcess(play, () => ({ home }), migrate)
 }
 
 const sites: readonly (readonly [
@@ -83,7 +125,7 @@ const sites: readonly (readonly [
 
 for (const [name, options, tenants, on] of sites)
   describe(`queues ${name}`, options, () => {
-    it('keep their order and limits across works, restarts and releases', async () => {
+    it('keep their order and limits across works, restarts, releases, a restore and a migration', async () => {
       for (let seed = 1; seed <= seeds; seed++) await on((site) => playQueueModel(site, seed, seed === 1 ? tenants : 3))
     })
 

@@ -14,6 +14,8 @@ import { needsPostgres, TestPostgres } from '../../support/postgres.ts'
 const keys = ['a\0b', '"ñ"/1', 'x'.repeat(3_000), ...Array.from({ length: 300 }, (_, index) => `job-${index}`)]
 const parts = [
   { name: 'journal/00000000', value: Uint8Array.of(1) },
+  { name: 'of a later release', value: Uint8Array.of(2) },
+  { name: 'shared/steps', value: Uint8Array.of(3) },
   { name: 'sent/', value: new Uint8Array(0) },
 ]
 

@@ -9,6 +9,8 @@ import { type Effect, isOverdue, type SagaLedger } from './ledger.ts'
 import { type Action, flat, hasPart, labelled, type Part, type Saga } from './programs.ts'
 import type { SagaResult } from './source.ts'
 
+const restarts = ['crash', 'shutdown', 'deploy', 'restore', 'migrate'] as const
+
 export function hasEnded({ state }: RunSummary): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
@@ -185,7 +187,7 @@ export class Checks {
     if (labelled(this.#saga.program).some(([name, { kind }]) => kind === 'continueAs' && label < name)) return false
     // The journal does not say that a step has an `undoUnknown`, so the run seeks no other release for it.
     if (this.#hasEdit && isAnswered !== true) return false
-    const mayLackCode = this.#isRewritten || (this.#hasEdit && this.#hasTaken('deploy', 'crash', 'shutdown'))
+    const mayLackCode = this.#isRewritten || (this.#hasEdit && this.#hasTaken(...restarts))
     const mayBeUnknown = isAnswered !== true && heedsSignal === true && hasUndoUnknown !== true && losesAnswer !== true
     return undo === undefined && !mayLackCode && !mayBeUnknown && !isChild(runKey) && !this.#hasTaken('force')
   }
@@ -199,7 +201,7 @@ export class Checks {
     ledger.expect(hasEnded(run) || mayWait, 'no run hangs in silence', summary)
     if (!hasEnded(run)) return
     const isHeard = ledger.alertedKeys.has(key) || ledger.alertedKeys.has(run.movedFrom ?? key)
-    const mayBeLost = this.#hasTaken('crash', 'shutdown', 'deploy')
+    const mayBeLost = this.#hasTaken(...restarts)
     ledger.expect(run.owedUndos === undefined || isHeard || mayBeLost, 'the hook hears of an owed undo', summary)
     const late = ledger.lateLabels.get(key)?.splice(0) ?? []
     // After a swallowed cancellation, a retry may call a child with other arguments than it has.

@@ -13,6 +13,7 @@ import type { System } from '../../../src/services/system.ts'
 import { memberScenario } from '../../../src/simulator/members/member-scenario.ts'
 import type { World } from '../../../src/simulator/members/world.ts'
 import { nodeSurroundings } from '../../../src/simulator/node/surroundings.ts'
+import { type MoveKind, moveSystem } from '../../support/simulated-move.ts'
 import { Checks, hasEnded } from './checks.ts'
 import { type Question, SagaLedger } from './ledger.ts'
 import { type Action, depthMax, type Edit, type Saga, simplerThan } from './programs.ts'
@@ -49,7 +50,8 @@ class Simulation {
   #world!: World
   #release: Release = { number: 1, edit: 'none' }
   #releases = 1
-  #hasCanary = false
+  #canary: AsyncDisposable | undefined
+  #isMoving = false
   #isOver = false
 
   constructor(saga: Saga) {
@@ -61,11 +63,16 @@ class Simulation {
     const program = async (system: System): Promise<void> => {
       if (system.name === 'worker') await serve(system, this.#saga, this.#release, this.#ledger)
     }
-    const scenario = memberScenario({ name: 'saga', members: ['client', 'worker'], program }, async (world) => {
+    const isMoved = this.#saga.actions?.some(({ kind }) => kind === 'restore' || kind === 'migrate') === true
+    const members = isMoved ? ['client', 'worker', 'mover'] : ['client', 'worker']
+    const scenario = memberScenario({ name: 'saga', members, program }, async (world) => {
       this.#world = world
       await world.on('client', () => Promise.all([this.#direct(), this.#answerQuestions()]))
     })
-    const report = await scenario.run({ seed: 1, members: 2, durationMs: 8 * hangMs, faults: [] }, surroundings)
+    const report = await scenario.run(
+      { seed: 1, members: members.length, durationMs: 8 * hangMs, faults: [] },
+      surroundings,
+    )
     this.#ledger.violations.push(...report.violations)
     return this.#ledger
   }
@@ -118,9 +125,11 @@ class Simulation {
       case 'deploy':
         return await this.#deploy(edit)
       case 'canary':
-        if (this.#hasCanary) return
-        this.#hasCanary = true
-        return await serve(this.#client, this.#saga, { number: ++this.#releases, edit }, this.#ledger)
+        this.#canary ??= await serve(this.#client, this.#saga, { number: ++this.#releases, edit }, this.#ledger)
+        return
+      case 'restore':
+      case 'migrate':
+        return await this.#move(kind)
       case 'cancel':
         if (!(await run.cancel())) return
         await this.#world.sleep(closeCallMs)
@@ -209,13 +218,32 @@ class Simulation {
     await this.#restartWorker(10_000)
   }
 
-  /** @param timeoutMs - the time that the worker gets to close. Without it, the worker crashes. */
+  /** The client stands still meanwhile, so it never sees the system half moved. */
+  async #move(kind: MoveKind): Promise<void> {
+    await this.#stopWorker(kind === 'migrate' ? 1_000 : undefined)
+    await this.#canary?.[Symbol.asyncDispose]()
+    this.#ledger.interruptions++
+    this.#isMoving = true
+    await this.#world.sleep(2 * closeCallMs)
+    this.#world.pause('client')
+    await this.#world.sleep(closeCallMs)
+    await this.#world.on('mover', (system) => moveSystem(system, kind))
+    this.#world.resume('client')
+    this.#isMoving = false
+    await this.#world.restart('worker')
+  }
+
   async #restartWorker(timeoutMs?: number): Promise<void> {
+    await this.#stopWorker(timeoutMs)
+    await this.#world.restart('worker')
+  }
+
+  /** @param timeoutMs - the time that the worker gets to close. Without it, the worker crashes. */
+  async #stopWorker(timeoutMs: number | undefined): Promise<void> {
     this.#ledger.interruptions++
     if (timeoutMs !== undefined) await this.#world.on('worker', (system) => system.close({ timeoutMs }))
     this.#world.crash('worker')
     this.#ledger.interruptions++
-    await this.#world.restart('worker')
   }
 
   /** Waits until all runs have ended, and checks them. It cancels those that a deployment has stopped. */
@@ -250,6 +278,7 @@ class Simulation {
   async #answerQuestions(): Promise<void> {
     while (!this.#isOver) {
       await this.#world.sleep(pollMs)
+      if (this.#isMoving) continue
       const latest = new Map(this.#ledger.questions.splice(0).map((each) => [`${each.runKey} ${each.name}`, each]))
       if (latest.size > 0) await this.#world.sleep(closeCallMs)
       for (const question of latest.values())

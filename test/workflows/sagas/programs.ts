@@ -4,6 +4,7 @@
  * They have too many outcomes for a reference interpreter, so only their ledger judges them.
  */
 import { fc } from '../../support/seeded-properties.ts'
+import type { MoveKind } from '../../support/simulated-move.ts'
 
 export interface Body {
   readonly durationMs?: number
@@ -37,10 +38,10 @@ export type Edit = 'none' | 'without undos' | 'rewritten'
 export interface Action {
   /**
    * `restart` cancels the run, and at once starts one under its key. `deploy` replaces the worker, and `canary` adds a worker
-   * beside it.
+   * beside it. `restore` follows a crash of the worker and a backup, and `migrate` a shutdown.
    */
   readonly kind:
-    | ('crash' | 'shutdown' | 'deploy' | 'canary')
+    | ('crash' | 'shutdown' | 'deploy' | 'canary' | MoveKind)
     | ('cancel' | 'cancelChild' | 'force' | 'restart' | 'replace')
     | ('retry' | 'fork' | 'delete' | 'deleteChildren' | 'retryUndos' | 'waiveUndos')
   /** The time since the previous action. Default: it waits until all runs have ended. */
@@ -182,6 +183,22 @@ export const sagas: fc.Arbitrary<Saga> = fc.record({
     { deadlineMs: 2_000 },
   ),
 })
+
+const move = oneOfEach<Action>(kinds('restore', 'migrate'), [...moments, {}])
+/** Few sagas have a fork beside its source, so half of these begin with one. */
+const sharing = {
+  program: [{ kind: 'step', hasUndo: true }, { kind: 'sleep' }],
+  actions: [{ kind: 'fork', afterMs: 150 }],
+} satisfies Saga
+
+/** Sagas whose system is restored or migrated between any two actions. */
+export const movedSagas: fc.Arbitrary<Saga> = fc
+  .tuple(sagas, move, fc.nat(3), fc.constantFrom({ program: [], actions: [] }, sharing))
+  .map(([saga, action, position, beginning]) => ({
+    ...saga,
+    program: [...beginning.program, ...saga.program],
+    actions: [...beginning.actions, ...(saga.actions ?? []).toSpliced(position, 0, action)],
+  }))
 
 export function flat(parts: readonly Part[]): Part[] {
   return parts.flatMap((each) => [each, ...flat(each.inner ?? [])])

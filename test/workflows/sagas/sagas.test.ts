@@ -6,7 +6,7 @@ import { isThorough } from '../../support/effort.ts'
 import { fc } from '../../support/seeded-properties.ts'
 import { shown } from '../source.ts'
 import { play, shrink } from './play.ts'
-import { type Body, type Action, overdueBody, type Part, type Saga, sagas } from './programs.ts'
+import { type Body, type Action, movedSagas, overdueBody, type Part, type Saga, sagas } from './programs.ts'
 import { sourceOf } from './source.ts'
 
 async function assertKeepsRules(saga: Saga): Promise<void> {
@@ -21,6 +21,11 @@ async function assertKeepsRules(saga: Saga): Promise<void> {
 it('generated sagas keep the rules', async () => {
   const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 300 : 4))
   for (const saga of fc.sample(sagas, { numRuns, unbiased: true })) await assertKeepsRules(saga)
+})
+
+it('generated sagas keep the rules across a backup and restore, or a migration', async () => {
+  const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 60 : 2))
+  for (const saga of fc.sample(movedSagas, { numRuns, unbiased: true })) await assertKeepsRules(saga)
 })
 
 const act = (body?: Body): Part => ({ kind: 'step', ...body })
@@ -186,6 +191,10 @@ const found: Record<string, Saga> = {
   'the failure of a run and its fork': {
     program: [book(), act(), act({ durationMs: 700, fails: 'always' })],
     actions: [fork(450)],
+  },
+  'a restore between a fork and the cancellation of its source': {
+    program: [book(), { kind: 'sleep' }, act({ durationMs: 3_000 })],
+    actions: [fork(150), after(150, 'restore'), after(150, 'cancel')],
   },
   'the cancellation of the fork of a success': {
     program: [book(), { kind: 'sleep' }],

@@ -22,7 +22,12 @@ export interface Release {
 
 const keys = z.array(z.string())
 
-export async function serve(system: System, saga: Saga, release: Release, ledger: SagaLedger): Promise<void> {
+export async function serve(
+  system: System,
+  saga: Saga,
+  release: Release,
+  ledger: SagaLedger,
+): Promise<AsyncDisposable> {
   const { clock } = system
   const hasUndos = release.edit !== 'without undos'
   const scope = {
@@ -45,7 +50,7 @@ export async function serve(system: System, saga: Saga, release: Release, ledger
   if (saga.actions?.some(({ kind }) => kind === 'deploy' || kind === 'canary') === true)
     system.internals.versions.release = String(release.number)
   const work = defineWork('sagas', functions, saga.isDeclared === true ? { cleanups: 'declared' } : {})
-  await system.serve(work, {
+  return await system.serve(work, {
     onUndoOwed(undos, { key }) {
       ledger.alertedKeys.add(key)
       ledger.onOwed(undos)

@@ -9,21 +9,22 @@ import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { entriesBelow, entriesOf, malformed } from '../../../../kernel/engine-rows.ts'
 import { carriedQueueChangeOf, carriedQueuePrefix } from '../../../../platform/carried-runs.ts'
 import type { Engine, Entry } from '../../../../platform/engine.ts'
-import type { QueueChange } from '../../../../platform/run-store.ts'
+import { partRowPrefixes, type QueueChange } from '../../../../platform/run-store.ts'
 import { replacedPrefix } from '../state/rows.ts'
 import { earlierQueueIds, earlierSettings } from './earlier-queues.ts'
 import { runPrefix } from './earlier-runs.ts'
 import { ConversionFence, type ConversionOptions, type ConversionProgress } from './fence.ts'
 import { deletionOf, type Move, movesOfParts, movesOfRemainingRuns, movesOfRuns, transactionsOf } from './moves.ts'
+import { adoptShares } from './stranded-shares.ts'
 
 export type { ConversionProgress } from './fence.ts'
+export { adoptShares }
 
 const pageRowsMin = 32
 const pageRowsMax = 1_024
 const pageBytesWanted = 4 * 1_048_576
 
 const asidePrefix = 'durable/ended/~aside/'
-const partPrefixes = ['durable/journal/', 'durable/inbox/', 'durable/sent/']
 /** The conversion does not read these. They go first, which makes room. */
 const indexPrefixes = [
   ...['live', 'ready', 'timer', 'deadline', 'misfit', 'state', 'pin', 'tag'].map((name) => `durable/${name}/`),
@@ -67,7 +68,8 @@ async function convert(options: ConversionOptions, fence: ConversionFence): Prom
   const setAside = new Set((await entriesBelow(engine, asidePrefix)).map(({ key }) => key.slice(asidePrefix.length)))
   await moveAll(runPrefix, 'runs', (rows) => movesOfRuns(engine, rows, setAside))
   await moveAll(runPrefix, 'runs', (rows) => movesOfRemainingRuns(engine, rows))
-  for (const prefix of partPrefixes) await moveAll(prefix, 'parts', (rows) => movesOfParts(engine, rows))
+  for (const prefix of partRowPrefixes) await moveAll(prefix, 'parts', (rows) => movesOfParts(engine, rows))
+  await adoptShares(engine, (count) => fence.renew('parts', count))
   for (const prefix of lastPrefixes) await moveAll(prefix, 'removed', deletionsOf)
   await fence.finish()
 }

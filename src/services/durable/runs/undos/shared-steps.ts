@@ -9,13 +9,13 @@
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Engine } from '../../../../platform/engine.ts'
+import { sharedStepsPart as partName } from '../../../../platform/run-store.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { changeOfRun, noChange, type RunChange, together } from '../state/changes.ts'
 import { readPart, rowOfPart } from '../state/parts.ts'
 import { journalIdOf, type StoredRun } from '../state/rows.ts'
 import { notesPerCommit } from './owed-undos.ts'
 
-const partName = 'shared/steps'
 /** One transaction must have room for the parts of all runs that share a step. */
 const peersMax = 32
 
@@ -26,7 +26,7 @@ interface Holder {
   readonly journalId: string
 }
 
-interface Peer extends Holder {
+export interface Peer extends Holder {
   readonly ids: readonly string[]
 }
 
@@ -34,6 +34,8 @@ interface Shares extends Holder {
   readonly peers: readonly Peer[]
   readonly version: number
 }
+
+export type StoredShares = Pick<Shares, 'journalId' | 'peers'>
 
 /**
  * The change that lets a new fork rely on these steps of its source.
@@ -114,7 +116,7 @@ function holderOf(run: Run): Holder {
   return { key: run.key, journalId: journalIdOf(run) }
 }
 
-function narrowed(peers: readonly Peer[], isKept: (id: string, peer: Peer) => boolean): Peer[] {
+export function narrowed(peers: readonly Peer[], isKept: (id: string, peer: Peer) => boolean): Peer[] {
   return peers
     .map((peer) => ({ ...peer, ids: peer.ids.filter((id) => isKept(id, peer)) }))
     .filter(({ ids }) => ids.length > 0)
@@ -123,7 +125,7 @@ function narrowed(peers: readonly Peer[], isKept: (id: string, peer: Peer) => bo
 /** Without peers if the run is gone, or if the part belongs to another journal under its key. */
 async function readShares(engine: Engine, { key, journalId }: Holder): Promise<Shares> {
   const part = await readPart(engine, key, partName)
-  const stored = part && (decodeRow(rowOfPart(key, part)) as Pick<Shares, 'journalId' | 'peers'>)
+  const stored = part && (decodeRow(rowOfPart(key, part)) as StoredShares)
   return { key, journalId, peers: stored?.journalId === journalId ? stored.peers : [], version: part?.version ?? 0 }
 }
 

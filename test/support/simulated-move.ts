@@ -1,0 +1,47 @@
+/**
+ * Restores or migrates a simulated system onto itself. The snapshot, the backup file and the conversion are the production
+ * code; only the writing of the target's rows stands in for a server's `Transfer`.
+ */
+import assert from 'node:assert/strict'
+import { chunksOf } from '../../src/base/chunks.ts'
+import { batchesOf, type Snapshot, withRuns } from '../../src/engines/snapshot.ts'
+import { readBackup } from '../../src/engines/sqlite/backup.ts'
+import { writeSnapshot } from '../../src/engines/sqlite/state-snapshot.ts'
+import { entriesBelow } from '../../src/kernel/engine-rows.ts'
+import { type Entry, operationsPerTransactionMax } from '../../src/platform/engine.ts'
+import { keyedRunsPrefix } from '../../src/platform/keyed-runs/layout.ts'
+import { runSnapshotOf } from '../../src/platform/keyed-runs/stored-runs.ts'
+import { convertRuns } from '../../src/services/durable/runs/conversion/client.ts'
+import type { System } from '../../src/services/system.ts'
+import { temporaryFolder } from './temporary-folder.ts'
+
+/** `restore` takes a backup first. */
+export type MoveKind = 'restore' | 'migrate'
+
+/** No other member may use runs meanwhile. */
+export async function moveSystem(system: System, kind: MoveKind): Promise<void> {
+  const { engine, clock } = system.internals.member
+  const rows = (await entriesBelow(engine, '')).filter(({ lease }) => lease === undefined)
+  const revision = await engine.runs.latestVersion()
+  const snapshotOf = (entries: readonly Entry[]): Snapshot => ({
+    systemId: engine.systemId,
+    revision,
+    isEarlier: false,
+    rowCount: entries.length,
+    rows: (prefix = '') => entries.filter(({ key }) => key.startsWith(prefix)),
+    get: (wanted) => entries.find(({ key }) => key === wanted),
+  })
+  const others = rows.filter(({ key }) => !key.startsWith(keyedRunsPrefix))
+  let source = withRuns(snapshotOf(others), runSnapshotOf(snapshotOf(rows)))
+  using stack = new DisposableStack()
+  if (kind === 'restore') {
+    const file = `${stack.use(temporaryFolder()).path}/backup.db`
+    await writeSnapshot(source, file, {})
+    source = stack.use(readBackup(file))
+  }
+  for (const some of chunksOf(rows, operationsPerTransactionMax))
+    await engine.transact({ then: some.map(({ key }) => ({ kind: 'delete', key })) })
+  for await (const batch of batchesOf(source, {}))
+    await engine.transact({ then: batch.map(({ key, value }) => ({ kind: 'put', key, value })) })
+  await convertRuns({ engine, clock, onProgress: () => undefined, warn: (text) => assert.fail(text) })
+}
