@@ -8,6 +8,9 @@ import type { SnapshotRow } from './snapshot.ts'
 
 export const earlierFormat = 1
 
+export const convertingText =
+  'Converting the system of a release before 0.4.0. Those releases can no longer open it: see docs/guides/operations/upgrading.md.'
+
 export interface LeasedRow extends Pick<SnapshotRow, 'key' | 'value'> {
   /** Its lease was last renewed at most this long ago. */
   readonly idleMs: number

@@ -1,7 +1,7 @@
 /** The lasting state of a system at one moment, in the form in which it passes from one engine to another. */
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
-import { carriedRowOf, conversionKey } from '../platform/carried-runs.ts'
+import { carriedRowOf, conversionKey, strandedPrefix } from '../platform/carried-runs.ts'
 import type { RunSnapshot } from '../platform/run-snapshot.ts'
 import { parseRowName } from '../platform/run-store.ts'
 
@@ -36,6 +36,11 @@ export interface CopyOptions {
   readonly signal?: Signal
 }
 
+export interface NoteOptions extends CopyOptions {
+  /** Called with a sentence about something that did not stop the command. */
+  readonly onNote?: (text: string) => void
+}
+
 /** Both fit etcd's default limits for one transaction. */
 const batchRowsMax = 128
 const batchBytesMax = 1_048_576
@@ -47,8 +52,12 @@ export function withRuns<Rows extends Snapshot>(snapshot: Rows, runs: RunSnapsho
   async function* allRows(): AsyncGenerator<SnapshotRow, void> {
     yield* snapshot.rows()
     let count = 0
-    for await (const item of runs.items())
-      yield { ...carriedRowOf(item, revision, count++), revision, createdRevision: revision }
+    for await (const item of runs.items()) {
+      const { key, value } = carriedRowOf(item, revision, count++)
+      // A stranded row may have the name of a newer part. The conversion merges the two.
+      const isTaken = key.startsWith(strandedPrefix) && (await snapshot.get(key)) !== undefined
+      yield { key: isTaken ? `${key}.${revision}` : key, value, revision, createdRevision: revision }
+    }
     if (count > 0 && (await snapshot.get(conversionKey)) === undefined) yield conversionRowAt(revision)
   }
   return {

@@ -519,19 +519,22 @@ interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'
   readonly password?: Password | SharedPassword | undefined
   /** With false, a system of a release before 0.4.0 fails with `state-older` instead of being converted. */
   readonly raisesFormat?: boolean
+  /** See `ConvertingOptions`. */
+  readonly hasBegunConversion?: boolean
   /** See `poolerLocationOf`. */
   readonly servesPrograms?: boolean
 }
 
 /** @param folder - the one that `stateFolderOf` gives for the same options. */
 export function openEngine(folder: string, host: HostFile | undefined, options: EngineOptions = {}): Promise<Engine> {
-  const { signal, password, warn, raisesFormat = true, ...location } = options
+  const { signal, password, warn, raisesFormat = true, hasBegunConversion, ...location } = options
   const raise = async (): Promise<void> => {
     const { placeOf, raiseFormat } = await import('./conversion/earlier-system.ts')
     await raiseFormat({ ...placeOf(location, folder), postgresPassword: password, signal })
   }
   return openConverted(() => openAsStored(folder, host, options), {
     raiseFormat: raisesFormat ? raise : undefined,
+    hasBegunConversion,
     signal,
     warn,
   })

@@ -1,7 +1,7 @@
 /** The upgrade from the real earlier releases on every engine, and the expiry of the code that serves their members. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { after, afterEach, before, beforeEach, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { earlierReleases } from '../../scripts/releases.ts'
@@ -133,14 +133,46 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
         await deployment.assertJobsRun(await deployment.join(), keys)
       })
 
+      it('that fails or is killed leaves the system to the earlier release, and one that succeeds says so', async () => {
+        await using deployment = new Deployment(newAddress())
+        const convert = (fault: string): Promise<unknown> => {
+          const preload = new URL(`fixtures/failing-backup.ts?${fault}`, import.meta.url).href
+          return deployment.outputOf(root, ['convert', '--backup', 'before.db'], '--import', preload)
+        }
+        const old = await deployment.startMember(folderOf('0.3.0'))
+        const keys = await old.add(2)
+        await assert.rejects(convert('first=ENOSPC'), /no room/)
+        await assert.rejects(convert('first=SIGKILL'), { signal: 'SIGKILL' })
+        keys.push(...(await old.add(1)))
+        await old.close()
+
+        const assertIsOpen = async (): Promise<void> => {
+          assert.equal(existsSync(`${deployment.folder}/before.db`), false)
+          await (await deployment.startMember(folderOf('0.3.0'))).close()
+        }
+        await assert.rejects(convert('second=ENOSPC'), /no room[^]*Nothing\s+is\s+converted/)
+        await assertIsOpen()
+        await assert.rejects(convert('second=SIGKILL'), { signal: 'SIGKILL' })
+        await deployment.command(root, 'convert', '--abort')
+        await assertIsOpen()
+
+        const { stdout, stderr } = await deployment.outputOf(root, ['work', 'runs', '--json'])
+        assert.match(stderr, /Converting the system of a release before 0\.4\.0/)
+        const lines = stdout.trim().split('\n')
+        assert.deepEqual(new Set(lines.map((line) => (JSON.parse(line) as { key: string }).key)), new Set(keys))
+        await assert.rejects(deployment.command(root, 'convert', '--abort'), /cannot be taken back/)
+      })
+
       it('may be a restore of an earlier backup over an earlier state', async () => {
         await using deployment = new Deployment(newAddress())
         const old = await deployment.startMember(folderOf('0.3.0'))
         const keys = await old.add(3)
         await deployment.command(folderOf('0.3.0'), 'backup', 'before.db')
         await old.close()
-        await deployment.command(root, 'restore', 'before.db')
-        await deployment.assertJobsRun(await deployment.join(), keys)
+        const lines = [(await deployment.outputOf(root, ['restore', 'before.db'])).stderr]
+        const log = (line: string): number => lines.push(line)
+        await deployment.assertJobsRun(await deployment.join({ logger: { warn: log, error: log } }), keys)
+        assert.equal(lines.filter((line) => line.includes('Converting the system')).length, 1)
       })
 
       it(

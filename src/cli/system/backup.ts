@@ -152,7 +152,15 @@ export const migrateCommand = defineCommand({
     const folder = from === undefined ? existingFolder(folderOf()) : folderOf()
     const { migrate } = await import('../../node/hosts/moving/migration.ts')
     const migrated = await withProgress((copying) =>
-      migrate(to, { ...options, ...copying, from, folder, fromFolder: folderOf(from), toFolder: folderOf(to) }),
+      migrate(to, {
+        ...options,
+        ...copying,
+        onNote: note,
+        from,
+        folder,
+        fromFolder: folderOf(from),
+        toFolder: folderOf(to),
+      }),
     )
     await finishConversion(folderOf(to), to === 'sqlite' ? undefined : to)
     if (isEtcd) await adviseNewHost(folder, options)
@@ -175,9 +183,13 @@ export async function backUp(
 }
 
 /** Moves the runs that a copy has carried into the run store, so that the first member need not. */
-export async function finishConversion(folder: string, engine: string | undefined): Promise<void> {
+export async function finishConversion(
+  folder: string,
+  engine: string | undefined,
+  hasBegunConversion = true,
+): Promise<void> {
   const { hostOf, openEngine } = await import('../../node/join.ts')
-  const options = { engine: engine ?? '', create: false, raisesFormat: false, warn: note }
+  const options = { engine: engine ?? '', create: false, raisesFormat: false, hasBegunConversion, warn: note }
   await using _ = await openEngine(folder, await hostOf(folder), options).catch(recoverWith(undefined, 'state-older'))
 }
 

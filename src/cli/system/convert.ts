@@ -1,12 +1,14 @@
 /** `cardumen convert`: shuts the members of releases before 0.4.0 out, and converts their state. */
-import { accessSync, constants, existsSync } from 'node:fs'
-import { dirname } from 'node:path'
-import { usageError } from '../../admin/errors.ts'
+import { existsSync } from 'node:fs'
 import { someOf } from '../../admin/units.ts'
-import { messageOf } from '../../base/thrown.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { convertingText } from '../../engines/earlier-format.ts'
+import type { SystemToOpen } from '../../node/conversion/earlier-system.ts'
+import type { FinalBackup } from '../../node/conversion/shut-out.ts'
 import { engineAddressOf } from '../../node/state-folder.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
+import { Interruption } from '../shell/interruption.ts'
 import { note, print } from '../shell/terminal.ts'
 import { backUp, existingFolder, finishConversion } from './backup.ts'
 import { printUpgradeSql } from './doctor.ts'
@@ -22,6 +24,11 @@ export const convertCommand = defineCommand({
       'backup',
       'json',
     ]),
+    option('--abort', 'let the earlier release in again, after this command was killed').conflicts([
+      'backup',
+      'sql',
+      'json',
+    ]),
     jsonOption,
   ],
   examples: [
@@ -30,32 +37,42 @@ export const convertCommand = defineCommand({
   ],
   async run(options) {
     if (options.sql === true) return await printUpgradeSql(options, true)
-    const { placeOf, shutOutEarlier } = await import('../../node/conversion/earlier-system.ts')
+    const { placeOf } = await import('../../node/conversion/earlier-system.ts')
     const place = placeOf(options)
     const engine = engineAddressOf({})
     if (place.server === undefined) existingFolder(place.folder)
     await announceSystem(options)
+    if (options.abort === true) return await abort(place)
     const write = async (file: string): Promise<void> => {
       const { incomplete } = await backUp({ ...options, engine }, file)
       if (incomplete !== undefined)
         note(`The backup lacks large values of ${someOf(incomplete)}, which this host does not have.`)
     }
     const { backup: file } = options
-    const backup = file === undefined ? undefined : { check: () => checkIsFree(file), write: () => write(file) }
-    const wasEarlier = await shutOutEarlier(place, backup)
-    await finishConversion(place.folder, engine)
-    if (!wasEarlier && file !== undefined)
+    const wasFound = file !== undefined && existsSync(file)
+    const wasEarlier = await shutOut(place, file === undefined ? undefined : { file, write: () => write(file) })
+    if (wasEarlier) note(convertingText)
+    await finishConversion(place.folder, engine, wasEarlier)
+    if (!wasEarlier && file !== undefined && !wasFound && existsSync(file))
+      note(`Another process has begun the conversion, so ${file} may lack the last writes.`)
+    else if (!wasEarlier && file !== undefined)
       note(`${file} was not written, since the earlier releases were shut out before.`)
     if (options.json === true) print(JSON.stringify({ wasEarlier }))
     else print('The system is converted. Processes of releases before 0.4.0 are refused.')
   },
 })
 
-function checkIsFree(file: string): void {
-  if (existsSync(file)) throw usageError(`${file} already exists: choose another name.`)
-  try {
-    accessSync(dirname(file), constants.W_OK)
-  } catch (error) {
-    throw usageError(`${file} cannot be written: ${messageOf(error)}`)
-  }
+/** A request to stop counts as a failure, after which the earlier release can open the system. */
+async function shutOut(place: SystemToOpen, backup: FinalBackup | undefined): Promise<boolean> {
+  const { shutOutEarlier } = await import('../../node/conversion/shut-out.ts')
+  using interruption = new Interruption()
+  return await shutOutEarlier({ ...place, signal: interruption.signal }, backup)
+}
+
+async function abort(place: SystemToOpen): Promise<void> {
+  const { readmitEarlier } = await import('../../node/conversion/shut-out.ts')
+  if (await readmitEarlier(place)) return print('Nothing is converted, and the earlier release can open the system.')
+  throw new CardumenError('state-newer', 'The system already has the format of 0.4.0, which cannot be taken back.', {
+    hint: 'Restore a backup with the earlier release: see docs/guides/operations/upgrading.md.',
+  })
 }

@@ -110,10 +110,7 @@ async function writeBackup(
   write: (partial: string) => Promise<void>,
 ): Promise<BackedUp> {
   const target = resolve(file)
-  if (existsSync(target)) {
-    const hint = 'Choose another name, or remove that file first.'
-    throw new CardumenError('option-invalid', `${file} already exists.`, { hint })
-  }
+  checkIsFree(file)
   const parent = dirname(target)
   if (!existsSync(parent)) throw new CardumenError('option-invalid', `${parent} does not exist.`)
   const partial = partialOf(target)
@@ -123,6 +120,8 @@ async function writeBackup(
     await options.complete?.(partial)
     const { revision } = checked(partial)
     await seal(partial, options)
+    // Another command may have written a later state meanwhile.
+    checkIsFree(file)
     renameSync(partial, target)
     syncFolder(parent)
     return { file: target, sizeBytes: statSync(target).size, revision }
@@ -131,6 +130,12 @@ async function writeBackup(
   } finally {
     removeDatabase(partial)
   }
+}
+
+function checkIsFree(file: string): void {
+  if (!existsSync(resolve(file))) return
+  const hint = 'Choose another name, or remove that file first.'
+  throw new CardumenError('option-invalid', `${file} already exists.`, { hint })
 }
 
 /**

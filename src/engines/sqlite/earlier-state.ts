@@ -2,21 +2,26 @@
  * A state file of a release before 0.4.0 (`../earlier-format.ts`). Those releases check the format only when they open the
  * file, so it is raised only while no other process has it open.
  */
-import { isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { ownIdentity, ProcessProbe } from '../../os/process-life.ts'
 import { conversionKey } from '../../platform/carried-runs.ts'
-import type { LeasedRow } from '../earlier-format.ts'
+import { earlierFormat, type LeasedRow } from '../earlier-format.ts'
 import { errorOf } from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { Snapshot } from '../snapshot.ts'
 import { lockExisting, opened } from './backup.ts'
-import { lockWaitMsMax } from './bounds.ts'
+import { lockWaitMsMax, walBytesMax } from './bounds.ts'
 import { type LeaseRow, leaseRows } from './leases.ts'
+import { Room } from './room.ts'
 import { runTables } from './runs/tables.ts'
-import { formatVersion, hasRunTables, isRecognised } from './schema.ts'
+import { formatOfCopy, formatVersion, hasRunTables, isRecognised } from './schema.ts'
 import { failureOf } from './sqlite-failure.ts'
 import { stateFiles } from './state-folder.ts'
 import { rowsOf } from './state-snapshot.ts'
+
+const mebibyte = 1_048_576
+/** SQLite's log takes whole pages, of the old rows, the new ones and their indexes. */
+const loggedPerMovedByte = 8
 
 /** Every holder of a lease has closed the file. */
 const raiseSql = `
@@ -29,6 +34,7 @@ const raiseSql = `
 export async function raiseStateFormat(folder: string): Promise<boolean> {
   const files = stateFiles(folder)
   try {
+    await checkRoomToConvert(folder)
     using database = await lockExisting(files)
     if (database === undefined || !isRecognised(database, files.database) || hasRunTables(database)) return true
     database.exec(`PRAGMA synchronous = EXTRA; BEGIN; ${runTables}; ${raiseSql} COMMIT`)
@@ -39,6 +45,21 @@ export async function raiseStateFormat(folder: string): Promise<boolean> {
     // Another process of this release may have been faster.
     return !(await isEarlierState(folder))
   }
+}
+
+/**
+ * No release can use a system whose conversion has filled the disk, so it begins only with room for a copy of the runs.
+ * @throws CardumenError `disk-full`
+ */
+export async function checkRoomToConvert(folder: string): Promise<void> {
+  using connection = await opened(stateFiles(folder))
+  if (hasRunTables(connection.database)) return
+  const sizeSql = "SELECT total(length(key) + length(value)) AS size FROM kv WHERE key GLOB 'durable/*'"
+  const sizeBytes = Number(connection.statement(sizeSql).get()?.['size'])
+  const neededBytes = mebibyte + sizeBytes + Math.min(walBytesMax, loggedPerMovedByte * sizeBytes)
+  if (new Room(folder, connection.files.ballast).fits(neededBytes)) return
+  const message = `The conversion needs about ${Math.ceil(neededBytes / mebibyte)} MiB in ${folder}, which the disk cannot spare.`
+  throw new CardumenError('disk-full', message, { hint: 'Free some space, or purge runs with the earlier release.' })
 }
 
 export async function isEarlierState(folder: string): Promise<boolean> {
@@ -65,6 +86,20 @@ export async function expelEarlierMembers(folder: string): Promise<boolean> {
   } catch (error) {
     if (isCardumenError(error, 'state-in-use')) return !(await isEarlierState(folder))
     throw isCardumenError(error) ? error : errorOf(failureOf(error, 'unknown'))
+  }
+}
+
+/** Takes back the format that `expelEarlierMembers` has given the file, unless the conversion has begun. */
+export async function readmitEarlierMembers(folder: string): Promise<void> {
+  using connection = await opened(stateFiles(folder))
+  const { database } = connection
+  try {
+    const format = connection.statement('PRAGMA user_version').get()?.['user_version']
+    if (format === earlierFormat || hasRunTables(database)) return
+    database.exec(`PRAGMA busy_timeout = ${lockWaitMsMax}; BEGIN IMMEDIATE`)
+    database.exec(`PRAGMA user_version = ${formatOfCopy(database)}; COMMIT`)
+  } catch (error) {
+    throw errorOf(failureOf(error, 'unknown'))
   }
 }
 

@@ -6,19 +6,13 @@ import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { EtcdAccess } from '../../engines/etcd/address.ts'
 import type { Password, SharedPassword } from '../../engines/shared-password.ts'
 import type { Snapshot } from '../../engines/snapshot.ts'
-import {
-  expelEarlierMembers,
-  isEarlierState,
-  leasedRowsOfState,
-  raiseStateFormat,
-  snapshotOfEarlierState,
-} from '../../engines/sqlite/earlier-state.ts'
+import { leasedRowsOfState, raiseStateFormat, snapshotOfEarlierState } from '../../engines/sqlite/earlier-state.ts'
 import type { Engine, Entry } from '../../platform/engine.ts'
 import type { StoredValue } from '../../services/contents/interface.ts'
 import { readHostFile } from '../hosts/host-file.ts'
 import { memberRows } from '../hosts/host-rows.ts'
 import { ContentReader } from '../hosts/moving/stored-contents.ts'
-import { beginTransfer, snapshotOf, thaw, unfinished } from '../hosts/moving/transfer-steps.ts'
+import { beginTransfer, snapshotOf } from '../hosts/moving/transfer-steps.ts'
 import { engineAddressOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
 import { earlierMembersRunning, raiseFormatIfStopped } from './earlier-members.ts'
 
@@ -36,13 +30,6 @@ export interface EarlierSnapshot extends AsyncDisposable, Pick<Engine, 'systemId
   load(value: StoredValue): Promise<Uint8Array>
 }
 
-interface FinalBackup {
-  /** Called before anything changes. */
-  check(): void
-  /** Called when the earlier members can no longer write. */
-  write(): Promise<void>
-}
-
 export function placeOf(location: SystemLocation, folder: string = stateFolderOf(location)): SystemToOpen {
   const address = engineAddressOf(location)
   const enrolled = isPostgresAddress(address) ? undefined : readHostFile(folder)?.engine
@@ -57,48 +44,6 @@ export async function raiseFormat(place: SystemToOpen): Promise<void> {
   }
   await using transfer = await beginTransfer(place.server, place)
   await raiseFormatIfStopped(transfer, place.signal)
-}
-
-/**
- * Raises the format although earlier members may be running. Resolves to false if it was raised before.
- * @throws CardumenError `release-mismatch` if a process keeps a SQLite file open.
- */
-export async function shutOutEarlier(place: SystemToOpen, backup: FinalBackup | undefined): Promise<boolean> {
-  if (place.server === undefined) return await shutOutOfFile(place, backup)
-  await using transfer = await beginTransfer(place.server, place)
-  const closed = unfinished('convert')
-  // Opening the system reports any other reason for which it is closed.
-  if ((transfer.record?.closed ?? closed) !== closed) return false
-  const wasEarlier = transfer.isEarlier
-  try {
-    if (wasEarlier && backup !== undefined) {
-      backup.check()
-      await transfer.freeze(closed, [])
-      await backup.write()
-    }
-    await transfer.raiseFormat()
-  } catch (error) {
-    if (transfer.record?.closed === closed) await thaw(transfer)
-    throw error
-  }
-  if (transfer.record?.closed === closed) await transfer.open()
-  return wasEarlier
-}
-
-async function shutOutOfFile(place: SystemToOpen, backup: FinalBackup | undefined): Promise<boolean> {
-  if (!(await isEarlierState(place.folder))) return false
-  backup?.check()
-  const members = await memberRowsOf(place)
-  if (!(await expelEarlierMembers(place.folder)))
-    throw earlierMembersRunning(members, 'One of them is frozen or busy. End it, and repeat the command.')
-  if (backup !== undefined) {
-    // While the file is open, no program that starts can convert it.
-    await using held = await snapshotOfEarlierState(place.folder)
-    if (!held.isEarlier) return false
-    await backup.write()
-  }
-  await raiseFormat(place)
-  return true
 }
 
 /** Lists the rows of the members whose leases have not expired. */
@@ -121,7 +66,7 @@ export async function earlierMembersOf(place: SystemToOpen): Promise<Pick<Engine
   }
 }
 
-async function memberRowsOf(place: SystemToOpen): Promise<readonly LeasedRow[]> {
+export async function memberRowsOf(place: SystemToOpen): Promise<readonly LeasedRow[]> {
   if (place.server === undefined) return await leasedRowsOfState(place.folder, memberRows.prefix)
   await using transfer = await beginTransfer(place.server, place)
   return await transfer.leasedRows(memberRows.prefix)

@@ -1,9 +1,10 @@
 /** Opens an engine once all its runs are in the run store. The code that converts is loaded only if there is work for it. */
-import { isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
+import { convertingText } from '../../engines/earlier-format.ts'
 import { hostClock } from '../../os/clock.ts'
 import { warnOnProcess } from '../../os/warning.ts'
-import { conversionKey } from '../../platform/carried-runs.ts'
+import { conversionKey, strandedPrefix } from '../../platform/carried-runs.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { ConversionProgress } from '../../services/durable/runs/conversion/client.ts'
 
@@ -13,26 +14,50 @@ export interface ConvertingOptions {
   /** Without it, a system of an earlier release fails with `state-older`. */
   readonly raiseFormat: (() => Promise<void>) | undefined
   readonly signal?: Signal | undefined
-  /** Gets the progress of a long conversion. */
+  /** Is told of a conversion, and gets the progress of a long one. */
   readonly warn?: ((text: string) => void) | undefined
+  /** The caller has begun the conversion itself, and reports it. */
+  readonly hasBegunConversion?: boolean | undefined
 }
 
 export async function openConverted(open: () => Promise<Engine>, options: ConvertingOptions): Promise<Engine> {
   const { raiseFormat, signal, warn = warnOnProcess } = options
+  let isReported = options.hasBegunConversion === true
   const engine = await open().catch(async (error: unknown) => {
     if (raiseFormat === undefined || !isCardumenError(error, 'state-older')) throw error
     await raiseFormat()
+    warn(convertingText)
+    isReported = true
     return await open()
   })
   try {
-    if ((await engine.get(conversionKey)) === undefined) return engine
-    const { convertRuns } = await import('../../services/durable/runs/conversion/client.ts')
-    await convertRuns({ engine, clock: hostClock, signal, warn, onProgress: progressReporter(warn) })
+    const [pending, stranded] = await Promise.all([
+      engine.get(conversionKey),
+      engine.list(strandedPrefix, { entriesMax: 1 }),
+    ])
+    if (pending === undefined && stranded.entries.length === 0) return engine
+    const { adoptShares, convertRuns } = await import('../../services/durable/runs/conversion/client.ts')
+    if (pending !== undefined) {
+      if (!isReported) warn('Converting the stored runs, to finish an upgrade, a restore or a migration.')
+      const onProgress = progressReporter(warn)
+      await convertRuns({ engine, clock: hostClock, signal, warn, onProgress }).catch(throwAsUnfinished)
+    }
+    // A process of 0.4.0 may have converted, now or long ago.
+    await adoptShares(engine).catch((error: unknown) => {
+      // A full system must still open, so that an operator can make room.
+      if (!isCardumenError(error, 'disk-full') && !isCardumenError(error, 'engine-refused')) throw error
+      warn(`Cancel no forked run until another start has restored which steps it shares. ${error.message}`)
+    })
     return engine
   } catch (error) {
     await engine.close()
     throw error
   }
+}
+
+function throwAsUnfinished(error: unknown): never {
+  if (!isCardumenError(error) || error.code === 'state-damaged') throw error
+  throw restated(error, { hint: `${error.hint ?? ''} The conversion continues at the next start.`.trim() })
 }
 
 function progressReporter(tell: (text: string) => void): (progress: ConversionProgress) => void {

@@ -7,7 +7,13 @@ import { existsSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
-import { type CopyOptions, hasHolder, type SnapshotRow, throwIfCopyCancelled } from '../../../engines/snapshot.ts'
+import {
+  type CopyOptions,
+  hasHolder,
+  type NoteOptions,
+  type SnapshotRow,
+  throwIfCopyCancelled,
+} from '../../../engines/snapshot.ts'
 import {
   anotherBackup,
   type BackedUp,
@@ -50,11 +56,6 @@ const phase = 'files and large values'
 export interface PackingOptions extends CopyOptions {
   /** Adds the contents to the copy of the rows. */
   readonly complete?: (partial: string, objectStore?: ObjectStore) => Promise<void>
-}
-
-export interface NoteOptions extends CopyOptions {
-  /** Called with a sentence about something that did not stop the command. */
-  readonly onNote?: (text: string) => void
 }
 
 interface PackOptions extends CopyOptions {

@@ -16,13 +16,7 @@ import type { Origins } from '../../../services/contents/inspect.ts'
 import { hasState } from '../../state-folder.ts'
 import { enrolledHost, readHostFile } from '../host-file.ts'
 import { isHostsKey } from '../host-rows.ts'
-import {
-  checkBackup,
-  completeReplaced,
-  type NoteOptions,
-  PackedContents,
-  type PackingOptions,
-} from './backup-contents.ts'
+import { checkBackup, completeReplaced, PackedContents, type PackingOptions } from './backup-contents.ts'
 import { withRestoredContents } from './content-copy.ts'
 import { originsOf } from './stored-contents.ts'
 import {
@@ -84,7 +78,7 @@ export async function backUpServer(
 export async function restoreOnServer(
   file: string,
   address: string | undefined,
-  options: TransferOptions & NoteOptions & { readonly revives: boolean },
+  options: TransferOptions & { readonly revives: boolean },
 ): Promise<RestoredOnServer> {
   const { folder } = options
   await checkBackup(file, options)
@@ -114,7 +108,7 @@ export async function restoreOnServer(
 /** Closes the system, and writes its final state to a file. If that fails, a system that was open is opened again. */
 async function freezeAndKeep(
   target: Transfer,
-  options: TransferOptions & NoteOptions,
+  options: TransferOptions,
 ): Promise<{ readonly file: string; readonly isWhole: boolean; readonly origins: Origins | undefined }> {
   const { folder } = options
   const wasOpen = target.record?.stage === undefined

@@ -6,17 +6,18 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { convertingText } from '../../../engines/earlier-format.ts'
 import { isPostgresAddress } from '../../../engines/engine-address.ts'
 import type { EtcdAccess } from '../../../engines/etcd/address.ts'
 import { EtcdTransfer } from '../../../engines/etcd/system-transfer.ts'
 import type { Password, SharedPassword } from '../../../engines/shared-password.ts'
-import { type CopyOptions, type Snapshot, withFormatRaised } from '../../../engines/snapshot.ts'
+import { type NoteOptions, type Snapshot, withFormatRaised } from '../../../engines/snapshot.ts'
 import { hasAllRows, type Transfer } from '../../../engines/transfer.ts'
 import { deleteUser, namesOf, userOf } from '../etcd-users.ts'
 import { agentRows, hostsPrefixes, isHostsKey, memberRows } from '../host-rows.ts'
 import { type InitOptions, initSystem } from '../init.ts'
 
-export type TransferOptions = Omit<InitOptions, 'engine' | 'fill' | 'existing'> & CopyOptions
+export type TransferOptions = Omit<InitOptions, 'engine' | 'fill' | 'existing'> & NoteOptions
 
 interface BeginOptions {
   readonly signal?: Signal | undefined
@@ -77,13 +78,14 @@ export async function fillWith(
   transfer: Transfer,
   snapshot: Snapshot,
   command: 'migrate' | 'restore',
-  options: CopyOptions,
+  options: NoteOptions,
 ): Promise<void> {
   // When the system left, its hosts kept their users only to be told where it had gone.
   if (transfer instanceof EtcdTransfer && transfer.record?.stage === 'emptied')
     for (const user of await namesOf(transfer.client, 'User'))
       if (user.startsWith(userOf(transfer.client, ''))) await deleteUser(transfer.client, user)
   await transfer.fill(withFormatRaised(snapshot), unfinished(command), hostsPrefixes, options)
+  if (snapshot.isEarlier) options.onNote?.(convertingText)
 }
 
 /** @throws CardumenError `state-in-use` */
