@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { root } from '../../scripts/tools.ts'
 import { join } from '../../src/cardumen.ts'
 import { backUpSnapshot, lockState } from '../../src/engines/sqlite/backup.ts'
+import { stateFolderOf } from '../../src/node/state-folder.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
 import { slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
 import { isThorough, type SkipOptions, slow } from '../support/effort.ts'
@@ -72,7 +73,7 @@ async function onSqlite(play: Play): Promise<void> {
   // Without a server, this writes the state as one would, and lets it arrive as from one.
   const migrate = async (): Promise<void> => {
     {
-      using state = await lockState(home)
+      using state = await lockState(stateFolderOf({ home }))
       await backUpSnapshot(state, `${home}/carried.db`, {})
     }
     await command(home, 'restore', `${home}/carried.db`)
@@ -102,7 +103,9 @@ async function onEtcd(play: Play): Promise<void> {
   using folder = temporaryFolder()
   const home = folder.path
   const enrolment = [etcd.access('shop').address, '--address', '127.0.0.1']
-  await command(home, 'init', '--engine', ...enrolment)
+  // Unlike `init`, a migration enrols the host without starting daemons.
+  await (await join({ home })).close()
+  await command(home, 'migrate', '--to', ...enrolment)
   const migrate = async (): Promise<void> => {
     await command(home, 'migrate', '--to', 'sqlite')
     await command(home, 'migrate', '--to', ...enrolment)
