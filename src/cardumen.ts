@@ -203,6 +203,8 @@ export {
   type FileLineage,
   type ExpectedVersion,
   type FileChange,
+  type BlobLike,
+  type FileData,
   type FileEdit,
   type FileEntry,
   FileService,

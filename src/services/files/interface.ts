@@ -15,6 +15,7 @@ import type { FileHandle, FileTransaction, FileTransactionOptions, OpenFileOptio
 import type { Durability } from '../contents/interface.ts'
 import type { FileData } from './file-data.ts'
 
+export type { BlobLike, FileData } from './file-data.ts'
 export { fileNameOf, rowNameOf, rowPathOf } from './names.ts'
 
 export const filesIdentity = '_files'
