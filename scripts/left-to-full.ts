@@ -119,7 +119,7 @@ export const leftToFull: readonly Omission[] = [
   {
     path: 'test/hosts/deploy/drain.test.ts',
     reason: 'Each test restarts the members of a host.',
-    samples: ['moves a kept service, jobs and durable runs'],
+    samples: ['lets a job finish and names it at the timeout'],
   },
   {
     path: 'test/hosts/enrolment/init.test.ts',
