@@ -67,8 +67,37 @@ export const leftToFull: readonly Omission[] = [
     reason: 'Two processes start for each write of a run, on each engine.',
     coveredBy: 'test/durable/lost-owner.test.ts',
   },
+  {
+    path: 'test/simulator/pages/simulator.test.ts',
+    reason: 'Every scenario runs again, in Node and in Chromium.',
+    samples: ['runs "calls" as Node does', 'needs nothing but its sources'],
+  },
+  {
+    path: 'test/contents/database-copies.test.ts',
+    reason: 'Each way to copy a database starts members on both copies.',
+    samples: ['a copy from a template', 'as a copy dials and signals no member'],
+  },
 
   // Large inputs.
+  {
+    path: 'test/console/traces.test.ts',
+    reason: 'One trace has 300 MB, and others are opened in each encoding.',
+    samples: [
+      'opens the first file of the command line',
+      'reads no file and runs no module',
+      'runs a seed with a planted bug',
+    ],
+  },
+  {
+    path: 'test/console/system.test.ts',
+    reason: 'One system has 200 members, and each test starts its own.',
+    samples: ['kills a member by keyboard', 'speaks Spanish to a Spanish browser', 'tells a browser without a token'],
+  },
+  {
+    path: 'test/members/metrics/history.test.ts',
+    reason: 'The histories have many members and queues, and eight days of samples.',
+    coveredBy: 'test/members/metrics/daemons.test.ts',
+  },
   {
     path: 'test/kernel/floods/floods.test.ts',
     reason: 'Each flood takes both cores.',
