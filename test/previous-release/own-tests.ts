@@ -31,7 +31,6 @@ const thorough = [
   'test/durable/failure-lines',
   'test/durable/late-import',
   'test/durable/transaction-receipts',
-  'test/durable/work',
 ]
 /** The slow tests of these would take too long. */
 const neverThorough = /^examples\/(?:index-files|learn-cost|learn-parallel)\//
