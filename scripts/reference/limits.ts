@@ -73,6 +73,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Size of an argument, result or item of a user process', 'src/platform/processes.ts', 'relayedBytesMax'],
   ['Calls and streams of a user process at once', 'src/services/compute/user-processes/server.ts', 'relayedCallsMax'],
   ['Arguments of those calls together', 'src/services/compute/user-processes/server.ts', 'heldBytesMax'],
+  ['Ranks of a gang', 'src/cli/compute/needs.ts', 'ranksMax'],
   ['Programs of one `runTogether`', 'src/services/compute/together/client.ts', 'programsTogetherMax'],
   [
     'Time that a member keeps a process reserved for `runTogether`',
@@ -113,6 +114,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Arguments of a schedule', 'src/services/durable/schedules/client.ts', 'argsBytesMax'],
   ['Waiting runs of a schedule without a report', 'src/services/durable/schedules/inspect.ts', 'unreportedRunsMax'],
   ['Items of `step.map` at once', 'src/services/durable/replay/step-map.ts', 'concurrencyMax'],
+  ['Forks that share the undos of an unfinished run', 'src/services/durable/runs/undos/shared-steps.ts', 'peersMax'],
   ['Tags of a run', 'src/platform/job-options.ts', 'tagsMax'],
   ['Digits of a whole number in JSON', 'src/base/exact-json.ts', 'wholeDigitsMax'],
   ['Body that `tokenHandler` takes', 'src/http/token-handler.ts', 'bodyBytesMaxDefault'],

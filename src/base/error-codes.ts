@@ -215,7 +215,7 @@ export const errorCodes = {
   // Catch the error, and find out in another step what happened.
   'step-interrupted': 'A step marked once was cut off; it may have taken effect, and does not run again.',
   // Move random numbers, the time and all input and output into steps. A retry also gets this code if it would
-  // [build on an undone step](docs/reference/older-forms.md#works-without-declared-cleanups).
+  // [build on an undone step](docs/guides/durable/retry.md#retry-a-cancelled-run).
   'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
   // Choose another key, reach that run with `system.runs.get`, or
   // [replace it](docs/guides/durable/runs.md#using-a-key-again).

@@ -1,4 +1,4 @@
-/** A success stays a success, and a stop stays a stop: see docs/guides/durable/rules.md. */
+/** A success stays a success, and a stop stays a stop: see docs/guides/durable/cancel.md. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
