@@ -8,8 +8,8 @@ import { sourceFiles } from '../../scripts/source-files.ts'
 import { root } from '../../scripts/tools.ts'
 import { corrections } from '../previous-release/corrections.ts'
 
-/** A little over two minutes of reading. */
-const sectionWordsMax = 550
+/** About a minute of reading. */
+const stepsWordsMax = 250
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 const sections = read('CHANGELOG.md').split(/^## /m).slice(1)
@@ -23,10 +23,13 @@ it('the changelog has a section for the package and for each earlier release, an
   assert.ok(read(releasesPage).includes(`| ${version} | this one |`))
 })
 
-it('each section of the changelog is short', () => {
-  for (const section of sections) {
-    const words = section.split(/\s+/).filter((word) => /\w/.test(word))
-    assert.ok(words.length <= sectionWordsMax, `${words[0]} has ${words.length} words.`)
+it('each release after the first begins with its upgrade steps, which are short', () => {
+  for (const section of sections.slice(0, -1)) {
+    const [title = '', steps = ''] = section.split('\n\n### ')
+    assert.match(title, /^[\d.]+$/)
+    assert.match(steps, /^Upgrade steps\n/, title)
+    const words = steps.split(/\s+/).filter((word) => /\w/.test(word))
+    assert.ok(words.length <= stepsWordsMax, `The steps of ${title} have ${words.length} words.`)
   }
 })
 
