@@ -5,17 +5,15 @@ import { apiPages } from './api.ts'
 import { readNavigation } from './navigation.ts'
 import { collectPages } from './pages.ts'
 import { searchDocuments } from './search/documents.ts'
+import { type Queries, tunedQuestions, untunedQuestions } from './search/questions.ts'
 import { createSearch } from './search/ranking.ts'
-
-/** Each query, with the ends of the paths of the pages that answer it. */
-type Queries = Readonly<Record<string, readonly string[]>>
 
 const essential: Queries = {
   dashboard: ['operations/console'],
   timeout: ['durable/durable-functions', 'members/call-another-process'],
   idempotency: ['durable/durable-functions', 'durable/runs'],
   'dead letter': ['durable/queues'],
-  'cancel a workflow': ['durable/runs', 'durable/durable-functions'],
+  'cancel a workflow': ['durable/cancel'],
   supabase: ['operations/postgres'],
   grandulon: ['06-election.es'],
 }
@@ -23,7 +21,7 @@ const essential: Queries = {
 const others: Queries = {
   cron: ['durable/schedules', 'reference/cron'],
   'rate limit': ['durable/queues', 'tenant-limits'],
-  retries: ['durable/durable-functions'],
+  retries: ['durable/durable-functions', 'durable/retry'],
   'getting started': ['first-workflow', 'tutorials/install'],
   install: ['tutorials/install'],
   kubernetes: ['operations/containers'],
@@ -36,7 +34,7 @@ const others: Queries = {
   backup: ['back-up-and-restore'],
   'graceful shutdown': ['join-a-system'],
   bullmq: ['coming-from/bullmq'],
-  compensation: ['recipes/saga'],
+  compensation: ['recipes/saga', 'durable/undo'],
   'human in the loop': ['recipes/approval'],
   s3: ['files/files'],
   'versioning workflows': ['deploying-your-code', 'pinned-functions'],
@@ -95,7 +93,7 @@ const others: Queries = {
   'roll back a release': ['deploying-your-code'],
   'fencing token': ['coordination/locks'],
   'server-sent events': ['durable/events'],
-  'retry failed jobs': ['durable/queues', 'durable/runs'],
+  'retry failed jobs': ['durable/retry'],
   commonjs: ['tutorials/install'],
   grafana: ['members/metrics'],
   systemd: ['run-in-production'],
@@ -170,6 +168,17 @@ test('the wanted page is first for every essential query, and for 9 of 10 in all
   context.diagnostic([`${length - misses.length} of ${length}`, ...misses].join('\n'))
   assert.ok(misses.length <= length / 10)
 })
+
+for (const [kind, questions, hitsMin] of [
+  ['tuned', tunedQuestions, 32],
+  ['untuned', untunedQuestions, 5],
+] as const)
+  test(`the right page is first for at least ${hitsMin} ${kind} questions of other tools' users`, (context) => {
+    const misses = missesOf(questions)
+    const { length } = Object.keys(questions)
+    context.diagnostic([`${length - misses.length} of ${length}`, ...misses].join('\n'))
+    assert.ok(length - misses.length >= hitsMin)
+  })
 
 test('a name from code leads to its own heading', () => {
   assert.equal(first('step.sleep()'), 'reference/api/steps.html#stepsleep')

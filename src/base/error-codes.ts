@@ -218,7 +218,7 @@ export const errorCodes = {
   // [build on an undone step](docs/guides/durable/retry.md#retry-a-cancelled-run).
   'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
   // Choose another key, reach that run with `system.runs.get`, or
-  // [replace it](docs/guides/durable/runs.md#using-a-key-again).
+  // [replace it](docs/guides/durable/runs.md#reuse-a-key).
   'run-exists': 'The key belongs to a run of another function, or with other arguments.',
   // `cardumen work runs` lists the runs. Raise `retentionMs` to keep them longer.
   'run-unknown': 'No run has this key: it was never started, its retention has ended, or it was purged.',
