@@ -74,7 +74,7 @@ const PARTS = SUITES.flatMap(partsOf)
 const LONG_PARTS = new Set(SUITES.filter(({ isLong }) => isLong).flatMap(partsOf))
 const PAGES: Pages = {
   manual: fileURLToPath(new URL('../docs/reference/benchmarks.md', import.meta.url)),
-  baselines: fileURLToPath(new URL('baselines.md', import.meta.url)),
+  baselines: fileURLToPath(new URL('baselines.json', import.meta.url)),
 }
 
 /** In a folder that no tool looks into and git ignores. */

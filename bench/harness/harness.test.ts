@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { cardumenVersion } from '../../src/base/version.ts'
 import { temporaryFolder } from '../../test/support/temporary-folder.ts'
+import { parseBaselines, withBaselines } from './baselines.ts'
 import { figure, withBoundOnWorst } from './figure.ts'
 import { compare } from './losses.ts'
 import { parseOptions } from './options.ts'
@@ -12,9 +14,8 @@ import { printSummary } from './report.ts'
 import { type Row, type Run, verdict } from './suite.ts'
 import { withFigures } from './table.ts'
 
-const documents = ['../../docs/reference/benchmarks.md', '../baselines.md'].map((path) =>
-  readFileSync(new URL(path, import.meta.url), 'utf8'),
-)
+const manual = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8')
+const baselines = readFileSync(new URL('../baselines.json', import.meta.url), 'utf8')
 const rounds = new Map(Object.entries({ ours: [10, 40, 30], bare: [20, 50, 100], peer: [5, 20, 15] }))
 const calls = figure(rounds, 'ours', {
   what: 'calls',
@@ -55,8 +56,13 @@ describe('a bound', () => {
   })
 
   it('holds for every recorded figure', () => {
-    const broken = documents.join('').match(/^\|.*\*\*broken.*/gm)
-    assert.equal(broken, null)
+    assert.equal(manual.match(/^\|.*\*\*broken.*/gm), null)
+    const recorded = [...parseBaselines(baselines).values()].flatMap(({ figures }) => figures)
+    // JSON has null for a value that is not finite.
+    const broken = recorded.filter(
+      (each) => each.bound !== undefined && (!Number.isFinite(each.value) || verdict(each) === 'BROKEN'),
+    )
+    assert.deepEqual(broken, [])
   })
 })
 
@@ -101,15 +107,34 @@ describe('the table', () => {
     ])
   })
 
-  it('keeps the parts of benches that record at once, each on one page', async () => {
+  it('keeps the parts of benches that record at once, each in one file', async () => {
     using folder = temporaryFolder()
-    const pages = { manual: join(folder.path, 'manual.md'), baselines: join(folder.path, 'baselines.md') }
+    const pages = { manual: join(folder.path, 'manual.md'), baselines: join(folder.path, 'baselines.json') }
     const names = ['a', 'b', 'c']
     writeFileSync(pages.manual, page('**b**', '| stale |'))
-    writeFileSync(pages.baselines, page())
+    writeFileSync(pages.baselines, '{}')
     await Promise.all(names.map((name) => recordFigures(pages, runOf(name, [calls]), names)))
-    const recorded = Object.values(pages).map((file) => readFileSync(file, 'utf8').match(/^\*\*.\*\*(?= \(2026)/gm))
-    assert.deepEqual(recorded, [['**b**'], ['**a**', '**c**']])
+    assert.deepEqual(readFileSync(pages.manual, 'utf8').match(/^\*\*.\*\*(?= \(2026)/gm), ['**b**'])
+    assert.deepEqual([...parseBaselines(readFileSync(pages.baselines, 'utf8')).keys()], ['a', 'c'])
+  })
+
+  it('is data among the baselines, where other parts stay unless they are gone', () => {
+    const before = JSON.stringify({ b: { date: 'kept' }, a: { date: 'stale' }, gone: {} })
+    assert.deepEqual(JSON.parse(withBaselines(before, runOf('a', [calls], ['no Redis']), ['a', 'b', 'unmeasured'])), {
+      a: {
+        release: cardumenVersion,
+        date: '2026-01-02',
+        rounds: 7,
+        machine: 'Z80, 2 cores, 1 GiB, Linux, Node v24',
+        figures: [
+          { what: 'calls', value: 30, unit: '/s', bound: { atLeast: 30 } },
+          { what: 'calls', value: 0.5, dividedBy: 'bare', bound: { atLeast: 0.6 } },
+          { what: 'calls', value: 2, dividedBy: 'peer' },
+        ],
+        skipped: ['no Redis'],
+      },
+      b: { date: 'kept' },
+    })
   })
 
   it('names a machine that the document does not', () => {
@@ -118,10 +143,10 @@ describe('the table', () => {
   })
 
   it('leaves our documents as they are if a part measured nothing', () => {
-    for (const document of documents) {
-      const names = Array.from(document.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
-      assert.equal(withFigures(document, runOf('hosts/etcd', [], ['no etcd']), names), document)
-    }
+    const shown = Array.from(manual.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
+    assert.equal(withFigures(manual, runOf('day/jobs', [], ['no PostgreSQL']), shown), manual)
+    const others = [...parseBaselines(baselines).keys()].filter((name) => !shown.includes(name))
+    assert.equal(withBaselines(baselines, runOf('hosts/etcd', [], ['no etcd']), others), baselines)
   })
 
   it('refuses a document without it, and the figures of a quick run', () => {

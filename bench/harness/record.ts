@@ -1,6 +1,7 @@
-/** Writes figures into their pages. Benches that run at the same time take turns, so that none loses another's tables. */
+/** Writes figures into their files. Benches that run at the same time take turns, so that none loses another's parts. */
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
+import { withBaselines } from './baselines.ts'
 import type { Run } from './suite.ts'
 import { withFigures } from './table.ts'
 
@@ -21,7 +22,7 @@ export async function recordFigures({ manual, baselines }: Pages, run: Run, name
     others = names.filter((name) => !shown.includes(name))
     return withFigures(text, run, shown)
   })
-  await rewrite(baselines, (text) => withFigures(text, run, others))
+  await rewrite(baselines, (text) => withBaselines(text, run, others))
 }
 
 async function rewrite(file: string, change: (text: string) => string): Promise<void> {
