@@ -190,7 +190,10 @@ export interface RunWrite {
    * a value to a part of a run that neither exists nor is put.
    */
   readonly parts?: readonly PartWrite[] | undefined
-  /** Removes the run with all its parts, even on a full disk. Needs `ifVersion`, and excludes `put` and `parts`. */
+  /**
+   * Removes the run with all its parts, even on a full disk. Needs `ifVersion`, and excludes `put` and `parts`. On SQL,
+   * the parts beyond one piece only vanish, and `removeExpired` frees them.
+   */
   readonly removes?: true | undefined
 }
 

@@ -177,6 +177,44 @@ for (const [name, options] of [
       }
     })
 
+    it('a purge removes runs of any shape in pieces, and has freed them when it ends', async (t) => {
+      await using bed = await Bed.on(server)
+      const { runs: store } = bed.engine
+      const levels: number[][] = []
+      const note = async () => levels.push(await bed.sql('select count(*), sum(length(value)) from @.run_parts'))
+      const removeExpired = store.removeExpired.bind(store)
+      let starts = 0
+      t.mock.method(store, 'removeExpired', async (untilMs: number, runsMax: number) => {
+        await bed.write([creation(`started-${starts++}`)])
+        await note()
+        assert.deepEqual(await store.allParts(undefined, 1), [])
+        return removeExpired(untilMs, runsMax)
+      })
+      for (const [runs, parts, sizeBytes] of [
+        [1, 100, 50_000],
+        [1, pieceRowsMax + 1, 1],
+        [20, 5, 50_000],
+      ] as const) {
+        const keys = range(runs).map(String)
+        await bed.write(keys.map((key) => creation(key, done)))
+        const values = range(parts).map(() => new Uint8Array(sizeBytes))
+        await Promise.all(keys.map((key) => bed.writeParts(key, values)))
+        levels.length = 0
+        await note()
+        await bed.write(
+          (await store.read(keys)).map(({ key, version }) => ({ key, ifVersion: version, removes: true })),
+        )
+        // This repeats a deletion that was interrupted after its first commit.
+        await bed.system.runs.delete(runs === 1 ? '0' : { prefix: '0' })
+        for (const [index, [rows = 0, bytes = 0]] of levels.slice(1).entries()) {
+          const [rowsBefore = 0, bytesBefore = 0] = levels[index] ?? []
+          assert(rowsBefore - rows <= pieceRowsMax && bytesBefore - bytes <= pieceBytesMax + sizeBytes)
+        }
+        assert(levels.length < 8, 'small runs share a piece')
+        assert.deepEqual([levels.at(-1), await bed.sql('select count(*) from @.run_inputs')], [[0, 0], [starts]])
+      }
+    })
+
     it('one sweep removes a backlog of debounced runs and the runs behind it', async () => {
       await using bed = await Bed.on(server)
       await bed.write([

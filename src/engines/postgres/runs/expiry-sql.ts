@@ -1,5 +1,5 @@
 /**
- * Removes expired runs in pieces, since every other write of runs waits meanwhile.
+ * Removes runs in pieces, since every other write of runs waits meanwhile.
  *
  * A run that does not fit into the piece loses its own row first. No read finds its parts then, and its id is never used
  * again. Until they are gone, `run_inputs` has a *tombstone*: the negated id, with the name of the next part.
@@ -22,38 +22,57 @@ export function firstExpiryQuery(untilMs: number): Query {
 }
 
 export const expiryRoutines: string = `
--- Removes a piece of the parts of a tombstone. Returns false if there is no tombstone.
+-- Removes the parts of a run if they fit into the piece, and otherwise leaves a tombstone. "used" and the result are
+-- the share of the piece that is spent.
+create function @.remove_parts(run_id bigint, used float8) returns float8 language plpgsql as $$
+declare
+  share float8;
+begin
+  select greatest(count(*)::float8 / ${pieceRowsMax}, sum(size)::float8 / ${pieceBytesMax})
+  into share
+  from (
+    select length(value) as size
+    from @.run_parts
+    where run = run_id
+    limit case when used > 1 then 1 else ${pieceRowsMax + 1} end
+  ) part;
+  if used + share <= 1 then
+    delete from @.run_parts where run = run_id;
+  elsif share > 0 then
+    insert into @.run_inputs values (-run_id, 0, '');
+  end if;
+  return used + share;
+end $$;
+
+-- Removes a piece of the parts of the tombstones. Returns false if there is no tombstone.
 create function @.remove_left_parts() returns bool language plpgsql as $$
 declare
   tombstone @.run_inputs;
   part record;
   row_ids tid[] := '{}';
   bytes bigint := 0;
-  next_name bytea;
 begin
-  select * into tombstone from @.run_inputs where run < 0 order by run limit 1;
+  <<piece>>
+  for tombstone in select * from @.run_inputs where run < 0 order by run limit ${pieceRowsMax} loop
+    for part in
+      select ctid as row_id, name, length(value) as size
+      from @.run_parts
+      where run = -tombstone.run and name >= tombstone.input
+      order by name
+    loop
+      if cardinality(row_ids) = ${pieceRowsMax} or bytes >= ${pieceBytesMax} then
+        update @.run_inputs set input = part.name where run = tombstone.run;
+        exit piece;
+      end if;
+      row_ids := row_ids || part.row_id;
+      bytes := bytes + part.size;
+    end loop;
+    delete from @.run_inputs where run = tombstone.run;
+  end loop;
   if not found then
     return false;
   end if;
-  for part in
-    select ctid as row_id, name, length(value) as size
-    from @.run_parts
-    where run = -tombstone.run and name >= tombstone.input
-    order by name
-  loop
-    if cardinality(row_ids) = ${pieceRowsMax} or bytes >= ${pieceBytesMax} then
-      next_name := part.name;
-      exit;
-    end if;
-    row_ids := row_ids || part.row_id;
-    bytes := bytes + part.size;
-  end loop;
   delete from @.run_parts where ctid = any(row_ids);
-  if next_name is null then
-    delete from @.run_inputs where run = tombstone.run;
-  else
-    update @.run_inputs set input = next_name where run = tombstone.run;
-  end if;
   return true;
 end $$;
 

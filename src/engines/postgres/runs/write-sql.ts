@@ -88,7 +88,7 @@ const removeOldRows = `
     delete from @.run_inputs where run = old.id;
   end if;
   if write.removes then
-    delete from @.run_parts where run = old.id;
+    piece_used := @.remove_parts(old.id, coalesce(piece_used, 0));
     delete from @.live_runs where key = old.key;
   end if;
   if not ${isLive('old')} then
@@ -149,6 +149,7 @@ const accountWrites = `
     old @.live_runs;
     puts @.live_runs[];
     settings @.queues;
+    piece_used float8;
     nth int;
   begin
     foreach new in array coalesce(changes.started || changes.changed || changes.ended, '{}') loop

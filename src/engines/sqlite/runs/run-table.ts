@@ -8,6 +8,7 @@ import { LineTable } from './line-table.ts'
 import { appendNews, deadlineTopic, topicOf } from './news.ts'
 import { bytesParameter, type Queries } from './queries.ts'
 import { descendantRangeOf } from './queue-source.ts'
+import { leaveParts, RemovalPiece, removeParts } from './removal-piece.ts'
 import { columnOf, keepsSlotIn, readRun, readVersion, type StoredRun, valuesOf } from './run-rows.ts'
 import { WaitingWorkers } from './waiting-workers.ts'
 
@@ -15,8 +16,9 @@ const factColumns = Object.values(columnOf)
 // With OR FAIL, SQLite needs no journal to undo half a statement. After any error the whole commit is undone.
 const update = `UPDATE OR FAIL runs SET version = ?, details = ${bytesParameter}, claim_label = NULL, is_marked = NULL`
 
-/** NULL lets SQLite take the id after the greatest, unless that may belong to a tombstone (`expiry.ts`). */
-const newId = '(SELECT max(-run, coalesce((SELECT max(id) FROM runs), 0)) + 1 FROM run_inputs WHERE run < 0)'
+/** NULL lets SQLite take the id after the greatest, unless that may belong to a tombstone (`removal-piece.ts`). */
+const newId =
+  '(SELECT max(-run, coalesce((SELECT max(id) FROM runs), 0)) + 1 FROM run_inputs WHERE run < 0 ORDER BY run)'
 
 const sql = {
   insert: `
@@ -50,7 +52,6 @@ const sql = {
   deletePart: 'DELETE FROM run_parts WHERE run = ? AND name = ?',
   putTag: 'INSERT OR IGNORE INTO run_tags VALUES (?, ?)',
   deleteTag: 'DELETE FROM run_tags WHERE tag = ? AND key = ?',
-  deleteParts: 'DELETE FROM run_parts WHERE run = ?',
   remove: ['DELETE FROM run_inputs WHERE run = ?', 'DELETE FROM runs WHERE id = ?'],
   descendants: `
     SELECT json_array(key, queue)
@@ -65,6 +66,7 @@ export class RunTable implements RunTransactionTable {
   readonly topics = new Set<number>()
   readonly #queries: Queries
   readonly #store: Store
+  readonly #piece: RemovalPiece
   /** The runs of the current transaction, as `accepts` has read them. */
   #before: readonly (StoredRun | undefined)[] = []
 
@@ -73,6 +75,7 @@ export class RunTable implements RunTransactionTable {
     this.workers = new WaitingWorkers(queries)
     this.#queries = queries
     this.#store = store
+    this.#piece = new RemovalPiece(queries)
   }
 
   /** The version of the transaction that is being written. */
@@ -90,7 +93,7 @@ export class RunTable implements RunTransactionTable {
       const before = this.#before[index]
       const id = put === undefined ? before?.id : this.#put(key, put, before)
       if (id !== undefined) for (const part of parts) this.#writePart(id, key, part)
-      if (removes && before !== undefined) this.remove(before)
+      if (removes && before !== undefined) this.remove(before, this.#piece.admits(before.id))
     }
   }
 
@@ -108,12 +111,9 @@ export class RunTable implements RunTransactionTable {
     this.#onFactsChanged(run.key, run.facts, facts)
   }
 
-  remove(run: StoredRun): void {
-    this.#queries.run(sql.deleteParts, run.id)
-    this.removeWithoutParts(run)
-  }
-
-  removeWithoutParts({ id, key, facts }: StoredRun): void {
+  remove({ id, key, facts }: StoredRun, fitsPiece: boolean): void {
+    if (fitsPiece) removeParts(this.#queries, id)
+    else leaveParts(this.#queries, id)
     for (const statement of sql.remove) this.#queries.run(statement, id)
     this.topics.add(topicOf('removal', key))
     this.#onFactsChanged(key, facts, undefined)

@@ -23,7 +23,7 @@ import { noChange, type RunChange, together } from '../state/changes.ts'
 import { notedForks } from '../state/fork-notes.ts'
 import { firstKeyOf, isChildOf, movedParentOf, movedPrefixOf, runsMovedFrom } from '../state/moved-runs.ts'
 import { holderKeyOf, inboxPrefix, readableJournal, readInbox } from '../state/parts.ts'
-import { removeRun } from '../end/retention.ts'
+import { freeLeftParts, removeRun } from '../end/retention.ts'
 import {
   existingRun,
   firstGenerationOf,
@@ -84,6 +84,7 @@ export class Deletion {
     for await (const moved of runsMovedFrom(this.#engine, key)) {
       if (this.#isStopped()) return
       await this.#delete(moved, () => true, [])
+      await this.#freeLeftParts()
     }
   }
 
@@ -95,11 +96,14 @@ export class Deletion {
       if (isUnreadable(error)) this.#kept.set(key, 'unreadable')
       else if (!isCardumenError(error, 'run-unknown')) throw error
     }
+    await this.#freeLeftParts()
   }
 
   async deleteMatching(filter: RunFilter): Promise<void> {
     const criteria = await criteriaOf(this.#engine, filter)
     const isMeant: RunTest = ({ key, row }) => isInRange(filter, key) && matches(criteria, key, row)
+    // An interrupted deletion may have left parts, although no run matches any more.
+    await this.#freeLeftParts()
     for await (const page of pagesOfRuns(this.#engine, criteria)) {
       if (this.#isStopped()) return
       const runs: StoredRun[] = []
@@ -111,7 +115,12 @@ export class Deletion {
           this.#kept.set(run.key, 'not-ended')
       }
       await this.#delete(runs, isMeant, [])
+      await this.#freeLeftParts()
     }
+  }
+
+  async #freeLeftParts(): Promise<void> {
+    if (this.#rules.onWouldDelete === undefined) await freeLeftParts(this.#engine)
   }
 
   /** @param ancestors - guards against cycles: a reused key can make a run its own descendant. */

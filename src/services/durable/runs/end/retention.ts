@@ -21,6 +21,7 @@ const replacedKeptMs = 60_000
 const runsAtOnce = 1_000
 const deletionsAtOnce = operationsPerTransactionMax / 2
 const pauseMsMax = 1_000
+const beforeAnyExpiryMs = -1
 
 type Sweeper = Pick<Member, 'engine' | 'clock'>
 
@@ -116,7 +117,16 @@ export async function removeRun(engine: Engine, run: StoredRun, also: RunChange 
  * has changed since it was read stays.
  */
 export async function purgeRuns(engine: Engine, runs: readonly StoredRun[]): Promise<number> {
-  return (await Promise.all(runs.map((run) => removeRun(engine, run)))).filter(Boolean).length
+  const removals = await Promise.all(runs.map((run) => removeRun(engine, run)))
+  await freeLeftParts(engine)
+  return removals.filter(Boolean).length
+}
+
+/** Frees the parts that removals have left behind, without waiting for the next sweep. */
+export async function freeLeftParts({ runs }: Engine): Promise<void> {
+  // Only the stores on SQL leave any.
+  let mayHaveMore = runs.searchBytes !== undefined
+  while (mayHaveMore) mayHaveMore = (await runs.removeExpired(beforeAnyExpiryMs, runsAtOnce)) > 0
 }
 
 function deletionOf(key: string): Operation {

@@ -9,6 +9,7 @@ import { parseRowName, rowNameOf, type RunEntry } from '../../../../platform/run
 import { decodeRow, type Row } from '../../../../store/rows.ts'
 import { Scanner } from '../../../../store/scanner.ts'
 import type { Values } from '../../../contents/client.ts'
+import { freeLeftParts } from '../end/retention.ts'
 import { changeOfRun, noChange, partUnchanged, type RunChange, together } from '../state/changes.ts'
 import { outcomeFor } from '../wait/children.ts'
 import { recountOf } from '../wait/messages.ts'
@@ -133,7 +134,9 @@ export async function removeDamagedRun(parts: Parts, key: string, writer: Pick<E
     const end = enter.ended('abort', clock.wallMs(), { kind: 'cancelled', value: encode(error) })
     const report = parent === undefined ? noChange : await outcomeFor({ engine, ...parts }, parent, key, end)
     const removal = changeOfRun({ key, ifVersion: entry.version, removes: true })
-    if ((await writer.transact(together(removal, report))).succeeded) return true
+    if (!(await writer.transact(together(removal, report))).succeeded) continue
+    await freeLeftParts(engine)
+    return true
   }
 }
 
