@@ -5,7 +5,7 @@ import pg from 'pg'
 import { chunksOf } from '../../src/base/chunks.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import type { Offer, QueueLimits, RunFacts } from '../../src/platform/run-store.ts'
-import { changeOf, done, hourMs } from '../conformance/run-store-bed.ts'
+import { changeOf, done, hourMs, scopeOf } from '../conformance/run-store-bed.ts'
 import { isThorough } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
@@ -17,6 +17,7 @@ const measuredJobs = 48
 const growthMax = 1.4
 /** A claim also passes the earlier rows of the other works' lanes. */
 const sharedGrowthMax = 1.7
+const later = { state: 'waiting', dueMs: Date.now() + hourMs } as const
 
 describe('a job on PostgreSQL', needsPostgres, () => {
   let server: TestPostgres
@@ -96,6 +97,58 @@ describe('a job on PostgreSQL', needsPostgres, () => {
       assert(late < 1.2 * early, `${early} blocks became ${late}`)
     })
 
+  for (const state of isThorough ? (['ready', 'waiting'] as const) : (['ready'] as const))
+    it(`that is ${state} passes no earlier turns of a group with a delayed job`, async (t) => {
+      await using bed = await PostgresRunBed.on(server)
+      const groups = Array.from({ length: 8 }, (_, index) => `${index}`.padEnd(900, '.'))
+      await bed.write(...groups.map((group, index) => bed.creation(`late-${index}`, { ...later, group })))
+      await using _snapshot = await holdSnapshot(server)
+      let next = 0
+      // The long names make each round fill a block with heads.
+      const runRounds = async (count: number): Promise<void> => {
+        for (const end = next + count; next < end; next++) {
+          await bed.write(
+            ...groups.map((group, index) => bed.creation(`job-${index}-${next}`, { group, state, dueMs: bed.nowMs() })),
+          )
+          assert.equal((await bed.store.claim(bed.offer())).runs.length, groups.length)
+        }
+      }
+      const claimNothing = async (): Promise<void> => assert.deepEqual(await bed.claim(), [])
+      const blocksAfter = async (rounds: number): Promise<number> => {
+        await runRounds(rounds)
+        await claimNothing()
+        return blocksPerJob(claimNothing, 1)
+      }
+      const [early, late] = [await blocksAfter(20), await blocksAfter(60)]
+      t.diagnostic(`${early} blocks at first, and ${late} later`)
+      assert(late < growthMax * early, `${early} blocks became ${late}`)
+    })
+
+  it("of two works that take turns in a queue's only place passes no earlier jobs", async (t) => {
+    await using bed = await PostgresRunBed.on(server)
+    await bed.limit({ concurrency: 1 })
+    await fill(bed, 2_000, () => ({ state: 'ready', queue: 'other', module: 'video' }), 'earlier')
+    await fill(bed, 100, (index) => ({ module: `work-${index % 2}`, dueMs: index }))
+    await using _snapshot = await holdSnapshot(server)
+    const scopes = [0, 1].map((index) => ({ ...scopeOf(`work-${index}`), slots: 10 }))
+    const work = async (offer: Partial<Offer>): Promise<number> => {
+      const { runs } = await bed.store.claim(bed.offer(offer))
+      if (runs.length > 0) await bed.write(...runs.map((run) => changeOf(run, done)))
+      return runs.length
+    }
+    const runJobs = async (count: number): Promise<void> => {
+      for (let left = count; left > 0; )
+        for (const { module } of scopes.flatMap((scope) => [scope, scope]))
+          left -= await work({ module, others: scopes.filter((scope) => scope.module !== module) })
+    }
+    await runJobs(8)
+    const early = await blocksPerJob(runJobs, 8)
+    for (let left = 2_000; left > 0; ) left -= await work({ module: 'video', runsMax: 20 })
+    const late = await blocksPerJob(runJobs, 8)
+    t.diagnostic(`${early} blocks at first, and ${late} later`)
+    assert(late < growthMax * early, `${early} blocks became ${late}`)
+  })
+
   it('is not parked below the floor of the parked groups after the clock was set back', async () => {
     await using bed = await PostgresRunBed.on(server)
     await bed.limit({ ratePerGroup: { calls: 1, perMs: hourMs } })
@@ -108,7 +161,6 @@ describe('a job on PostgreSQL', needsPostgres, () => {
     assert.equal(await bed.countOf(floors), 0)
   })
 
-  const later = { state: 'waiting', dueMs: Date.now() + hourMs } as const
   const crowds: readonly (readonly [string, Partial<Offer>, (index: number) => Partial<RunFacts>])[] = [
     [
       'groups that are almost due',

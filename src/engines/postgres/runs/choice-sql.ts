@@ -107,25 +107,35 @@ const prepareLimits = `
   end if;
   whole := @.budget_of(settings, '', clock_ms);
   ignored_count := case when whole.interrupted > 0 then @.stranded_of(rest, served) else 0 end;
-  behind_count := 0;`
+  behind_count := 0;
+  takers := '{}';`
 
-/** Passes over the lane unless one of the other workers has a place for its run. */
+/** The first of the other scopes that takes the candidate's lane, and has a place if those are counted. */
+const takerSql = `(
+  select min(ordinality)
+  from unnest(served) lane, unnest(others) with ordinality other
+  where lane.id = first.lane
+    and (places is null or places[ordinality] >= 1 + cardinality(array_positions(takers, ordinality::int)))
+    and ${isInScopeSql('other', 'lane')}
+)`
+
+/**
+ * Passes over the lane unless one of the other workers has a place for its run. Counting their runs is costly, so it is
+ * put off: a full queue has no place to leave, and `places_of` grants the first place of an idle one.
+ */
 const findTaker = `
   is_left := true;
   continue when served is null or first.due_ms > greatest(offer.now_ms, clock_ms);
   exit when not exists (select from unnest(pool || taken) where is_own);
-  if others is null then
-    -- Counting their runs is costly, and a full queue has no place to leave.
-    exit when ${isFullSql('whole', 'true')};
-    others := @.others_of(offer);
+  exit when ${isFullSql('whole', 'true')};
+  others := coalesce(others, @.others_of(offer));
+  taker := ${takerSql};
+  continue when taker is null;
+  if places is null and (whole.running > 0 or taker = any(takers) or others[taker].has_only_routes) then
     places := @.places_of(others, served);
-  end if;
-  taker := (
-    select min(ordinality)
-    from unnest(served) lane, unnest(others) with ordinality other
-    where lane.id = first.lane and places[ordinality] >= 1 and ${isInScopeSql('other', 'lane')}
-  );
-  continue when taker is null;`
+    taker := ${takerSql};
+    continue when taker is null;
+  end if;`
 
 const addNextHead = `
   select first.rank, place, age, group_id, lane, ${dueMsSql}, first.is_own, true, true
@@ -233,7 +243,7 @@ const checkLimits = `
   if first.is_own then
     ${countRun}
   else
-    places[taker] := places[taker] - 1;
+    takers := takers || taker;
     whole.reserved := whole.reserved + 1;
     -- An interrupted run must not count twice.
     if has_slot then
@@ -348,6 +358,7 @@ export const chooseRuns: string = `
     others @.scope[];
     places float8[];
     taker int;
+    takers int[];
     lane_blocks bigint;
     candidate_blocks bigint;
   begin
@@ -425,7 +436,7 @@ export const chooseRuns: string = `
 
 export const choiceRoutines: string = `
 create function @.others_of(offer @.offer) returns @.scope[] language sql immutable
-  return array(select other from jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
+  return array(select other from pg_catalog.jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
 
 -- How many places under a queue's limits each scope may take.
 create function @.places_of(scopes @.scope[], lanes @.lanes[]) returns float8[] language plpgsql as $$

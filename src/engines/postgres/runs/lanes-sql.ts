@@ -87,6 +87,15 @@ export function placeSql(turn: string, age: string): string {
   return `greatest(${age}, ${turn} || ${age})`
 }
 
+/**
+ * The place of a head that is written with `new_version`. That of a delayed run is written again at each turn of its
+ * group, and no floor can pass it. So its place gets an ending that puts it before its own dead rows. The zeros keep it
+ * before the longer keys.
+ */
+function headPlaceSql(turn: string, age: string, isWaiting: string): string {
+  return `${placeSql(turn, age)} || case when ${isWaiting} then int8send(0) || int8send(-new_version) else '' end`
+}
+
 export function turnNameSql(rank: string, group: string): string {
   return `(int4send(${rank}) || ${group})`
 }
@@ -204,7 +213,7 @@ begin
       latest_turn := head.turn;
     end if;
   end loop;
-  new_place := ${placeSql('latest_turn', 'run.age')};
+  new_place := ${headPlaceSql('latest_turn', 'run.age', 'entered.is_waiting')};
   update @.heads
   set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
   where ctid = row_id;
@@ -233,14 +242,14 @@ begin
       age = first.age,
       due_ms = coalesce(first.due_ms, clock_ms),
       turn = due.turn,
-      place = ${placeSql('due.turn', 'first.age')},
+      place = ${headPlaceSql('due.turn', 'first.age', 'due.is_waiting')},
       wake_ms = case when first.age is not null then due.wake_ms end
     from (
-      select lane.floor, old.ctid as row_id, old.lane, old.group_id, old.age,
+      select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
         coalesce(${newTurnSql('lane.rank', 'old.group_id')}, old.turn) as turn,
         case when lane.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
       from (
-        select floor, queue, id, rank, generate_subscripts(groups, 1) as nth
+        select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
         from @.lanes
         where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
       ) lane,
