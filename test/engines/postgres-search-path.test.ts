@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import pg from 'pg'
 import { defineWork, join, step } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
+import { lastingRoutines } from '../../src/engines/postgres/engine-sql.ts'
 import { PostgresInspector } from '../../src/engines/postgres/inspector.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { viewsScript } from '../../src/engines/postgres/runs/views-sql.ts'
@@ -11,8 +12,8 @@ import { routinesSql, upgradeScript } from '../../src/engines/postgres/schema.ts
 import { PostgresTransfer } from '../../src/engines/postgres/system-transfer.ts'
 import { isReplicated, ownQueryOf } from '../../src/services/durable/replay/replicated-commit.ts'
 import { bytes, textOf } from '../conformance/engine-assertions.ts'
-import { needsPooler, TestPostgres } from '../support/postgres.ts'
-import { shadowCatalog } from '../support/shadow-catalog.ts'
+import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { overloadCatalog, shadowCatalog } from '../support/shadow-catalog.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 it('every procedure sets its path at its beginning and in each further transaction', () => {
@@ -96,4 +97,40 @@ describe('in a database that hides the built-in names', needsPooler, () => {
     await using _ = { [Symbol.asyncDispose]: () => neighbour.end() }
     assert.deepEqual((await neighbour.query('show search_path')).rows, ownPath)
   })
+})
+
+it("the database's event triggers keep their path, whose overloads enter no definition", needsPostgres, async () => {
+  await using server = await TestPostgres.start()
+  const definitions = lastingRoutines + upgradeScript('any') + viewsScript('any')
+  // The names in these bodies are resolved only when they run.
+  await overloadCatalog(server, definitions.replaceAll(/plpgsql[^$]*\$\$.*?\$\$/gs, ''))
+  await server.sql(`
+    create table public.audit (tag text, schema text);
+    grant insert on public.audit to public;
+    create function public.audit_ddl() returns event_trigger language plpgsql as $$
+      begin insert into audit values (tg_tag, current_schema()); end $$;
+    create event trigger audit_ddl on ddl_command_end execute function public.audit_ddl()`)
+  const assertAudited = async (tag: string): Promise<void> => {
+    const rows = await server.sql<{ tag: string; schema: string }>('delete from public.audit returning *')
+    assert(rows.some((row) => row.tag === tag) && rows.every((row) => row.schema === 'public'), tag)
+  }
+
+  const address = server.newSystem()
+  await using engine = await openPostgresEngine({ address })
+  const { schema } = engine.database.address
+  await assertAudited('CREATE TABLE')
+  await engine.database.query(viewsScript(schema))
+  await assertAudited('CREATE VIEW')
+
+  await using transfer = await PostgresTransfer.begin(address)
+  assert.deepEqual(await transfer.freeze('It moves.', []), [])
+  await assertAudited('ALTER TABLE')
+  await transfer.open()
+  await assertAudited('ALTER TABLE')
+
+  const captured = await server.sql(`
+    select own.identity, used.identity as overload
+    from pg_depend, pg_identify_object(classid, objid, 0) own, pg_identify_object(refclassid, refobjid, 0) used
+    where used.schema = 'public' and used.type in ('function', 'operator') and own.type not in ('operator', 'event trigger')`)
+  assert.deepEqual(captured, [])
 })

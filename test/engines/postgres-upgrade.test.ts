@@ -33,7 +33,7 @@ it('the version of the procedures changes with their text', () => {
   const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
   assert.deepEqual(
     [routinesVersion, digest.slice(0, 12)],
-    [6, 'f265e750e800'],
+    [6, '8eed402100c3'],
     'Raise routinesVersion, unless it is not released yet.',
   )
 })
@@ -52,6 +52,11 @@ describe(
       for (const commit of [...commits, neighbour]) openers.set(commit, await earlierOpener(commit, path))
       openOld = openerOf(release)
       server = stack.use(await TestPostgres.start())
+      // Every upgrade fires this trigger, which needs the path of the login.
+      await server.sql(`
+        create function note_ddl() returns int return 0;
+        create function on_ddl() returns event_trigger language plpgsql as 'begin perform note_ddl(); end';
+        create event trigger on_ddl on ddl_command_end execute function on_ddl()`)
       await server.addStandby()
     })
     after(() => stack.disposeAsync())

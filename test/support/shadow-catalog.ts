@@ -40,3 +40,41 @@ alter role app set search_path = shadow, pg_catalog, public`
 export async function shadowCatalog(server: TestPostgres): Promise<void> {
   await server.sql(shadowsSql)
 }
+
+const operandTypes = `unnest('{int, bigint, float8, text, oid, regclass}'::regtype[])`
+const commonTypes = `unnest('{int, bigint, float8, numeric, text, name, bytea, oid, regclass, regnamespace, text[], bytea[]}'::regtype[])`
+
+/**
+ * Adds overloads to `public`, which win wherever a built-in does not fit exactly: of the common operators, and of the
+ * functions that `sql` calls, with another type for one argument.
+ */
+export async function overloadCatalog(server: TestPostgres, sql: string): Promise<void> {
+  const names = new Set(sql.match(/\w+(?=\()/g))
+  const body = `returns bool language plpgsql as $body$ begin raise ''an overload was called''; end $body$`
+  await server.sql(`
+    set check_function_bodies = off;
+    set jit = off;
+    set search_path = pg_catalog;
+    do $$
+    declare
+      statement text;
+    begin
+      for statement in
+        select distinct format(
+          'create function public.%I(%s) ${body}', proname, array_to_string(types[: nth - 1] || other || types[nth + 1 :], ',')
+        )
+        from pg_proc, cast(proargtypes::oid[] as regtype[]) types, generate_subscripts(types, 1) nth, ${commonTypes} other
+        where proname = any('{${[...names].join()}}')
+          and pronamespace = 'pg_catalog'::regnamespace
+          and not exists (select from pg_type where typtype = 'p' and oid = any(types[: nth - 1] || types[nth + 1 :]))
+        union all
+        select format(
+          'create or replace function public.overload(%1$s, %2$s) ${body};
+           create operator public.%3$s (function = public.overload, leftarg = %1$s, rightarg = %2$s)', one, other, symbol
+        )
+        from ${operandTypes} one, ${operandTypes} other, unnest('{=, <>, <, <=, >, >=, +, -, *, /, ||, ~~, !~~}'::text[]) symbol
+      loop
+        execute statement;
+      end loop;
+    end $$`)
+}

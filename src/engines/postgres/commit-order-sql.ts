@@ -42,7 +42,7 @@ const keyLocksMax = `current_setting('max_locks_per_transaction')::bigint * curr
 /**
  * `pg_sequence_last_value`, the function behind the view `pg_sequences`, reads a sequence without a further statement.
  */
-const valueOf = (sequence: string): string => `coalesce(pg_sequence_last_value('@.${sequence}'), 0)`
+const valueOf = (sequence: string): string => `coalesce(pg_sequence_last_value('@.${sequence}'::regclass), 0)`
 
 /** Whether the latest commit, or a request that has failed after it, was asynchronous and is not marked as flushed. */
 export const isFlushOpenSql: string = `${valueOf('pending')} > greatest(head - 1, ${valueOf('flushed')})`

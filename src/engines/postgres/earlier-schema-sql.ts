@@ -8,6 +8,7 @@
 import { conversionKey } from '../../platform/carried-runs.ts'
 import { latestSql, turnLock } from './commit-order-sql.ts'
 import { runTableNames, runTables } from './runs/tables-sql.ts'
+import { withLoginPath } from './settings-sql.ts'
 import { refuseEarlierSql } from './staging-table.ts'
 
 /** The endings of the names of their routines, the latest first. */
@@ -34,17 +35,17 @@ declare routine record; suffix text;
 begin
   foreach suffix in array array['${earlierSuffixes.join("', '")}'] loop
     if to_regproc('@.turn' || suffix) is null then
-      execute format('create function @.%I() returns int language sql return 0', 'turn' || suffix);
+      execute pg_catalog.format('create function @.%I() returns int language sql return 0', 'turn' || suffix);
     end if;
   end loop;
   for routine in
     select proname as name, pg_get_function_arguments(oid) as parameters, 'returns ' || pg_get_function_result(oid) as result,
       case prokind when 'p' then 'procedure' else 'function' end as kind
     from pg_proc
-    where pronamespace = '@'::regnamespace and proname not in ('sized', 'num', 'entry', 'incarnation', 'stage', 'close_if_mixed')
-      and proname not like 'write%'
+    where pronamespace = '@'::regnamespace::oid and proname not in ('sized', 'num', 'entry', 'incarnation', 'stage', 'close_if_mixed')
+      and proname not like 'write%'::text
   loop
-    execute format('create or replace %s @.%I(%s) %s language plpgsql as %L',
+    execute pg_catalog.format('create or replace %s @.%I(%s) %s language plpgsql as %L',
       routine.kind, routine.name, routine.parameters, routine.result, $refusal$begin ${refuseEarlierSql} end$refusal$);
   end loop;
 end;`
@@ -54,20 +55,20 @@ const copyGrantsSql = `
 declare granted record;
 begin
   for granted in
-    select privilege_type as privilege, case grantee when 0 then 'public' else grantee::regrole::text end as role
+    select privilege_type as privilege, case grantee when 0::oid then 'public' else grantee::regrole::text end as role
     from pg_class, aclexplode(relacl)
-    where oid = '@.kv'::regclass and grantee <> relowner
+    where oid = '@.kv'::regclass::oid and grantee <> relowner
   loop
-    execute format('grant %s on ${runTableNames.join(', ')} to %s', granted.privilege, granted.role);
+    execute pg_catalog.format('grant %s on ${runTableNames.join(', ')} to %s', granted.privilege, granted.role);
   end loop;
 end;`
 
 /** Statements of PL/pgSQL, which come before and after the new routines are installed. */
 export const beginRaisingSql: string = `
 perform pg_advisory_xact_lock(${turnLock});
-${retireRoutinesSql}
+${withLoginPath(`${retireRoutinesSql}
 execute $tables$${runTables}$tables$;
-${copyGrantsSql}`
+${copyGrantsSql}`)}`
 
 export const endRaisingSql: string = `
 perform @.raise_versions(@.turn(id, 0)) from @.system where closed is null;

@@ -127,7 +127,7 @@ create function @.entry(stored @.kv) returns bytea language sql immutable
 -- Changes whenever commits may have been lost: when the server starts, and when a dump or a copy of the database is
 -- restored.
 create function @.incarnation() returns text language sql stable
-  return extract(epoch from pg_postmaster_start_time())::text || ' ' || pg_relation_filepath('@.system');
+  return extract(epoch from pg_postmaster_start_time())::text || ' ' || pg_relation_filepath('@.system'::regclass);
 `
 
 const basics = `
@@ -206,7 +206,7 @@ end $$;
 -- The answer of each read begins with this: the revision that it shows if the standby may lack that, and otherwise 0.
 create function @.unsettled(shown bigint) returns bytea language sql
   return @.num(
-    case when ${hasStandbySql} and shown > coalesce(pg_sequence_last_value('@.settled'), 0) then shown end
+    case when ${hasStandbySql} and shown > coalesce(pg_sequence_last_value('@.settled'::regclass), 0) then shown end
   );
 
 -- When this has committed undisturbed, the standby has the revision "needed". Returns false if a failover has lost it.

@@ -21,7 +21,7 @@ import { sqlStateOf } from './postgres-failure.ts'
 import { runTableNames, runTables } from './runs/tables-sql.ts'
 import { runRoutines } from './runs/routines-sql.ts'
 import { withPathInProcedures } from './search-path.ts'
-import { ownPath } from './settings-sql.ts'
+import { ownPath, withLoginPath } from './settings-sql.ts'
 import { stagingRoutines, stagingTable } from './staging-table.ts'
 import { transferRoutines } from './transfer-sql.ts'
 
@@ -76,7 +76,7 @@ const upgradeSql = (shutsOut: boolean): string => `do $upgrade$ declare is_earli
     ${shutsOut ? '' : refuseBesideMembersSql}
     ${beginRaisingSql}
   end if;
-  execute $routines$${routinesSql}$routines$;
+  ${withLoginPath(`execute $routines$${routinesSql}$routines$;`)}
   if is_earlier then
     ${endRaisingSql}
     update @.system set format = ${postgresFormat};
@@ -188,7 +188,8 @@ export async function createSystem(
       `PostgreSQL at ${label} has version ${version}; Cardumen needs ${serverVersionMin} or later.`,
     )
   if (exists) await checkSchemaIsEmpty(database, options)
-  const sql = `${exists ? asOwnerSql : 'create schema @;'} ${tablesSql} ${expanded(lastingRoutines, schema, 1)} ${routinesSql}
+  const sql = `${exists ? asOwnerSql : withLoginPath('create schema @;')}
+    ${withLoginPath(`${tablesSql} ${expanded(lastingRoutines, schema, 1)} ${routinesSql}`)}
     insert into @.system values (${literal(system.id)}, ${postgresFormat}, 0, @.incarnation(), ${literal(system.closed)}, ${literal(system.transfer)});
     insert into @.commits (revision, seq) values (1, 1);`
   await database.query(sql, [], options).catch((cause: unknown) => {

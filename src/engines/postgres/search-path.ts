@@ -5,6 +5,8 @@
  * - A function that clients call by itself has the clause `ownPath` (`settings-sql.ts`). Those that it calls inherit it.
  * - A procedure with that clause could not commit, so `withPathInProcedures` gives it statements instead.
  * - Any other statement is sent behind one that sets the path (`queryWithPath`).
+ *
+ * The exception is a statement that fires event triggers (`withLoginPath` in `settings-sql.ts`).
  */
 import pg from 'pg'
 import { catalogPath, setCatalogPathSql } from '../../platform/catalog-sql.ts'

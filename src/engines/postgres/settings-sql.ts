@@ -1,5 +1,5 @@
 /** The settings and expressions that the SQL of the keys and of the runs share. */
-import { catalogPath } from '../../platform/catalog-sql.ts'
+import { catalogPath, setCatalogPathSql } from '../../platform/catalog-sql.ts'
 
 export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
 /** Whether a transaction needs no `begin_write`. */
@@ -14,6 +14,26 @@ export const byIndex: string = `set enable_seqscan = off set enable_bitmapscan =
   set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan ${ownPath}`
 export const vacuumed = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = false,
   toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_cost_delay = 0, toast.vacuum_truncate = false`
+
+/** Unless a path names `pg_catalog`, that schema is searched first, yet gets no new objects. */
+const setLoginPathSql = `do $path$ begin
+  perform set_config(
+    'search_path',
+    concat_ws(', ', case when reset_val ~* 'pg_catalog' then 'pg_catalog' end, nullif(reset_val, ''), 'pg_temp'),
+    true
+  )
+  from pg_settings
+  where name = 'search_path';
+end $path$;`
+
+/**
+ * Wraps statements that create, alter or grant, in SQL or PL/pgSQL. They fire the database's event triggers, which may
+ * need the path of the login. `pg_catalog` comes first, but a later schema wins if its argument types fit better. So each
+ * function and operator in these statements must get exactly its types, or be named with its schema.
+ */
+export function withLoginPath(definitions: string): string {
+  return `${setLoginPathSql}\n${definitions}\n${setCatalogPathSql}`
+}
 
 const skippedPerSecond = 20_000
 const skippedMax = 2 ** 28

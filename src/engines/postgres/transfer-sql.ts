@@ -1,17 +1,18 @@
 /** The procedures behind `system-transfer.ts`. Each is one transaction, and does nothing when it is repeated. */
 import { carriedMarkKey, carriedPrefix } from '../../platform/staging.ts'
 import { turnLock } from './commit-order-sql.ts'
+import { withLoginPath } from './settings-sql.ts'
 
 /** How long a freeze waits for the transactions that have staged a row. */
 const stagedWaitSeconds = 10
+const dropConstraintSql = 'alter table @.staged drop constraint if exists system_is_closed'
 
 export const transferRoutines: string = `
 -- A constraint also stops a transaction whose snapshot still shows an open system. Adding it waits for those that have
 -- staged a row.
 create function @.close_staging() returns void language plpgsql set lock_timeout = '${stagedWaitSeconds}s' as $$
 begin
-  alter table @.staged drop constraint if exists system_is_closed,
-  add constraint system_is_closed check (false) not valid;
+  ${withLoginPath(`${dropConstraintSql}, add constraint system_is_closed check (false) not valid;`)}
 exception when lock_not_available then
   raise 'A transaction that has started a run or sent a message is still open, or a backup is running. Repeat the command when it has ended.'
     using errcode = 'CD002';
@@ -20,7 +21,7 @@ end $$;
 -- The rows that a copy has carried along return to their table.
 create function @.open_staging() returns void language plpgsql as $$
 begin
-  alter table @.staged drop constraint if exists system_is_closed;
+  ${withLoginPath(`${dropConstraintSql};`)}
   with carried as (
     delete from @.kv
     where k > '${carriedPrefix}' and k < '${carriedPrefix}'::bytea || decode('ff', 'hex')

@@ -38,7 +38,7 @@ export const factColumns = {
 } as const
 
 export const wholeKeySql = 'coalesce(run.long_key, run.key)'
-export const readClockMsSql = `date_part('epoch', statement_timestamp()) * 1000`
+export const readClockMsSql = `date_part('epoch', statement_timestamp()) * 1000::float8`
 export const shownStateSql: string = `case when run.state = 'waiting' and run.due_ms <= ${readClockMsSql} then 'ready' else run.state end`
 /** Packs the row `part`. */
 export const packedPartSql = 'record_send(row(coalesce(part.long_name, part.name), part.version, part.value))'

@@ -15,7 +15,7 @@
  */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { asOwner, callerSql, runsLock, tidyLock, turnLock } from '../commit-order-sql.ts'
-import { byIndex, clockMsSql, hasStandbySql, skippedSql } from '../settings-sql.ts'
+import { byIndex, clockMsSql, hasStandbySql, ownPath, skippedSql } from '../settings-sql.ts'
 import { latestVersionSql, runTableNames } from './tables-sql.ts'
 
 /** A request can find its lost answer for this long, and among this many versions whatever the server's clock says. */
@@ -35,7 +35,7 @@ const trimmedRowsMax = 5_000
 const headBlocksPerTurn = 128
 
 /** A copy of the tables alone has an unused sequence. If 0.4.0 writes there first, no other sign of the copy is left. */
-export const areIdsUnsetSql = `pg_sequence_last_value('@.run_ids') is null`
+export const areIdsUnsetSql = `pg_sequence_last_value('@.run_ids'::regclass) is null`
 
 export const versionVariables = `
   last_version bigint;
@@ -112,7 +112,7 @@ end $$;
 select @.skip_run_ids() where ${areIdsUnsetSql};
 
 -- Skips the versions that a lost primary may have given out. The caller has the turn.
-create function @.skip_versions() returns void language sql as $$
+create function @.skip_versions() returns void language sql ${ownPath} as $$
   select @.skip_run_ids();
   with gap as (
     insert into @.version_gaps

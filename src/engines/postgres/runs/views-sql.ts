@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto'
 import { setCatalogPathSql } from '../../../platform/catalog-sql.ts'
 import { positionsPerPage, summarySizeDigits } from '../../../platform/step-summaries.ts'
 import { expanded } from '../database.ts'
+import { withLoginPath } from '../settings-sql.ts'
 import { readClockMsSql, wholeKeySql } from './rows.ts'
 
 const identifierBytesMax = 63
@@ -17,7 +18,7 @@ const shownMsMax = Date.UTC(10_000, 0)
 const isDue = `run.state = 'waiting' and run.due_ms <= ${readClockMsSql}`
 const isWaiting = `run.state = 'waiting' and (run.due_ms is null or run.due_ms > ${readClockMsSql})`
 const timeOf = (ms: string): string =>
-  `case when ${ms} >= 0 and ${ms} < ${shownMsMax} then to_timestamp(${ms} / 1000) end`
+  `case when ${ms} >= 0::float8 and ${ms} < ${shownMsMax}::float8 then to_timestamp(${ms} / 1000::float8) end`
 
 /**
  * A NUL, and a character that the database's encoding lacks, become "?". It runs for each field under the reader's
@@ -61,7 +62,7 @@ select VIEWS.text_of(${wholeKeySql}) as key,
   VIEWS.text_of(nullif(coalesce(run.long_group, run.group_id), '')) as group_name,
   run.state,
   coalesce(run.attempt, 1)::int as attempt,
-  to_jsonb(array(select VIEWS.text_of(tag) from unnest(run.tags) tag)) as tags,
+  pg_catalog.to_jsonb(array(select VIEWS.text_of(tag) from pg_catalog.unnest(run.tags) tag)) as tags,
   VIEWS.text_of(run.failure) as error,
   ${timeOf('run.started_at_ms')} as started_at,
   ${timeOf('run.due_ms')} as due_at,
@@ -123,10 +124,10 @@ begin
   ${setCatalogPathSql}
   table_owner := (select pg_get_userbyid(relowner) from pg_class where oid = '@.system'::regclass);
   if to_regnamespace('VIEWS') is null then
-    execute format('create schema VIEWS authorization %I', table_owner);
+    ${withLoginPath("execute pg_catalog.format('create schema VIEWS authorization %I', table_owner);")}
   end if;
   perform set_config('role', table_owner, true);
-${[textRoutine, runs, steps, queues].join('\n')}
+${withLoginPath([textRoutine, runs, steps, queues].join('\n'))}
 
   perform set_config('role', previous_role, true), set_config('search_path', previous_path, true);
 end $views$;`
