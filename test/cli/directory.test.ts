@@ -196,7 +196,7 @@ describe('what the directory refuses', () => {
 
   it('exits with 3 if there is no system', async () => {
     await using sandbox = new Sandbox()
-    for (const args of [['ls'], ['tree'], ['mkdir', '/x'], ['rm', '/x'], ['audit'], ['info', 'x']]) {
+    for (const args of [['ls'], ['tree'], ['rm', '/x'], ['audit'], ['info', 'x']]) {
       const { code, stderr } = await sandbox.run(args)
       assert.equal(code, 3, args.join(' '))
       assert.match(stderr, /^error \[system-absent\]/)

@@ -4,7 +4,7 @@ import { usageError } from '../../admin/errors.ts'
 import { copiesDefault, copiesMax } from '../../services/files/interface.ts'
 import { argument, defineCommand, option, wholeNumber } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { joinExisting } from '../shell/joined.ts'
+import { joinExisting, joinOrCreate } from '../shell/joined.ts'
 import { checkedPath, patternHelp, splitTarget } from '../../admin/path-text.ts'
 import { note } from '../shell/terminal.ts'
 
@@ -46,7 +46,7 @@ export const putCommand = defineCommand({
     const { sources, target } = splitTarget(first, others)
     checkedPath(target)
     const { put } = await import('./plans.ts')
-    await using system = await joinExisting(options)
+    await using system = await joinOrCreate(options)
     return await put(system, sources, target, options)
   },
 })
@@ -196,7 +196,7 @@ export const exportCommand = defineCommand({
     const path = checkedPath(given)
     using interruption = new Interruption()
     const { exportFolder } = await import('../../node/export/export-folder.ts')
-    await using system = await joinExisting(options)
+    await using system = await joinOrCreate(options)
     const exported = await exportFolder(system, folder, path)
     await using _closing = { [Symbol.asyncDispose]: () => exported.close({ keepName: options.keepName }) }
     note(`${folder} is exported at ${path}, read-only. Ctrl-C ends it.`)

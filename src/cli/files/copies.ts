@@ -22,7 +22,7 @@ import type { System } from '../../services/system.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Failures, missingFileHint } from '../shell/failure.ts'
-import { joinExisting } from '../shell/joined.ts'
+import { joinExisting, joinOrCreate } from '../shell/joined.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { note, print, styled } from '../shell/terminal.ts'
 import { counted, size } from '../../admin/units.ts'
@@ -65,7 +65,7 @@ export async function showOrSetCopies(options: CopiesOptions, given?: string, co
   const copies = Number(count)
   if (count !== undefined && !(/^\d+$/.test(count) && copies >= 1 && copies <= copiesMax))
     throw usageError(`The number of copies must be a whole number from 1 to ${copiesMax}, not "${visible(count)}".`)
-  await using system = await joinExisting(options)
+  await using system = await (options.setBandwidth === undefined ? joinExisting(options) : joinOrCreate(options))
   const { engine } = system.internals.member
   if (options.setBandwidth !== undefined) await setBandwidth(engine, options.setBandwidth)
   if (given === undefined) {

@@ -13,7 +13,7 @@ import type { System } from '../../services/system.ts'
 import { argument, defineCommand, option, type StandardOptions } from '../shell/command.ts'
 import { Failures, folderRefused } from '../shell/failure.ts'
 import { allMatchesOf, fileOf, meantPath, meantRowPath, outermost } from '../shell/typed-paths.ts'
-import { joinExisting } from '../shell/joined.ts'
+import { joinExisting, joinOrCreate } from '../shell/joined.ts'
 import {
   checkedPath,
   folderOf,
@@ -121,7 +121,7 @@ export const mkdirCommand = defineCommand({
   async run(options, given: string) {
     checkedPath(given)
     const masks = masksOf(options.masks)
-    await using system = await joinExisting(options)
+    await using system = await joinOrCreate(options)
     const path = await meantRowPath(system, given)
     if (options.parents === true) for (const each of pathsTo(path)) await ensureDirectory(system, each, masks)
     else await createDirectory(system, path, masks)

@@ -7,7 +7,7 @@ import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, jsonOption, option, type OptionsOf } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { joinAs, joinExisting } from '../shell/joined.ts'
+import { joinAs, joinExisting, joinOrCreate } from '../shell/joined.ts'
 import { httpListenOptions, listenOptionsOf, tokenIn, warnIfUnencrypted } from '../shell/listen-options.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { capabilitiesOf, firstOf, isSecret } from '../shell/target.ts'
@@ -97,7 +97,7 @@ async function changePassword(options: Options, path: string | undefined): Promi
     throw usageError('--new-password needs a PATH, and --remove-password takes none.')
   const { createDavPassword, removeDavPassword } = await import('../../http/dav/passwords.ts')
   const { rootOf } = await import('../../http/dav/handler.ts')
-  await using system = await joinExisting(options)
+  await using system = await (path === undefined ? joinExisting(options) : joinOrCreate(options))
   if (path === undefined) await removeDavPassword(system, (await readText('-', passwordBytesMax)).trim())
   else print(await createDavPassword(system, await rootOf(system, { root: await rootAt(system, path) })))
 }

@@ -14,7 +14,7 @@ import {
   wholeNumber,
 } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { joinExisting } from '../shell/joined.ts'
+import { joinExisting, joinOrCreate } from '../shell/joined.ts'
 import { accessLogOption, listenOption, portOption } from '../shell/listen-options.ts'
 import { checkedPath } from '../../admin/path-text.ts'
 import { type Column, tableOf } from '../shell/table.ts'
@@ -157,7 +157,7 @@ const connectCommand = defineCommand({
     const invitation = await readText(file, invitationBytesMax)
     using interruption = new Interruption()
     const { connectGateway } = await import('../../gateway/connect.ts')
-    await using system = await joinExisting(options)
+    await using system = await joinOrCreate(options)
     const { signal } = interruption
     try {
       await using _connected = await connectGateway(system, invitation, path, { address: options.address, signal })

@@ -12,6 +12,7 @@ import { engineAddressOf, hasState, isPostgresFolder, locationOf, stateFolderOf 
 import type { Engine } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from './command.ts'
+import { note } from './terminal.ts'
 
 /** The commands that keep running, and offer something to call or to read. */
 const servingCommands: ReadonlySet<unknown> = new Set(['dav', 'export', 'gateway', 'http'])
@@ -30,6 +31,21 @@ export async function joinExisting(options: StandardOptions, signal?: AbortSigna
     await system.close()
     throw error
   })
+  return system
+}
+
+/**
+ * For a command that adds something, and needs nothing to be there already. It says when it has created the system,
+ * because the user may be in the wrong folder, or have forgotten CARDUMEN_ENGINE.
+ */
+export async function joinOrCreate(options: StandardOptions): Promise<System> {
+  try {
+    return await joinExisting(options)
+  } catch (error) {
+    if (!isCardumenError(error, 'system-absent')) throw error
+  }
+  const system = await joinAs(options)
+  note(`Created a new system in ${isPostgresFolder(system.stateFolder) ? 'PostgreSQL' : system.stateFolder}.`)
   return system
 }
 
