@@ -1,7 +1,7 @@
 /** The example as a whole, as its user runs it: in a process of its own, with members that are killed. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -119,6 +119,8 @@ describe('the main job', () => {
     assert.match(stdout, /"shoal" is in 250 files, most often in\n +1 /)
     assert.match(stdout, /"whale" is in no file/)
     assert.match(stdout, orderSurvives)
+    const [, map = ''] = /\nWhat to try next\n[^]*\n {2}(.+) \(en español\)\n$/.exec(stdout) ?? []
+    assert.ok(existsSync(map), stdout)
     if (isThorough) assert.match(stdout, /speed-up: \d+\.\d\d on /)
   })
 

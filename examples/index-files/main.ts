@@ -31,6 +31,7 @@ import {
   describeKill,
   describeListing,
   describeMembers,
+  describeNextSteps,
   describeQuery,
   describeShares,
   describeSpeedUp,
@@ -123,7 +124,7 @@ async function run(options: Options, signal: AbortSignal): Promise<void> {
 
   if (members instanceof LocalMembers && members.living().length < 2) await members.replenish()
   if (!(await orderWithADeath(members, signal))) throw new Different('The order was charged twice.')
-  print(`total time: ${seconds(performance.now() - startedMs)}`)
+  print(`total time: ${seconds(performance.now() - startedMs)}`, '', ...describeNextSteps())
 }
 
 interface Proof {

@@ -3,6 +3,8 @@
  * is not a terminal, or NO_COLOR is set, there is neither bold nor colour. Nothing here computes a result.
  */
 import { availableParallelism } from 'node:os'
+import { relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { styleText } from 'node:util'
 import type { IndexingByMembers } from './indexing.ts'
 import { isOnHost, type NamedProcess, placeOf } from './members.ts'
@@ -122,6 +124,23 @@ export function describeShipment(member: string, elapsedMs: number, receipt: num
   return good(
     `  ${member} took over and shipped ${seconds(elapsedMs)} later, without charging again (receipt ${receipt})`,
   )
+}
+
+export function describeNextSteps(): readonly string[] {
+  // In the package, this file is compiled into a folder below dist/.
+  const root = import.meta.url.endsWith('.ts') ? '../..' : '../../..'
+  const map = relative('.', fileURLToPath(new URL(`${root}/docs/explanation/amoeba-and-chorus`, import.meta.url)))
+  return [
+    strong('What to try next'),
+    '  npx cardumen demo --console      watch this in a browser, and kill a member',
+    '  npx cardumen new ../my-app       start a project with a durable workflow',
+    '  npx cardumen up                  start a processor pool; "down" stops it',
+    '  npx cardumen exec --on m2 date   run any program on one of its members',
+    '  npx cardumen lab bully           hold an election between processes',
+    'From threads to Amoeba and Chorus, with a command for each subject:',
+    `  ${map}.md`,
+    `  ${map}.es.md (en español)`,
+  ]
 }
 
 function remarkOn(factor: number, cores: number): readonly string[] {
