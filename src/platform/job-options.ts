@@ -102,6 +102,8 @@ export interface JobSettings<Queue = string> {
   readonly carried?: Uint8Array | undefined
   /** Set if the defaults of the function have yet to be applied. These options override them. */
   readonly given?: readonly string[] | undefined
+  /** Set beside `given`, if the caller has chosen a group or a priority, and has left the queue to the defaults. */
+  readonly place?: { readonly group: string; readonly priority: StoredPriority } | undefined
 }
 
 /** The value is in the run's row, which is written again at every step. */
@@ -117,18 +119,20 @@ export function carrying<Queue>(settings: JobSettings<Queue>, value: unknown, in
   return { ...settings, carried }
 }
 
+/** @param isOpen - defaults may still add the options that others need. */
 export function jobSettingsOf<Queue>(
   options: JobOptions & { readonly queue?: Queue | undefined },
   invalid: Refusal,
+  isOpen = false,
 ): JobSettings<Queue> {
   const { queue, group, priority = 1, delayMs = 0, attemptTimeoutMs = Infinity } = options
-  if (queue === undefined)
+  if (queue === undefined && !isOpen)
     for (const option of ['group', 'priority'] as const)
       if (options[option] !== undefined) throw invalid(option, options[option], 'left out, or given with a queue')
   if (group !== undefined) checkGroup(group, invalid)
   checkNumber('priority', priority, { kind: 'count', most: priorityMax }, invalid)
   checkDelay('delayMs', delayMs, invalid)
-  const retries = retriesOf(options, invalid)
+  const retries = retriesOf(isOpen && options.attempts === undefined ? { ...options, attempts: 1 } : options, invalid)
   let settings: JobSettings<Queue> = {
     job: queue === undefined ? undefined : { queue, group: group ?? '', priority: storedPriorityOf(priority) },
     delayMs: delayMs > 0 ? delayMs : undefined,
@@ -136,6 +140,8 @@ export function jobSettingsOf<Queue>(
     retries:
       retries.attempts > 1 || (options.backoff !== undefined && options.attempts === undefined) ? retries : undefined,
   }
+  if (queue === undefined && (group ?? options.priority) !== undefined)
+    settings = { ...settings, place: { group: group ?? '', priority: storedPriorityOf(priority) } }
   settings = carrying(settings, options.carried, invalid)
   if (options.runAt !== undefined) {
     if (options.delayMs !== undefined) throw invalid('delayMs', delayMs, 'left out, since runAt is given')
@@ -184,6 +190,11 @@ export function retriesOf(options: JobOptions, invalid: Refusal): Retries {
     warnOfIneffective('backoff.factor', `unless initialMs (${initialMs}) is above 0 and below maxMs (${maxMs})`)
   const retries = { attempts, initialMs, factor, maxMs }
   return jitter === 0 ? retries : { ...retries, jitter }
+}
+
+/** The option from which `retriesOf` makes these pauses, without a new warning. */
+export function backoffOf({ initialMs, factor, maxMs, jitter = 0 }: Retries): Backoff {
+  return { initialMs, maxMs, jitter, ...(factor !== factorDefault && { factor }) }
 }
 
 /** @param subject - identifies the run or step. It seeds the jitter, so a test has the same pauses each time. */

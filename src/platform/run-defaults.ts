@@ -1,9 +1,13 @@
 /**
- * The settings that a work declares for its functions. A caller that has the definition applies them at the start. Any other
- * stores which of them it has given, and the run's first owner adds the rest (`runs/execute/late-defaults.ts`).
+ * The settings that a work declares for its functions, and `resolveRun`, which gives them to a run on every route.
+ *
+ * A caller that has the definition resolves at once. Any other notes which options it has given. Its run is resolved again
+ * with the stored declaration before its start is committed, or else by its first owner.
  */
-import type { Backoff, JobOptions } from './job-options.ts'
-import type { RetentionByOutcome } from './run-retention.ts'
+import { invalidOption } from '../base/cardumen-error.ts'
+import { checkDuration, type Refusal } from '../base/options.ts'
+import { type Backoff, backoffOf, type JobOptions, type JobSettings, jobSettingsOf, priorityOf } from './job-options.ts'
+import { checkedRetention, type Retention, type RetentionByOutcome } from './run-retention.ts'
 
 /** The options of a start that a work may declare. */
 export interface RunDefaults
@@ -51,7 +55,72 @@ export function withDefaults<Options extends object>(
   return merged as Options
 }
 
-/** The field `given` of a start whose caller does not know the defaults. */
-export function givenOf(options: Readonly<Partial<Record<keyof RunDefaults, unknown>>>): string[] {
-  return runDefaultNames.filter((name) => options[name] !== undefined)
+interface RunOptions<Queue> extends JobOptions, Pick<RunDefaults, 'deadlineMs' | 'retentionMs'> {
+  readonly queue?: Queue | undefined
+}
+
+export interface ResolvedRun<Queue> {
+  readonly settings: JobSettings<Queue | string>
+  /** Undefined if it is neither given nor declared. A child then takes that of its parent. */
+  readonly retention: Retention | undefined
+  /** The deadline may be Infinity. */
+  readonly deadlineMs: number
+}
+
+/**
+ * @param defaults - `unknown` if the work is only named. The settings then have `given`, for `resolveStored`.
+ * @throws CardumenError `option-invalid`, `cannot-travel`.
+ */
+export function resolveRun<Queue = string>(
+  given: RunOptions<Queue>,
+  defaults: RunDefaults | 'unknown' | undefined,
+  invalid: Refusal,
+): ResolvedRun<Queue> {
+  const isOpen = defaults === 'unknown'
+  const options = isOpen ? given : withDefaults<RunOptions<Queue | string>>(defaults, given)
+  const { deadlineMs = Infinity, retentionMs } = options
+  checkDuration('deadlineMs', deadlineMs, invalid)
+  const retention = retentionMs === undefined ? undefined : checkedRetention(retentionMs, invalid)
+  const settings = jobSettingsOf<Queue | string>(options, invalid, isOpen)
+  if (!isOpen) return { settings, retention, deadlineMs }
+  const names = runDefaultNames.filter((name) => given[name] !== undefined)
+  return { settings: { ...settings, given: names }, retention, deadlineMs }
+}
+
+interface StoredStart extends JobSettings, Retention {
+  readonly functionName: string
+  readonly deadlineMs: number
+}
+
+/**
+ * Resolves a start whose defaults were unknown. A queue that it has given stays an id, and a declared one is a path.
+ * @throws CardumenError `option-invalid`.
+ */
+export function resolveStored<Start extends StoredStart>(start: Start, defaults: RunDefaults): Start {
+  const invalid: Refusal = (option, value, expected) =>
+    invalidOption(`${option} of ${start.functionName}`, value, expected)
+  const { settings, retention = start, deadlineMs } = resolveRun(optionsIn(start), defaults, invalid)
+  const { job, retries, attemptTimeoutMs, crashes, tags } = settings
+  const { retentionMs, retentionByOutcome } = retention
+  const resolved = { job, retries, attemptTimeoutMs, crashes, tags, deadlineMs, retentionMs, retentionByOutcome }
+  return { ...start, ...resolved, given: undefined, place: undefined }
+}
+
+/** The options that the caller has given, as far as defaults concern them. */
+function optionsIn(start: StoredStart): RunOptions<string> {
+  const { given = [], job, place = job, retries } = start
+  const ifGiven = <Value>(name: keyof RunDefaults, value: Value): Value | undefined =>
+    given.includes(name) ? value : undefined
+  return {
+    queue: job?.queue,
+    group: place?.group === '' ? undefined : place?.group,
+    priority: ifGiven('priority', place && priorityOf(place.priority)),
+    attempts: ifGiven('attempts', retries?.attempts ?? 1),
+    backoff: ifGiven('backoff', retries && backoffOf(retries)),
+    attemptTimeoutMs: ifGiven('attemptTimeoutMs', start.attemptTimeoutMs ?? Infinity),
+    crashes: ifGiven('crashes', start.crashes),
+    tags: ifGiven('tags', start.tags ?? []),
+    deadlineMs: ifGiven('deadlineMs', Math.max(0, start.deadlineMs)),
+    retentionMs: ifGiven('retentionMs', start.retentionByOutcome ?? start.retentionMs),
+  }
 }

@@ -182,7 +182,10 @@ export class ObjectRecord {
   async changeTo(after: Snapshot, plans: readonly PlannedStart[]): Promise<RunChange> {
     const writes: Writes = { conditions: [this.#parts.owned.fence, asRead(this.#key, this.#stored)], then: [] }
     if (after !== this.committed) await this.#addRow(writes, after)
-    return together(writes, await this.#startsOf(plans))
+    const starts = await this.#startsOf(plans)
+    // This member does not learn why the other's commit has failed.
+    this.#parts.starts.declarations.distrust(starts.conditions)
+    return together(writes, starts)
   }
 
   /** Makes sure that a change from `changeTo` can no longer be committed, and continues from it if it was. */
@@ -259,8 +262,11 @@ export class ObjectRecord {
 
   async #startsOf(plans: readonly PlannedStart[]): Promise<RunChange> {
     const distinct = oneForEachKey(plans)
-    const build = async (): Promise<RunChange> =>
-      together(...(await Promise.all(distinct.map((plan) => this.#startOf(plan)))))
+    const build = async (defersDefaults = false): Promise<RunChange> => {
+      const built = together(...(await Promise.all(distinct.map((plan) => this.#startOf(plan, defersDefaults)))))
+      // The limit for the starts of one call could not count the tags of a stored declaration.
+      return defersDefaults || operationCountOf(built) <= rowsPerCommitMax ? built : await build(true)
+    }
     if (this.#sent === undefined && this.#open === undefined) this.#destinations = []
     const uncommitted = [this.#sent, this.#open]
     const change = await build()
@@ -272,7 +278,7 @@ export class ObjectRecord {
     return build()
   }
 
-  async #startOf(plan: PlannedStart): Promise<RunChange> {
+  async #startOf(plan: PlannedStart, defersDefaults: boolean): Promise<RunChange> {
     const { starts } = this.#parts
     let known = this.#destinations.find(
       ({ plan: { url, settings } }) => url === plan.url && settings.job?.queue === plan.settings.job?.queue,
@@ -281,7 +287,7 @@ export class ObjectRecord {
       known = { plan, destination: await starts.destinationOf(plan) }
       this.#destinations.push(known)
     }
-    return await starts.changeOf(plan, known.destination)
+    return await starts.changeOf(plan, known.destination, defersDefaults)
   }
 
   async #flush(): Promise<void> {
@@ -319,7 +325,8 @@ export class ObjectRecord {
     })
     const [found] = result.reads
     const wasCommittedBefore = result.wasInDoubt && found !== undefined && equalBytes(found.value, value)
-    // The object was destroyed, or another member has taken the key of a run since it was checked.
+    if (!result.succeeded) this.#parts.starts.declarations.distrust(conditions)
+    // The object was destroyed, or the key or the declaration of a run has changed since it was checked.
     if (!result.succeeded && !wasCommittedBefore) throw mustReopen(this.#parts.path)
     const isSweepDue = row.sweptAtMs !== (this.#stored?.row ?? row).sweptAtMs
     this.#stored = { row, revision: (found ?? result).revision }

@@ -14,7 +14,6 @@ import {
   checkOptions,
   jobOptionNames,
   type JobSettings,
-  jobSettingsOf,
   pauseMsAfter,
   retriesOf,
   timeOfDate,
@@ -23,9 +22,9 @@ import type { StepIdentity } from '../../../platform/journal.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
-import { givenOf, withDefaults } from '../../../platform/run-defaults.ts'
+import { resolveRun, type RunDefaults, withDefaults } from '../../../platform/run-defaults.ts'
 import { defaultsIn, type WorkTarget, workTargetOf } from '../../../platform/work-targets.ts'
-import { checkedRetention, type Retention } from '../../../platform/run-retention.ts'
+import { type Retention } from '../../../platform/run-retention.ts'
 import { type Activity, onActivityKey } from './activities.ts'
 import {
   bodySourceKey,
@@ -485,30 +484,31 @@ function withSettings(
   const defaults = isOfOwnWork ? defaultsIn(own.work(), request.functionName) : workTargetOf(request.target)?.defaults
   const isOnlyNamed = defaults === undefined && request.module !== undefined
   if ((options ?? defaults?.run) === undefined && !isOnlyNamed) return request
-  const merged = withDefaults<ChildOptions>(defaults?.run, options ?? {})
-  const whole = { ...request, ...settingsOf(request.type, name, merged, own?.defaults?.steps ?? {}) }
-  return isOnlyNamed ? { ...whole, settings: { ...whole.settings, given: givenOf(merged) } } : whole
+  const declared = isOnlyNamed ? 'unknown' : defaults?.run
+  return { ...request, ...settingsOf(request.type, name, options ?? {}, declared, own?.defaults?.steps ?? {}) }
 }
 
 function settingsOf(
   type: ChildRequest['type'],
   name: string,
   options: ChildOptions & UndoOption,
+  defaults: RunDefaults | 'unknown' | undefined,
   ofUndo: StepOptions,
 ): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'deadlineMs' | 'undo'> {
   const invalid = refusalOf(name)
   const undoNames = type === 'call' ? ['undo', 'undoOptions'] : []
   checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'deadlineMs', ...undoNames], invalid)
-  const { queue, retentionMs, key, deadlineMs = Infinity } = options
+  const { queue, key } = options
+  const { settings, retention, deadlineMs } = resolveRun(options, defaults, invalid)
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   if (key !== undefined && options.undo !== undefined)
     throw invalid('key', key, 'left out if the call has an undo, since other calls with that key share the result')
   if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
     throw invalid('queue', queue, 'a path, such as "/queues/mails"')
   return {
-    settings: jobSettingsOf(options, invalid),
+    settings,
     undo: undoRequestsOf(name, options, ofUndo),
-    ...(retentionMs !== undefined && { retention: checkedRetention(retentionMs, invalid) }),
+    ...(retention !== undefined && { retention }),
     ...(key !== undefined && { key: keyOfText(key) }),
     ...(deadlineMs !== Infinity && { deadlineMs }),
   }

@@ -66,7 +66,6 @@ import {
   unpinRun,
 } from './control/cancel-and-retry.ts'
 import { pinProblemOf } from './code/pins.ts'
-import type { KnownWorkers } from './code/workers.ts'
 import { checkDeletionFilter, deleteRuns } from './control/deletion.ts'
 import type { FailureReports } from './end/failure-reports.ts'
 import type { StuckWarnings } from './wait/stuck-warnings.ts'
@@ -128,6 +127,7 @@ export {
 } from './state/rows.ts'
 export { unfinishedRun, untilFinished } from './end/endings.ts'
 export type { LocalWork } from './code/code.ts'
+export type { Declaration } from './code/declarations.ts'
 export { versionOf } from './code/release-order.ts'
 export { liveScopes, ownScopes, without, type WorkerScope } from './code/scopes.ts'
 export { Slots } from './claim/slots.ts'
@@ -142,7 +142,7 @@ export {
   readWorkerRow,
   KnownWorkers,
 } from './code/workers.ts'
-export type { Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
+export type { Declared, Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 export type { RunContext } from './execute/run-record.ts'
 export type { Refusal, RunTable } from './claim/run-table.ts'
@@ -171,7 +171,6 @@ const filterNames = [
 ] as const
 
 export interface DurableParts extends StartParts {
-  readonly workers: KnownWorkers
   readonly reports?: FailureReports
   readonly warnings: StuckWarnings | undefined
   /** @throws CardumenError `transaction-refused` if the engine has no staging. */

@@ -7,7 +7,14 @@ import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
-import { type DurableClient, type RunCallOptions, type RunHandle, type KnownWorkers, together } from '../runs/client.ts'
+import {
+  type DurableClient,
+  type PlannedStart,
+  type RunCallOptions,
+  type RunHandle,
+  type KnownWorkers,
+  together,
+} from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { admit } from './backlog.ts'
@@ -35,6 +42,7 @@ import { plainPattern } from './pattern.ts'
 import { patternInWords } from './pattern-words.ts'
 import {
   calendarOfRow,
+  declaredOf,
   lastRunOf,
   newerPattern,
   readSchedule,
@@ -113,7 +121,8 @@ export class ScheduleClient implements Schedules {
     if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
     // A framework may declare a schedule during any request, whose user the runs must not get.
-    const plan = durable.starts.plan(remote, args, { callsCarry: false })
+    const plan = durable.starts.plan(remote, args, { middleware: undefined })
+    const bare = durable.starts.plan(remote, args, { middleware: undefined, defaults: undefined })
     if (!plan.isKeyDrawn)
       throw new CardumenError('option-invalid', 'Each run of a schedule gets its own key; leave out the option "key".')
     if (plan.settings.runAtMs !== undefined)
@@ -135,6 +144,9 @@ export class ScheduleClient implements Schedules {
     await this.#request(target, 'declare', options, async (resource, guard) => {
       // Each run gets a trace of its own, rather than the one that declared the schedule.
       const template = await durable.starts.templateOf({ ...plan, signal: guard.signal, traceContext: undefined })
+      await durable.starts.declared(template, true)
+      const isImported = plan.settings.given === undefined && bare.settings.given !== undefined
+      const asGiven = isImported ? await this.#asGiven({ ...bare, signal: guard.signal }) : undefined
       await removeIfDamaged(member.engine, resource.id)
       await this.#edit(resource.id, guard, (row) => {
         isNewEnd = row?.endAtMs !== endAtMs
@@ -151,7 +163,7 @@ export class ScheduleClient implements Schedules {
           ...(pattern === newerPattern && { timing, endAtMs, runs }),
         }
         const names = { path: resource.path, runPrefix: runPrefixOf(resource) }
-        return { ...names, ...declared, template, ...times, skipped: row?.skipped }
+        return { ...names, ...declared, template, ...(asGiven && { asGiven }), ...times, skipped: row?.skipped }
       })
     })
     if (isNewEnd && endAtMs !== undefined && endAtMs < member.clock.wallMs())
@@ -159,6 +171,12 @@ export class ScheduleClient implements Schedules {
         `The schedule of ${plan.functionName} has already ended, at ${instantText(endAtMs)}. If that is a mistake, give endAtMs in milliseconds since 1970.`,
       )
     return handle
+  }
+
+  async #asGiven(plan: PlannedStart): Promise<ScheduleRow['asGiven']> {
+    const template = await this.#parts.durable.starts.templateOf({ ...plan, traceContext: undefined })
+    const { module: _module, input: _input, ...asGiven } = template
+    return asGiven
   }
 
   get(target: ResourceTarget): Schedule {
@@ -252,11 +270,15 @@ export class ScheduleClient implements Schedules {
       atMs ??= member.clock.wallMs()
       const row = existing((await readSchedule(member.engine, id)).row)
       const key = row.runPrefix + suffix
-      const overlap = await overlapOf(member, row)
-      const policy = { id, overlap: overlap === 'skip' ? 'queue' : overlap, lastRun: lastRunOf(row) } as const
       for (;;) {
-        const { change } = await admit(this.#parts, policy, [{ key, template: templateAt(row, atMs), startId: suffix }])
-        if ((await guard.transact(change)).succeeded) return durable.get(key)
+        const { template, check } = await declaredOf(durable.starts, row)
+        const overlap = await overlapOf(member, { ...row, template })
+        const policy = { id, overlap: overlap === 'skip' ? 'queue' : overlap, lastRun: lastRunOf(row) } as const
+        const { change } = await admit(this.#parts, policy, [
+          { key, template: templateAt(template, atMs), startId: suffix },
+        ])
+        if ((await guard.transact(together(check, change))).succeeded) return durable.get(key)
+        durable.starts.declarations.distrust(check.conditions)
       }
     })
   }

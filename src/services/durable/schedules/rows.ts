@@ -12,7 +12,7 @@ import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { flawOf, type RunChange, type RunTemplate, scoped } from '../runs/client.ts'
+import { type Declared, flawOf, type RunChange, type RunTemplate, scoped, type Starts } from '../runs/client.ts'
 import { type Calendar, calendarOf, type CronClass, instantText, intervalCalendar } from './calendar.ts'
 import type { MissedInstants, Overlap, Planned } from './interface.ts'
 
@@ -34,7 +34,10 @@ export interface ScheduleRow {
   readonly timeZone: string
   readonly missed: MissedInstants
   readonly overlap?: Overlap | undefined
+  /** It has the defaults that the declaring process has imported. They hold while no stored declaration names the function. */
   readonly template: RunTemplate
+  /** Set beside imported defaults: the template with the given options alone. A schedule that 0.4.0 has stored lacks it. */
+  readonly asGiven?: Omit<RunTemplate, 'module' | 'input'> | undefined
   /** Undefined while it is paused, and Infinity after its end. */
   readonly nextAtMs: number | undefined
   /** The last instant that got a run. */
@@ -125,6 +128,14 @@ export function lastRunOf(row: ScheduleRow): string | undefined {
   return row.lastAtMs === undefined ? undefined : runKeyAt(row, row.lastAtMs)
 }
 
-export function templateAt({ template }: ScheduleRow, plannedAtMs: number): RunTemplate {
+/** The template of a run that the schedule starts now. */
+export async function declaredOf(starts: Starts, { template, asGiven }: ScheduleRow): Promise<Declared> {
+  const declared = await starts.declared(
+    asGiven === undefined ? template : { ...asGiven, module: template.module, input: template.input },
+  )
+  return declared.template.given === undefined ? declared : { ...declared, template }
+}
+
+export function templateAt(template: RunTemplate, plannedAtMs: number): RunTemplate {
   return { ...template, input: encode([...(decode(template.input) as unknown[]), { plannedAtMs } satisfies Planned]) }
 }

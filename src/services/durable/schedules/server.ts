@@ -19,6 +19,7 @@ import { conditionOf, overlapOf } from './inspect.ts'
 import { schedulesFeature } from './interface.ts'
 import {
   calendarOfRow,
+  declaredOf,
   duePrefixOf,
   lastRunOf,
   readSchedule,
@@ -123,7 +124,7 @@ export class ScheduleServer {
   }
 
   async #startDue(stored: StoredSchedule, row: ScheduleRow, dueAtMs: number): Promise<boolean> {
-    const { member, Cron } = this.#parts
+    const { member, durable, Cron } = this.#parts
     const { engine, clock } = member
     const { instants: due, nextAtMs } = firingOf(
       await calendarOfRow(row, Cron),
@@ -132,10 +133,11 @@ export class ScheduleServer {
       Math.min(lateMsMax, Math.ceil(this.#attendedMs(row.template.module))),
     )
     const instants = due.slice(0, runsLeftOf(row))
+    const { template, check } = await declaredOf(durable.starts, row)
     const { change: runs, taken } = await admit(
       this.#parts,
-      { id: stored.id, overlap: await overlapOf(member, row), lastRun: lastRunOf(row) },
-      instants.map((atMs) => ({ key: runKeyAt(row, atMs), template: templateAt(row, atMs) })),
+      { id: stored.id, overlap: await overlapOf(member, { ...row, template }), lastRun: lastRunOf(row) },
+      instants.map((atMs) => ({ key: runKeyAt(row, atMs), template: templateAt(template, atMs) })),
     )
     const skippedAtMs = instants.slice(taken).at(-1)
     const count = (row.skipped?.count ?? 0) + instants.length - taken
@@ -147,7 +149,12 @@ export class ScheduleServer {
       skipped: skippedAtMs === undefined ? row.skipped : { count, lastAtMs: skippedAtMs },
       trouble: undefined,
     })
-    return (await engine.transact(together(advance, runs))).succeeded
+    const { succeeded } = await engine.transact(together(check, advance, runs))
+    if (succeeded) return true
+    durable.starts.declarations.distrust(check.conditions)
+    const current = await declaredOf(durable.starts, row)
+    const isRedeclared = current.check.conditions[0]?.key !== check.conditions[0]?.key
+    return isRedeclared && (await this.#startDue(stored, row, dueAtMs))
   }
 
   /** Warns of each problem once, and again only after it has gone away. */

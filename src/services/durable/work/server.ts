@@ -2,11 +2,13 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex } from '@noble/hashes/utils.js'
 import { invalidOption } from '../../../base/cardumen-error.ts'
+import { encode } from '../../../base/codec/codec.ts'
 import { functionUnknown } from '../../../base/module-errors.ts'
 import { checkCount, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
 import { Roster } from '../../../base/roster.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
@@ -21,7 +23,7 @@ import { executionOf } from '../replay/first-call.ts'
 import type { Replayer, ReplayThread } from '../replay/replayer.ts'
 import { sharedByCopies, stepTracerKey, withSystem, workRunOf } from '../replay/step.ts'
 import { WarmRuns } from '../replay/warm-runs.ts'
-import { type LocalWork, Slots, versionOf } from '../runs/client.ts'
+import { type Declaration, type LocalWork, Slots, versionOf } from '../runs/client.ts'
 import { limitedQueuesOf } from './defaults.ts'
 import { nameInWork, type ServedWork, type ServeWorkOptions, type Work, workKey } from './interface.ts'
 import type { System } from '../../system.ts'
@@ -29,6 +31,7 @@ import { type Context, currentContext, type HookParts, hooksIn, newContext } fro
 import { type Executing, wrapExecution, type Wrapping } from '../replay/wrapped-execution.ts'
 
 const digestCharacters = 16
+const declarationBytesMax = 524_288
 
 export interface WorkParts {
   readonly member: Member
@@ -71,6 +74,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
       new Promise((resolve) => parts.runAsJob(new RunningJob(), () => resolve(withSystem(parts.system, call)))),
     onThrown: (hook, run, error) => parts.onHookFailed(hook, executor.module, run.key, error),
   }
+  const defaults = new Map(Object.keys(work).map((each) => [each, defaultsIn(work, each)?.run ?? {}]))
   const local: LocalWork = {
     kind: 'work',
     serving: parts.serving,
@@ -81,7 +85,8 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     slots: new Slots(concurrency ?? Infinity),
     ...hooksIn(hooks, newContext(hooks)),
     forOneExecution: isWrapped && (onFailed ?? onUndoOwed) ? () => withOwnHooks(local, executor, hooks) : undefined,
-    defaultsOf: (functionName) => defaultsIn(work, functionName)?.run,
+    declaration: declarationOf(executor.module, [...defaults]),
+    defaultsOf: (functionName) => defaults.get(functionName),
     execute: (request, events) => executor.execute(request, events),
   }
   const closed = signalSource()
@@ -101,6 +106,13 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   await worker.add(local)
   parts.onServing?.(closed.signal)
   return served
+}
+
+/** A declaration that cannot be stored names no function, so that the first claim of each run adds the defaults. */
+function declarationOf(module: string, functions: Declaration['functions']): Declaration {
+  const bytes = attempt(() => encode([module, functions]))
+  if (bytes === undefined || bytes.length > declarationBytesMax) return declarationOf(module, [])
+  return { id: bytesToHex(sha256(bytes)).slice(0, digestCharacters), functions }
 }
 
 /** The hooks run in the context of the wrapper once it has called the function, and until then in an empty one. */

@@ -24,6 +24,7 @@ import { runName, type Threads } from '../../../compute/interface.ts'
 import type { StuckWarnings } from '../wait/stuck-warnings.ts'
 import { durableFeature, modulePrefix } from '../claim/interface.ts'
 import type { Code, LocalWork, OfferedCode } from './code.ts'
+import { Declarer } from './declarer.ts'
 import type { Moves } from './module-moves.ts'
 import { type ChosenCode, OwnCode } from './own-code.ts'
 import { OwnRow } from './own-row.ts'
@@ -71,6 +72,8 @@ export class CodeOffer {
   readonly #modules = new Set<string>()
   #chosen: ReadonlyMap<string, ChosenCode> = new Map()
   readonly #ownCode: OwnCode
+  readonly #declarer: Declarer
+  #publishedWorks: ReadonlyMap<string, LocalWork> = new Map()
   /** By module, the digest of the files from which this member has last started a run. */
   readonly #starting = new Map<string, string>()
   /** The modules whose bundles this member would execute. */
@@ -92,6 +95,12 @@ export class CodeOffer {
     this.#options = options
     const review = (): void => void this.review()
     this.#ownCode = new OwnCode({ ...options, member, review, reviewAfter: (ms) => this.#reviewAfter(ms) })
+    this.#declarer = new Declarer({
+      ...options,
+      member,
+      order: options.versions.order,
+      works: () => this.#publishedWorks,
+    })
     this.bundles = new PinnedBundles({
       ...options,
       member,
@@ -117,6 +126,7 @@ export class CodeOffer {
     this.#member.onServersChanged(runName, () => void this.review())
     this.#options.workers.changed.add(() => {
       this.#options.onWorkersChanged()
+      if (this.#publishedWorks.size > 0) void this.#declarer.review()
       if (this.#modules.size > 0) void this.review()
     })
     void this.review()
@@ -171,9 +181,10 @@ export class CodeOffer {
     void this.#onWorksChanged()
   }
 
-  #onWorksChanged(): Promise<unknown> {
+  async #onWorksChanged(): Promise<void> {
     this.#works = new Map([...this.#servedWorks].map((work) => [work.url, work]))
-    return this.review()
+    await this.review()
+    await this.#declarer.review()
   }
 
   /**
@@ -278,6 +289,7 @@ export class CodeOffer {
       this.#options.workers.onPublished(entry)
     }
     this.#chosen = owned
+    this.#publishedWorks = new Map(works.map((work) => [work.url, work]))
   }
 
   async #modulesHere(offersThreads: boolean, moves: Moves): Promise<Map<string, ChosenCode>> {

@@ -7,6 +7,7 @@ import type { FailedRun, WorkRun } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
 import type { Slots } from '../claim/slots.ts'
 import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
+import type { Declaration } from './declarations.ts'
 
 interface Executable extends Pin {
   readonly url: string
@@ -20,7 +21,9 @@ export interface LocalWork extends Executable {
   /** The ids of the queues whose jobs it takes. Undefined for all. */
   readonly queues: readonly string[] | undefined
   readonly slots: Slots
-  defaultsOf?(functionName: string): RunDefaults | undefined
+  readonly declaration: Declaration
+  /** Undefined if the work has no such function. */
+  defaultsOf(functionName: string): RunDefaults | undefined
   /** Returns a copy whose hooks run in the context of its execution. Unset if no wrapper gives one. */
   readonly forOneExecution?: (() => LocalWork) | undefined
   /** These hooks never throw. */

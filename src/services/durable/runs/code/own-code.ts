@@ -68,9 +68,9 @@ export class OwnCode {
     })
   }
 
-  async workOf({ url, version }: LocalWork): Promise<LiveCode> {
+  async workOf({ url, version, declaration }: LocalWork): Promise<LiveCode> {
     const { order, release } = this.#parts.versions
-    return { version, release, rank: await order.add(url, version, release) }
+    return { version, release, rank: await order.add(url, version, release), declaration: declaration.id }
   }
 
   /**

@@ -13,6 +13,8 @@ export interface LiveCode {
   /** The rank is greater for newer versions, and 0 if the version's place is unknown (`release-order.ts`). */
   readonly rank: number
   readonly release?: string | undefined
+  /** The id of a work's declaration (`declarations.ts`). Workers of 0.4.0 have none. */
+  readonly declaration?: string | undefined
   /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
   /** The member leaves the runs to members that offer threads, unless no other member has this version. */

@@ -3,7 +3,7 @@ import { backoffMs } from '../../../../base/backoff.ts'
 import { chunksBySize } from '../../../../base/chunks.ts'
 import type { Random } from '../../../../base/random.ts'
 import { isError } from '../../../../base/thrown.ts'
-import { type JobSettings, pauseMsAfter } from '../../../../platform/job-options.ts'
+import { type JobSettings, pauseMsAfter, tagsMax } from '../../../../platform/job-options.ts'
 import type { AttemptLimit, Entry, Outcome, Suspension } from '../../../../platform/journal.ts'
 import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
@@ -86,10 +86,15 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     part.push(entry)
     sizeBytes += bytesOf(entry)
     if (entry.kind === 'child')
-      operations += operationsPerChild + (entry.settings?.tags?.length ?? 0) + Number('deadlineMs' in entry)
+      operations += operationsPerChild + mostTagsOf(entry.settings) + Number('deadlineMs' in entry)
     else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
   }
   return parts
+}
+
+/** The defaults of a work that is only named may bring any number. */
+function mostTagsOf({ given, tags = [] }: JobSettings = {}): number {
+  return given === undefined ? tags.length : tagsMax
 }
 
 export function cancelsChildren(entry: Entry): boolean {

@@ -1,47 +1,62 @@
-/** Gives a run the defaults of its function, if it was started by a caller that knew only the name of the work. */
-import { invalidOption } from '../../../../base/cardumen-error.ts'
-import { jobSettingsOf, retriesOf } from '../../../../platform/job-options.ts'
-import type { RunDefaults } from '../../../../platform/run-defaults.ts'
-import { checkedRetention } from '../../../../platform/run-retention.ts'
-import { retentionOfChild } from '../wait/children.ts'
+/** Gives a run the defaults of its function at its first claim, if no declaration of that function counted at its start. */
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import { type RunDefaults, resolveStored } from '../../../../platform/run-defaults.ts'
+import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import { withInstance } from '../start/key-reuse.ts'
 import type { RunRow } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
+import { retentionOfChild } from '../wait/children.ts'
 import type { RunRecord } from './run-record.ts'
 
-/** Call this before the run's first execution. If the run gets a queue, it is given up to wait for its turn there. */
-export async function applyDefaults(record: RunRecord, defaults: RunDefaults, isUntouched: boolean): Promise<void> {
-  const { row } = record
+/**
+ * Call this before the run's first execution. If the run gets a queue, it is given up to wait for its turn there. It fails
+ * if a start that knew the defaults would have been refused.
+ */
+export async function applyDefaults(record: RunRecord, defaults: RunDefaults, isUntouched: boolean): Promise<unknown> {
+  const { key, row } = record
   const { starts, closed, retry } = record.context
-  const takes = (name: keyof RunDefaults): boolean => defaults[name] !== undefined && row.given?.includes(name) !== true
-  const settings = jobSettingsOf(defaults, invalidOption)
-  const declared = retriesOf(defaults, invalidOption)
-  const attempts = takes('attempts') ? declared.attempts : (row.retries?.attempts ?? 1)
-  const backoff = takes('backoff') ? declared : (row.retries ?? declared)
-  const { deadlineMs = Infinity } = defaults
+  const deadlineMs = (row.deadlineAtMs ?? Infinity) - row.startedAtMs
+  let resolved
+  try {
+    resolved = resolveStored({ ...row, deadlineMs }, defaults)
+  } catch (error) {
+    if (!isCardumenError(error, 'option-invalid')) throw error
+    return await record.settle({ kind: 'failed', entries: [], value: encode(error) })
+  }
+  const { job, retries, attemptTimeoutMs, crashes, tags } = resolved
+  // A child has its parent's retention so far.
+  const kept = retentionOfChild(row, { type: row.parent?.awaits === true ? 'call' : 'start', retention: resolved })
+  const least = { done: row.throttledMs, failed: row.throttledMs, cancelled: row.throttledMs }
+  const { retentionMs, retentionByOutcome } = retentionFor(retentionTimesOf(kept), least)
   const fields: Partial<RunRow> = {
     given: undefined,
-    retries: attempts > 1 ? { ...backoff, attempts } : undefined,
-    ...(takes('attemptTimeoutMs') && { attemptTimeoutMs: settings.attemptTimeoutMs }),
-    ...(takes('crashes') && { crashes: settings.crashes }),
-    ...(takes('tags') && { tags: settings.tags }),
-    ...(takes('deadlineMs') && deadlineMs !== Infinity && { deadlineAtMs: row.startedAtMs + deadlineMs }),
-    ...(takes('retentionMs') && declaredRetentionOf(row, defaults.retentionMs)),
-    ...(takes('priority') && row.job && settings.job && { job: { ...row.job, priority: settings.job.priority } }),
+    place: undefined,
+    throttledMs: undefined,
+    retries,
+    attemptTimeoutMs,
+    crashes,
+    tags,
+    retentionMs,
+    retentionByOutcome,
+    ...(resolved.deadlineMs !== deadlineMs && { deadlineAtMs: row.startedAtMs + resolved.deadlineMs }),
+    instance: instanceOf(key, { ...row, retentionMs, retentionByOutcome }, isUntouched),
   }
-  if (!takes('queue')) return await record.update(fields)
-  const { job } = await retry(() => starts.resolve(settings, closed))
+  if (job === undefined || row.job !== undefined)
+    return await record.update({ ...fields, job: row.job && { ...row.job, ...job } })
+  const found = await retry(() => starts.resolve({ job }, closed))
   const sinceMs = 'sinceMs' in row.state ? row.state.sinceMs : row.startedAtMs
-  await record.write([], {
+  return await record.write([], {
     ...fields,
-    job: starts.placementOf(job),
+    job: starts.placementOf(found.job),
     hasSteps: isUntouched ? undefined : row.hasSteps,
     state: enter.ready('release', sinceMs),
   })
 }
 
-/** A child has its parent's retention so far. */
-function declaredRetentionOf(row: RunRow, retentionMs: RunDefaults['retentionMs']): Partial<RunRow> {
-  const type = row.parent?.awaits === true ? 'call' : 'start'
-  const retention = checkedRetention(retentionMs, invalidOption)
-  return { retentionByOutcome: undefined, ...retentionOfChild(row, { type, retention }) }
+/** A run that may have used a step key or an offset of its events keeps them. */
+function instanceOf(key: string, row: RunRow, isUntouched: boolean): number | undefined {
+  const { instance, startId, parent, hasOutput } = row
+  if (instance !== undefined || !isUntouched || hasOutput === true) return instance
+  return withInstance(row, { key, startId, isKeyDrawn: startId === undefined && parent === undefined }).instance
 }

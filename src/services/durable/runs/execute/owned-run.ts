@@ -148,8 +148,9 @@ export class OwnedRun {
       return stop(record, `It lost its thread or member ${row.losses} times in a row.`)
     if (this.#freeSlot === undefined) return record.release()
     if (row.given !== undefined && own.kind === 'work' && !hasRecords(row) && row.continuation === undefined) {
-      const defaults = own.defaultsOf?.(row.functionName)
-      if (defaults !== undefined) return applyDefaults(record, defaults, this.#isUntouched)
+      const defaults = own.defaultsOf(row.functionName)
+      if (defaults !== undefined && (row.place !== undefined || Object.keys(defaults).length > 0))
+        return applyDefaults(record, defaults, this.#isUntouched)
     }
     if (own.kind !== 'absent' && (row.pin ?? own).version === own.version) return this.#executeWith(own)
     return bundleOrSetAside(record, own).then((bundle) => bundle && this.#executeWith(bundle))

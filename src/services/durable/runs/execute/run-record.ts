@@ -536,7 +536,10 @@ export class RunRecord {
     const conditions: Condition[] = [{ kind: 'present', key: workerKey }]
     if (fenced.conditions.length > 0) conditions.push(...fenced.conditions)
     const result = await member.ownership.transact({ conditions, then: fenced.then, runs: fenced.runs }, closed)
-    if (!result.succeeded) return await this.#onRefused(result, put)
+    if (!result.succeeded) {
+      this.context.starts.declarations.distrust(conditions)
+      return await this.#onRefused(result, put)
+    }
     if (put !== undefined) this.#version = result.version as number
     return result
   }

@@ -139,7 +139,7 @@ async function copy(
     ...(attemptTimeoutMs !== undefined && { attemptTimeoutMs }),
     ...(crashes !== undefined && { crashes }),
     ...(tags !== undefined && { tags }),
-    ...(source.given !== undefined && { given: source.given }),
+    ...(source.given !== undefined && { given: source.given, place: source.place }),
     job: source.job ?? source.formerJob,
     carried: source.carried,
     forkedFrom: from,

@@ -62,6 +62,8 @@ export async function stageStart(
       // A thin client's time is current only inside a request.
       const claim = { key, isKeyDrawn, startId, replace, onConflict, startedAtMs: member.clock.wallMs() }
       const whole = await starts.templateOf(plan)
+      // This only checks the options. The run gets the defaults that are current when the write is applied.
+      await starts.declared(whole, true)
       // An earlier staged write may still change the run.
       if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)
       const { input: bytes, ...template } = whole
@@ -114,6 +116,7 @@ export function runAppliers(parts: Parts): { start: Applier<StagedStart>; send: 
         for (;;) {
           const change = await parts.starts.changeFor(template, claim)
           if (change === noChange || (await writer.transact(change)).succeeded) return undefined
+          parts.starts.declarations.distrust(change.conditions)
         }
       },
     },

@@ -35,6 +35,10 @@ export class StartOrder {
     return ticket
   }
 
+  hasUnsent(line: unknown): boolean {
+    return this.#latest?.has(line) === true
+  }
+
   /** A spurious call is harmless. */
   onSent(ticket: Ticket): void {
     if (ticket.isSent) return

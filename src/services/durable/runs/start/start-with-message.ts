@@ -43,12 +43,16 @@ export async function startWithMessage(
   for (;;) {
     const run = await readRun(engine, key)
     if (run === undefined) {
-      const spec = starts.specOf(template, await contents.store(template.input, rowNameOf(key)), startedAtMs, startId)
+      // A start that brings its own time was staged, and its caller has gone.
+      const declared = await starts.declared(template, startedAtMs === undefined)
+      const input = await contents.store(template.input, rowNameOf(key))
+      const spec = starts.specOf(declared.template, input, startedAtMs, startId)
       const unreadStarts = fingerprintOf([messageIdOf(0)])
       const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
       const delivery = await deliveryOfMessage(parts, { key, row, version: 0 }, message, 0)
-      if ((await guard.transact(together(startOf(key, row), delivery))).succeeded)
+      if ((await guard.transact(together(declared.check, startOf(key, row), delivery))).succeeded)
         return { isNew: true, runId: startId }
+      starts.declarations.distrust(declared.check.conditions)
       continue
     }
     const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }

@@ -9,14 +9,15 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import { type Request, request, type WriteGuard } from '../../../../store/request.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { cancelRun } from '../control/cancel-and-retry.ts'
-import { type KnownWorkers, whileWorker } from '../code/workers.ts'
+import { whileWorker } from '../code/workers.ts'
 import { cancellingRun, retryWhileCancelling } from '../control/cancelling.ts'
-import { type RunChange, startOf, together } from '../state/changes.ts'
+import { noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
 import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
 import { StartOrder, type Ticket } from './start-order.ts'
 import {
   creationOf,
+  type Declared,
   type Destination,
   type PlannedStart,
   type RunTemplate,
@@ -26,12 +27,14 @@ import {
   templateFor,
 } from './starts.ts'
 
-type Parts = StartParts & { readonly workers: KnownWorkers; readonly starts: Starts }
+type Parts = StartParts & { readonly starts: Starts }
 
 /** One attempt to store a start. */
 interface Attempt {
   readonly plan: PlannedStart
   readonly template: RunTemplate
+  /** Replaced if the declaration turns out to have changed. */
+  declared: Declared
   readonly startedAtMs: number
   readonly guard: WriteGuard
   readonly ticket: Ticket
@@ -50,8 +53,7 @@ export class Starter {
   }
 
   async start(plan: PlannedStart, asked: Request): Promise<Started> {
-    // Starts without a queue need an order only if they have the same key.
-    const ticket = this.#order.enter(plan.settings.job?.queue ?? plan.key, plan.input.length)
+    const ticket = this.#order.enter(this.#lineOf(plan), plan.input.length)
     try {
       // The default timeout limits the wait for the engine, so it must not include the wait for admission.
       if (ticket.admitted !== undefined && (asked.signal ?? asked.timeoutMs) === undefined) await ticket.admitted
@@ -61,14 +63,24 @@ export class Starter {
     }
   }
 
+  /** Starts without a queue need an order only if they have the same key. Those whose queue is not known yet keep it too. */
+  #lineOf({ url, functionName, key, settings: { job, given } }: PlannedStart): unknown {
+    if (job !== undefined || given === undefined) return job?.queue ?? key
+    const known = this.#parts.starts.declarations.cached(url)
+    if (known === undefined || this.#order.hasUnsent(url)) return url
+    return known.functions.get(functionName)?.queue === undefined ? key : url
+  }
+
   async #attempt(plan: PlannedStart, ticket: Ticket, guard: WriteGuard): Promise<Started> {
     const template = templateFor(plan, await this.#destinationOf(plan))
+    const declared =
+      template.given === undefined ? { template, check: noChange } : await this.#parts.starts.declared(template, true)
     if (ticket.earlier !== undefined) await ticket.earlier
     if (ticket.admitted !== undefined) await ticket.admitted
     const { engine } = this.#parts.member
     // The wait for admission may have been long.
     if (engine.time?.isStale === true) await engine.measureTime?.()
-    const attempt = { plan, template, startedAtMs: this.#parts.member.clock.wallMs(), guard, ticket }
+    const attempt = { plan, template, declared, startedAtMs: this.#parts.member.clock.wallMs(), guard, ticket }
     try {
       if (plan.replace === undefined || !this.#successors.has(plan.key)) return await this.#store(attempt)
     } catch (error) {
@@ -100,7 +112,7 @@ export class Starter {
     let existing: StoredRun | undefined
     for (;;) {
       const stored = input.length <= inlineBytesMax ? input : await contents.store(input, rowNameOf(key))
-      const spec = starts.specOf(template, stored, startedAtMs, startId)
+      const spec = starts.specOf(attempt.declared.template, stored, startedAtMs, startId)
       const decision = existing === undefined ? creationOf(spec, plan) : await starts.decide(existing, spec, plan)
       if (decision.kind === 'existing') return decision
       existing = undefined
@@ -110,6 +122,9 @@ export class Starter {
         decision.kind === 'create' ? this.#create(attempt, decision.row) : this.#send(attempt, decision.change)
       if ((await committed).succeeded) return { isNew: true, runId: startId }
       existing = await readRun(member.engine, key)
+      if (existing !== undefined && decision.kind === 'create') continue
+      starts.declarations.distrust(attempt.declared.check.conditions)
+      attempt.declared = await starts.declared(template, true)
     }
   }
 
@@ -127,8 +142,8 @@ export class Starter {
     })
   }
 
-  #send({ plan, guard, ticket }: Attempt, change: RunChange): Promise<TransactionResult> {
-    const committed = guard.transact(change)
+  #send({ plan, declared: { check }, guard, ticket }: Attempt, change: RunChange): Promise<TransactionResult> {
+    const committed = guard.transact(check === noChange ? change : together(check, change))
     // A start with `replace` holds back the next start until it has finished, so that the last start wins.
     if (plan.replace === undefined) this.#order.onSent(ticket)
     return committed

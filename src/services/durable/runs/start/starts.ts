@@ -3,22 +3,18 @@
  *
  *     plan        checks the options and encodes the arguments, without waiting
  *     template    records the module's version and finds the queue; it can be stored, and used on any member
+ *     declared    adds the stored defaults, if the caller only names the work
  *     change      adds the key and the time
  */
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../../base/cardumen-error.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
-import { checkDuration, checkOneOf, warnOnce } from '../../../../base/options.ts'
+import { checkOneOf, warnOnce } from '../../../../base/options.ts'
 import type { Signal } from '../../../../base/signal.ts'
-import {
-  carrying,
-  delayMsOf,
-  jobOptionNames,
-  type JobSettings,
-  jobSettingsOf,
-} from '../../../../platform/job-options.ts'
-import { givenOf, withDefaults } from '../../../../platform/run-defaults.ts'
+import { isTemporaryFor } from '../../../../base/temporary-errors.ts'
+import { carrying, delayMsOf, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
+import { resolveRun, resolveStored } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
-import { checkedRetention, type Retention } from '../../../../platform/run-retention.ts'
+import { type Retention, retentionMsDefault } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
 import { notStartable, targetKey, workNameOf } from '../../../../platform/work-targets.ts'
@@ -29,10 +25,12 @@ import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { QueueTarget, RunCallOptions, StartOptions } from '../../types.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
+import { KnownDeclarations } from '../code/declarations.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import type { Versions } from '../code/versions.ts'
+import type { KnownWorkers } from '../code/workers.ts'
 import { cancellingRun, isBeingCancelled } from '../control/cancelling.ts'
-import { firstRow, isSameCall, noChange, type RunChange, startOf } from '../state/changes.ts'
+import { firstRow, isSameCall, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import {
   cannotCancel,
   type Claim,
@@ -102,6 +100,13 @@ export interface RunTemplate extends Call, JobSettings {
   readonly module: string
 }
 
+export interface Declared {
+  /** It still has `given` if its first owner must add the defaults. */
+  readonly template: RunTemplate
+  /** Commit this with the start. If that fails, give its conditions to `declarations.distrust`, and begin again. */
+  readonly check: RunChange
+}
+
 /** What plans with the same module and queue have in common. */
 export interface Destination {
   readonly module: string
@@ -119,6 +124,7 @@ export interface StartParts {
   readonly member: Participant
   readonly contents: Values
   readonly versions: Versions
+  readonly workers: KnownWorkers
   /** See `CodeOffer.beforeStart`. */
   beforeStart(this: void, module: string, url: string): Promise<void>
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
@@ -128,7 +134,10 @@ export interface StartParts {
 export class Starts {
   /** Whether any module of this system has ever moved. */
   hasMoves = false
+  readonly declarations: KnownDeclarations
   readonly #parts: StartParts
+  /** By path, the declared queues that are being looked up. */
+  readonly #lookups = new Map<string, Promise<string>>()
   /** The parts that all keys of one millisecond share. */
   #keyParts: { readonly atMs: number; readonly time: string; readonly drawer: string } | undefined
   /** Caches the checked options of the latest start, since the next start usually has the same options. */
@@ -140,6 +149,7 @@ export class Starts {
 
   constructor(parts: StartParts) {
     this.#parts = parts
+    this.declarations = new KnownDeclarations(parts.member, parts.workers, parts.versions.order)
     parts.member.onceInUse(movesFeature, () => (this.hasMoves = true))
   }
 
@@ -147,7 +157,11 @@ export class Starts {
    * @param target - a function from `system.open` or `system.import`, with the options that `with` gave it.
    * @throws CardumenError `option-invalid`, `name-invalid`, `cannot-travel`.
    */
-  plan(target: unknown, args: readonly unknown[], { callsCarry = true } = {}): PlannedStart {
+  plan(
+    target: unknown,
+    args: readonly unknown[],
+    overrides?: Pick<RemoteTarget, 'middleware' | 'defaults'>,
+  ): PlannedStart {
     const remote = (target as { readonly [targetKey]?: () => RemoteTarget } | undefined)?.[targetKey]
     if (remote === undefined) throw notStartable(target)
     const found = remote()
@@ -157,7 +171,7 @@ export class Starts {
         'option-invalid',
         `A schedule or an object cannot start a run with the option "${unfit}".`,
       )
-    const plan = this.planOf(callsCarry ? found : { ...found, middleware: undefined }, args)
+    const plan = this.planOf(overrides === undefined ? found : { ...found, ...overrides }, args)
     if (plan.replace?.includes('any') === true) throw cannotCancel('A schedule or an object')
     return plan
   }
@@ -193,25 +207,17 @@ export class Starts {
 
   #check(target: RemoteTarget): CheckedOptions {
     checkOptionNames(target)
-    const options = withDefaults<StartOptions & RunCallOptions>(target.defaults?.run, target.options)
-    const { deadlineMs = Infinity, retentionMs } = options
-    checkDuration('deadlineMs', deadlineMs)
+    const options: StartOptions & RunCallOptions = target.options
     checkOnConflict(options)
-    const retention = checkedRetention(retentionMs, invalidOption)
-    const settings = jobSettingsOf(options, invalidOption)
     const isOnlyNamed = target.defaults === undefined && workNameOf(target.url) !== undefined
-    const checked = {
-      target,
-      retention,
-      deadlineMs,
-      settings: isOnlyNamed ? { ...settings, given: givenOf(options) } : settings,
-      replace: replaceablesOf(options),
-    }
+    const resolved = resolveRun(options, isOnlyNamed ? 'unknown' : target.defaults?.run, invalidOption)
+    const { settings, deadlineMs, retention = { retentionMs: retentionMsDefault } } = resolved
+    const checked = { target, retention, deadlineMs, settings, replace: replaceablesOf(options) }
     warnOfTimeout(target.functionName, target.options)
     // Options with a list or an object are not cached, since the program may mutate them between two starts.
     const isFixed =
       (options.tags ?? options.backoff ?? options.replace ?? options.runAt ?? options.carried) === undefined &&
-      typeof retentionMs !== 'object'
+      typeof options.retentionMs !== 'object'
     this.#checked = isFixed ? checked : undefined
     return checked
   }
@@ -234,26 +240,79 @@ export class Starts {
     return templateFor(plan, await this.destinationOf(plan))
   }
 
+  /**
+   * Adds the defaults of the current release to the template of a caller that only names the work.
+   * @param hasCaller - a mistake in the options is thrown. Otherwise the run fails with it at its first claim.
+   * @throws CardumenError `option-invalid`, and what the engine throws.
+   */
+  async declared(template: RunTemplate, hasCaller = false): Promise<Declared> {
+    if (template.given === undefined) return { template, check: noChange }
+    const wasCached = this.declarations.cached(template.module) !== undefined
+    const { functions, condition } = await this.declarations.of(template.module)
+    const check = { conditions: [condition], then: [] }
+    const defaults = functions.get(template.functionName)
+    if (defaults === undefined) {
+      if (hasCaller && template.place !== undefined) await this.#checkWorkersKeepPlace(template)
+      return { template, check }
+    }
+    try {
+      const resolved = resolveStored(template, defaults)
+      const { job } = resolved
+      if (job === undefined || template.job !== undefined) return { template: resolved, check }
+      return { template: { ...resolved, job: { ...job, queue: await this.#lookUp(job.queue) } }, check }
+    } catch (error) {
+      if (!isCardumenError(error) || isTemporaryFor('request', error)) throw error
+      // A worker may have the right to a queue that this process lacks.
+      if (!hasCaller || error.code !== 'option-invalid') return { template, check }
+      if (!wasCached) throw error
+      this.declarations.distrust([condition])
+      return await this.declared(template, hasCaller)
+    }
+  }
+
+  #lookUp(path: string): Promise<string> {
+    let id = this.#lookups.get(path)
+    if (id === undefined) {
+      id = this.#parts.queueIdOf(path, {}).finally(() => this.#lookups.delete(path))
+      this.#lookups.set(path, id)
+    }
+    return id
+  }
+
+  /** A worker of 0.4.0 would move the job to its queue without its group and priority. */
+  async #checkWorkersKeepPlace({ module, functionName }: RunTemplate): Promise<void> {
+    const { workers } = this.#parts
+    await workers.start()
+    if (workers.candidatesOf(module).every(({ declaration }) => declaration !== undefined)) return
+    throw new CardumenError(
+      'option-invalid',
+      `${functionName}: a group or a priority needs a queue, and a worker of Cardumen 0.4.0 does not declare its queues.`,
+      { hint: 'Give the option "queue" until the last such worker has left.' },
+    )
+  }
+
   /** See `changeFor`. */
-  changeOf(plan: PlannedStart, destination: Destination): Promise<RunChange> {
-    return this.changeFor(templateFor(plan, destination), plan)
+  changeOf(plan: PlannedStart, destination: Destination, defersDefaults: boolean): Promise<RunChange> {
+    return this.changeFor(templateFor(plan, destination), plan, defersDefaults)
   }
 
   /**
    * The change is `noChange` if the key has a run of the
-   * same call. If a condition fails, call this again. One transaction must not have two changes for one key. Nothing is
-   * read if the key was generated.
+   * same call. If a condition fails, call `declarations.distrust`, and then this again. One transaction
+   * must not have two changes for one key. The run is not read if the key was generated.
+   * @param defersDefaults - leaves the defaults of a work that is only named to the run's first owner.
    * @throws CardumenError `run-exists`, `run-cancelling`, and what the engine throws.
    */
-  async changeFor(template: RunTemplate, claim: Claim): Promise<RunChange> {
+  async changeFor(given: RunTemplate, claim: Claim, defersDefaults = false): Promise<RunChange> {
     const { member, contents } = this.#parts
+    const { template, check } = defersDefaults ? { template: given, check: noChange } : await this.declared(given)
     const { key, startId, startedAtMs, isKeyDrawn = false } = claim
     const spec = this.specOf(template, await contents.store(template.input, rowNameOf(key)), startedAtMs, startId)
     const decision = await this.decide(isKeyDrawn ? undefined : await readRun(member.engine, key), spec, claim)
     if (decision.kind === 'existing') return noChange
     if (decision.kind === 'end-first') throw cancellingRun(key)
-    if (decision.kind === 'again') return await this.changeFor(template, claim)
-    return decision.kind === 'create' ? startOf(key, decision.row) : decision.change
+    if (decision.kind === 'again') return await this.changeFor(given, claim, defersDefaults)
+    return together(check, decision.kind === 'create' ? startOf(key, decision.row) : decision.change)
   }
 
   /**
@@ -319,6 +378,7 @@ export class Starts {
     if (template.attemptTimeoutMs !== undefined) spec.attemptTimeoutMs = template.attemptTimeoutMs
     if (template.carried !== undefined) spec.carried = template.carried
     if (template.given !== undefined) spec.given = template.given
+    if (template.place !== undefined) spec.place = template.place
     if (template.crashes !== undefined) spec.crashes = template.crashes
     if (template.retentionByOutcome !== undefined) spec.retentionByOutcome = template.retentionByOutcome
     const traceContext = template.traceContext ?? this.#newTrace(template)
@@ -364,7 +424,7 @@ export function creationOf(spec: RunSpec, claim: Claim): StartDecision {
 
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
   const { functionName, input, deadlineMs, retentionMs, retentionByOutcome, traceContext } = plan
-  const { job, delayMs, runAtMs, retries, attemptTimeoutMs, crashes, tags, given, carried } = plan.settings
+  const { job, delayMs, runAtMs, retries, attemptTimeoutMs, crashes, tags, given, place, carried } = plan.settings
   const placed = job && { queue: queueId, group: job.group, priority: job.priority }
   const call = { module, functionName, input, deadlineMs, retentionMs, job: placed, delayMs, retries }
   let template: RunTemplate = tags === undefined ? call : { ...call, tags }
@@ -372,6 +432,7 @@ export function templateFor(plan: PlannedStart, { module, queueId }: Destination
   if (runAtMs !== undefined) template = { ...template, runAtMs }
   if (carried !== undefined) template = { ...template, carried }
   if (given !== undefined) template = { ...template, given }
+  if (place !== undefined) template = { ...template, place }
   if (crashes !== undefined) template = { ...template, crashes }
   if (retentionByOutcome !== undefined) template = { ...template, retentionByOutcome }
   return traceContext === undefined ? template : { ...template, traceContext }

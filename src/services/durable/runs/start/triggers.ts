@@ -24,7 +24,7 @@ import { delayedState, firstRow, type RunChange, startOf, together, updateOf } f
 import { isPending } from './key-reuse.ts'
 import type { MessageParts } from '../wait/messages.ts'
 import { readRun, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
-import type { PlannedStart, Starts } from './starts.ts'
+import type { PlannedStart, RunTemplate, Starts } from './starts.ts'
 
 export interface Trigger {
   readonly kind: 'debounce' | 'throttle'
@@ -90,15 +90,17 @@ export async function startTriggered(
     const pending = isOpen ? latest : undefined
     const run = pending?.key ?? plan.key
     const input = await contents.store(plan.input, rowNameOf(run))
+    const declared = await starts.declared(template, true)
     const nowMs = clock.wallMs()
     const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs)
     const change =
       pending === undefined
-        ? startOf(run, firstRow(firstSpec(starts.specOf(template, input, nowMs), trigger, rowKey, dueAtMs)))
-        : mergeInto(pending, input, dueAtMs, nowMs, plan)
+        ? startOf(run, firstRow(firstSpec(starts.specOf(declared.template, input, nowMs), trigger, rowKey, dueAtMs)))
+        : mergeInto(pending, input, dueAtMs, nowMs, declared.template)
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
     const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
-    if ((await guard.transact(together(change, own))).succeeded) return run
+    if ((await guard.transact(together(declared.check, change, own))).succeeded) return run
+    starts.declarations.distrust(declared.check.conditions)
   }
 }
 
@@ -123,7 +125,14 @@ function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, d
     failed: leastMs,
     cancelled: leastMs,
   })
-  return { ...spec, retentionMs, retentionByOutcome, trigger: rowKey, ...(delayMs > 0 && { delayMs }) }
+  return {
+    ...spec,
+    retentionMs,
+    retentionByOutcome,
+    trigger: rowKey,
+    ...(delayMs > 0 && { delayMs }),
+    ...(spec.given !== undefined && leastMs > 0 && { throttledMs: leastMs }),
+  }
 }
 
 /** Gives the run the arguments, carried value and deadline of the latest start. A run that stays due keeps its position in its queue. */
@@ -132,7 +141,7 @@ function mergeInto(
   input: RunSpec['input'],
   dueAtMs: number,
   nowMs: number,
-  { deadlineMs, settings: { carried } }: PlannedStart,
+  { deadlineMs, carried }: RunTemplate,
 ): RunChange {
   const deadlineAtMs = deadlineMs === Infinity ? undefined : nowMs + deadlineMs
   const later = dueAtMs > nowMs && {

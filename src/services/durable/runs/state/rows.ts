@@ -130,9 +130,12 @@ export interface RunSpec extends Retention {
   readonly attemptTimeoutMs?: number | undefined
   readonly crashes?: number | undefined
   readonly tags?: readonly string[] | undefined
-  /** These two are as in `JobSettings`. */
+  /** These three are as in `JobSettings`. */
   readonly carried?: Uint8Array | undefined
   readonly given?: readonly string[] | undefined
+  readonly place?: JobSettings['place']
+  /** Set beside `given`: the period of a throttle, below which the defaults must not lower the retention. */
+  readonly throttledMs?: number | undefined
   /** The key of the row that leads later triggers to this run (`triggers.ts`). */
   readonly trigger?: string
   /** For a fork: the source run, and the step before which the copied records end. */

@@ -146,8 +146,10 @@ export async function startOfChild(
     ...(isKeyChosen && { isKeyChosen }),
   }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
-  const template = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
-  const spec = { ...stores.starts.specOf(template, input, atMs), parent: link }
+  const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
+  const { template, check } = await stores.starts.declared(given)
+  const { retentionMs, retentionByOutcome } = retentionOfChild(parent.row, { type, retention: template })
+  const spec = { ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs), parent: link }
   const claim: Claim = { key }
   const child = asNew === undefined ? await readRun(stores.engine, key) : undefined
   if (child === undefined || (await isReplaced(stores.engine, child.row, parent, entry))) {
@@ -156,7 +158,7 @@ export async function startOfChild(
     // Newer code may no longer have the function that a pinned parent calls.
     const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
     const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
-    return startOf(key, claimed ?? row)
+    return together(check, startOf(key, claimed ?? row))
   }
   const isOwn = child.row.startId === undefined && (child.row.parent === undefined || isChildOf(child.row, parent))
   const decision = decideChild(parent.key, entry, {

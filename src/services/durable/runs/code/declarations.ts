@@ -1,0 +1,158 @@
+/**
+ * The functions and defaults of each work's current release, for callers that only name the work. `declarer.ts` writes them.
+ *
+ *     durable/declaration/"MODULE"/row          the declaration
+ *     durable/declaration/"MODULE"/is/ID        present while that has this id; the id is "none" before the first
+ *     durable/declaration/"MODULE"/served/ID    the same, under the lease of a worker that keeps the row current
+ *
+ * A caller keeps what it has read, and each of its starts requires one of the last two keys. They are separate keys because
+ * PostgreSQL checks the presence of one key without leaving its fast path for runs.
+ */
+import { BoundedMap } from '../../../../base/bounded-map.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
+import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
+import { type RunDefaults, runDefaultNames } from '../../../../platform/run-defaults.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { decodeRow } from '../../../../store/rows.ts'
+import { scoped } from '../state/rows.ts'
+import type { ReleaseOrder } from './release-order.ts'
+import type { LiveCode } from './routing.ts'
+import type { KnownWorkers } from './workers.ts'
+
+/** Workers of 0.4.0 arrive without touching these keys. So a row that no worker keeps current is trusted only this long. */
+const unattendedMs = 5_000
+const worksKeptMax = 1_024
+
+/** Stored: fields may be added, never renamed. */
+export interface Declaration {
+  /** A hash of the module and of the other fields. */
+  readonly id: string
+  readonly functions: readonly (readonly [name: string, defaults: RunDefaults])[]
+}
+
+export interface DeclarationRow {
+  readonly declaration: Declaration
+  /** The ids in the order in which they first appeared. It decides between workers whose versions are the same. */
+  readonly order: readonly string[]
+  /** The rank of the module's newest version, live or not, when the row was written. */
+  readonly newestRank: number
+}
+
+/** The keys of one module, as they were read together. */
+export interface StoredDeclaration {
+  /** Undefined also if it cannot be read. The next worker then replaces it. */
+  readonly row: DeclarationRow | undefined
+  readonly entries: ReadonlyMap<string, Entry>
+  readonly unchanged: Condition
+}
+
+export interface KnownDeclaration {
+  /** Empty if no declaration counts. */
+  readonly functions: ReadonlyMap<string, RunDefaults>
+  /** Holds for as long as `functions` is right. */
+  readonly condition: Condition
+  readonly trustedUntilMs: number
+}
+
+export function declarationKeysOf(
+  module: string,
+  id = 'none',
+): Readonly<Record<'prefix' | 'row' | 'is' | 'served', string>> {
+  const prefix = scoped('durable/declaration/', module)
+  return { prefix, row: `${prefix}row`, is: `${prefix}is/${id}`, served: `${prefix}served/${id}` }
+}
+
+export async function readDeclaration(engine: Engine, module: string): Promise<StoredDeclaration> {
+  const keys = declarationKeysOf(module)
+  const entries = new Map((await entriesBelow(engine, keys.prefix)).map((entry) => [entry.key, entry]))
+  const entry = entries.get(keys.row)
+  const row = entry && attempt(() => decodeRow(entry) as Partial<DeclarationRow> | null)
+  const isWhole = Array.isArray(row?.order) && Array.isArray(row.declaration?.functions)
+  return { row: isWhole ? (row as DeclarationRow) : undefined, entries, unchanged: asRead(keys.row, entry) }
+}
+
+/** The live code whose declaration is current: that of the newest version, which gets the new runs. */
+export function currentAmong(live: readonly LiveCode[], order: readonly string[]): LiveCode | undefined {
+  const placeOf = ({ declaration = '' }: LiveCode): number => order.indexOf(declaration)
+  return live.toSorted((left, right) => left.rank - right.rank || placeOf(left) - placeOf(right)).at(-1)
+}
+
+interface Reading {
+  readonly promise: Promise<KnownDeclaration>
+  known?: KnownDeclaration
+}
+
+export class KnownDeclarations {
+  readonly #member: Participant
+  readonly #workers: KnownWorkers
+  readonly #order: ReleaseOrder
+  readonly #readings = new BoundedMap<string, Reading>(worksKeptMax)
+  readonly #refused = new WeakSet<Condition>()
+
+  constructor(member: Participant, workers: KnownWorkers, order: ReleaseOrder) {
+    this.#member = member
+    this.#workers = workers
+    this.#order = order
+  }
+
+  /** The result may be out of date, which a commit with its condition finds out. */
+  of(module: string): Promise<KnownDeclaration> {
+    const last = this.#readings.get(module)
+    if (last !== undefined && (last.known === undefined || this.#isTrusted(last.known))) return last.promise
+    const reading: Reading = { promise: this.#read(module) }
+    this.#readings.set(module, reading)
+    reading.promise.then(
+      (known) => (reading.known = known),
+      () => this.#readings.delete(module),
+    )
+    return reading.promise
+  }
+
+  /** Undefined if `of` would have to wait. */
+  cached(module: string): KnownDeclaration | undefined {
+    const known = this.#readings.get(module)?.known
+    return known !== undefined && this.#isTrusted(known) ? known : undefined
+  }
+
+  /** Call this when a commit with these conditions has failed, or the next would fail too. A spurious call costs a read. */
+  distrust(conditions: readonly Condition[]): void {
+    for (const condition of conditions) this.#refused.add(condition)
+  }
+
+  #isTrusted({ condition, trustedUntilMs }: KnownDeclaration): boolean {
+    return !this.#refused.has(condition) && this.#member.clock.now() < trustedUntilMs
+  }
+
+  async #read(module: string): Promise<KnownDeclaration> {
+    const { engine, clock } = this.#member
+    const { row, entries, unchanged } = await readDeclaration(engine, module)
+    const keys = declarationKeysOf(module, row?.declaration.id)
+    if (row !== undefined && entries.has(keys.served))
+      return { functions: functionsOf(row), condition: { kind: 'present', key: keys.served }, trustedUntilMs: Infinity }
+    // If the row has changed meanwhile, the key stays absent, and the start that requires it reads again.
+    if (!entries.has(keys.is))
+      await engine.transact({
+        conditions: [unchanged],
+        then: [{ kind: 'put', key: keys.is, value: new Uint8Array(0) }],
+      })
+    const condition = { kind: 'present', key: keys.is } as const
+    if (row === undefined) return { functions: new Map(), condition, trustedUntilMs: Infinity }
+    const functions = (await this.#isCurrent(module, row)) ? functionsOf(row) : new Map<string, RunDefaults>()
+    return { functions, condition, trustedUntilMs: clock.now() + unattendedMs }
+  }
+
+  /** While no worker is alive, the last declaration holds, so that a backlog grows in its own queue. */
+  async #isCurrent(module: string, { declaration, order, newestRank }: DeclarationRow): Promise<boolean> {
+    const [workers, versions] = await Promise.all([this.#workers.read(), this.#order.of(module)])
+    const current = currentAmong(this.#workers.candidatesOf(module, undefined, workers), order)
+    if (current !== undefined) return current.declaration === declaration.id
+    return versions.every(({ rank }) => rank <= newestRank)
+  }
+}
+
+/** A function with a default that only a later release of Cardumen knows is left to its worker. */
+function functionsOf({ declaration }: DeclarationRow): ReadonlyMap<string, RunDefaults> {
+  const isKnown = (name: string): boolean => runDefaultNames.includes(name as keyof RunDefaults)
+  return new Map(declaration.functions.filter(([, defaults]) => Object.keys(defaults).every(isKnown)))
+}

@@ -1,0 +1,143 @@
+/**
+ * Keeps the stored declaration of each work that this member serves (`declarations.ts`) that of the current release.
+ *
+ * A worker reviews it when it begins to serve. Whenever the work's workers change, so do the worker whose lease marks it as
+ * served, and the oldest worker of each declaration. So a release takes over again when a newer one has been withdrawn.
+ */
+import { equalBytes } from '../../../../base/bytes.ts'
+import { coalesced } from '../../../../base/coalesced.ts'
+import type { Signal } from '../../../../base/signal.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import type { Member } from '../../../../kernel/member.ts'
+import type { Operation } from '../../../../platform/engine.ts'
+import type { Retry } from '../../../../store/retry.ts'
+import { encodeRow } from '../../../../store/rows.ts'
+import type { LocalWork } from './code.ts'
+import {
+  currentAmong,
+  type Declaration,
+  declarationKeysOf,
+  type DeclarationRow,
+  readDeclaration,
+  type StoredDeclaration,
+} from './declarations.ts'
+import { oldestAmong } from './duties.ts'
+import type { ReleaseOrder } from './release-order.ts'
+import type { KnownWorkers, LiveCandidate } from './workers.ts'
+
+const idsKeptMax = 64
+
+interface Parts {
+  readonly member: Member
+  readonly workers: KnownWorkers
+  readonly order: ReleaseOrder
+  readonly closed: Signal
+  readonly retry: Retry
+  /** By module, the works that this member's row offers. */
+  works(): ReadonlyMap<string, LocalWork>
+}
+
+export class Declarer {
+  readonly #parts: Parts
+  /** By module, the work and the workers of the last review. */
+  readonly #reviewed = new Map<string, { readonly work: LocalWork; readonly workers: string }>()
+  /** By module, the key `served` that may be under this member's lease. */
+  readonly #marks = new Map<string, string>()
+
+  /** A spurious call costs no request. */
+  readonly review: () => Promise<unknown> = coalesced(
+    () => (this.#parts.closed.aborted ? undefined : this.#parts.retry(() => this.#reviewAll())),
+    (error) => this.#parts.member.background.report('store the declarations of its works', error),
+  )
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  async #reviewAll(): Promise<void> {
+    const works = this.#parts.works()
+    for (const module of this.#marks.keys()) if (!works.has(module)) await this.#unmark(module)
+    for (const module of this.#reviewed.keys()) if (!works.has(module)) this.#reviewed.delete(module)
+    for (const [module, work] of works) {
+      const live = this.#parts.workers.candidatesOf(module)
+      const alike = live.filter(({ declaration }) => declaration === work.declaration.id)
+      const oldest = oldestAmong(alike.map(({ worker }) => worker))
+      const workers = JSON.stringify([
+        oldest,
+        live.map(({ worker, rank, declaration }) => [worker.address, rank, declaration]),
+      ])
+      const last = this.#reviewed.get(module)
+      const hasDuty = this.#marks.has(module) || oldest === this.#parts.member.address
+      if (last?.work !== work || (hasDuty && last.workers !== workers)) await this.#declare(module, work.declaration)
+      this.#reviewed.set(module, { work, workers })
+    }
+  }
+
+  /** The row is read before the workers, so a newer worker is either seen here, or writes the row later. */
+  async #declare(module: string, declaration: Declaration): Promise<void> {
+    const { member, workers } = this.#parts
+    for (;;) {
+      const stored = await readDeclaration(member.engine, module)
+      const [all, versions] = await Promise.all([workers.read(), this.#parts.order.of(module)])
+      const live = workers.candidatesOf(module, undefined, all)
+      const known = stored.row?.order ?? []
+      const order = known.includes(declaration.id) ? known : [...known.slice(1 - idsKeptMax), declaration.id]
+      const then: Operation[] = []
+      if (currentAmong(live, order)?.declaration === declaration.id) {
+        const row = { declaration, order, newestRank: versions.at(-1)?.rank ?? 0 }
+        then.push(...writesOf(module, stored, row), ...this.#marking(module, declaration, stored, live))
+      } else {
+        // The newer worker may be one of 0.4.0, which does not replace the row.
+        await this.#unmark(module)
+        if (stored.row !== undefined) then.push(...writesOf(module, stored, { ...stored.row, order }))
+      }
+      if (then.length === 0 || (await member.engine.transact({ conditions: [stored.unchanged], then })).succeeded)
+        return
+    }
+  }
+
+  /** Marks the declaration as served, unless a worker that still serves it has done so. */
+  #marking(
+    module: string,
+    { id }: Declaration,
+    { entries }: StoredDeclaration,
+    live: readonly LiveCandidate[],
+  ): Operation[] {
+    const { address, ownership } = this.#parts.member
+    const key = declarationKeysOf(module, id).served
+    const holder = entries.get(key)?.value
+    const isHolder = ({ worker, declaration }: LiveCandidate): boolean =>
+      holder !== undefined && declaration === id && equalBytes(toUtf8(worker.address), holder)
+    if (live.some(isHolder)) return []
+    this.#marks.set(module, key)
+    return [{ kind: 'put', key, value: toUtf8(address), lease: ownership.leaseId }]
+  }
+
+  async #unmark(module: string): Promise<void> {
+    const { engine, address } = this.#parts.member
+    const key = this.#marks.get(module)
+    if (key === undefined) return
+    await engine.transact({
+      conditions: [{ kind: 'value', key, equals: toUtf8(address) }],
+      then: [{ kind: 'delete', key }],
+    })
+    this.#marks.delete(module)
+  }
+}
+
+/** Stores the row, and deletes the keys that starts under the earlier declaration require. */
+function writesOf(module: string, stored: StoredDeclaration, row: DeclarationRow): Operation[] {
+  const keys = declarationKeysOf(module, row.declaration.id)
+  const value = encodeRow(row)
+  if (stored.row !== undefined && equalBytes(encodeRow(stored.row), value)) return []
+  // These two may have been added since the keys were read.
+  const { is, served } = declarationKeysOf(module, stored.row?.declaration.id)
+  const outdated = [...new Set([...stored.entries.keys(), is, served])].filter(
+    (key) => !Object.values(keys).includes(key),
+  )
+  return [
+    { kind: 'put', key: keys.row, value },
+    { kind: 'put', key: keys.is, value: new Uint8Array(0) },
+    ...outdated.map((key): Operation => ({ kind: 'delete', key })),
+  ]
+}
