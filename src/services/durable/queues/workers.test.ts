@@ -131,7 +131,8 @@ describe('a worker that starts runs without a queue', notQuick, () => {
   it('shares them with an idle worker', () =>
     play(async (bed) => {
       for (const member of ['m1', 'm2']) await bed.serve(member)
-      assert.ok((await countMoved(bed, ['m1'], 40)) >= 10)
+      // About half are left to a claim, for which both workers compete. So about ten move.
+      assert.ok((await countMoved(bed, ['m1'], 40)) >= 5)
     }))
 
   it('keeps them while the other worker is about as busy', () =>
