@@ -232,6 +232,8 @@ function gateTests(files: readonly string[]): readonly Stage[] {
     {
       name: 'the files left to .ci/full, as npm test runs them',
       npm: plain,
+      // The stage before has staged and compiled that form of the code.
+      env: { MINIFIED: '1' },
       files: listed.filter((path) => !(thoroughFiles.has(path) && sampled.includes(path))),
     },
     {

@@ -91,7 +91,7 @@ async function runStage({ name, npm, files = [], names = [], programs, env }: St
   const patterns = names.map((start) => `--test-name-pattern=^${RegExp.escape(start)}`)
   const child = spawn('npm', ['--silent', ...npm, ...patterns, ...files], {
     ...{ cwd: root, timeout: stageMsMax, stdio: ['ignore', 'pipe', 'inherit'] },
-    env: { ...process.env, ...own, ...env, TEST_SUMMARY: summary },
+    env: { ...process.env, ...own, ...env, TEST_SUMMARY: summary, CHECKS_STARTED_MS: String(performance.timeOrigin) },
   })
   const failures: string[][] = []
   let open: string[] | undefined

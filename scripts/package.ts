@@ -9,7 +9,7 @@
  * `--in-place` turns the checkout itself into the package; `prepare.mjs` does this with the clone that npm makes of a git dependency.
  */
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, posix } from 'node:path'
 import process from 'node:process'
 import { bundle, bundleCommonJs } from './bundle.ts'
@@ -62,7 +62,15 @@ let made: Promise<string> | undefined
  * with the output of the compiler or npm.
  */
 export function makePackage(): Promise<string> {
-  return (made ??= pack())
+  const earlier = packedByEarlierStage()
+  return (made ??= earlier === undefined ? pack() : Promise.resolve(earlier))
+}
+
+/** The stages of `ci.ts` all check the same sources, so they share one tarball. */
+function packedByEarlierStage(): string | undefined {
+  const tarball = join(root, 'build', `${own.name}-${own.version}.tgz`)
+  const startedMs = Number(process.env['CHECKS_STARTED_MS'] ?? Infinity)
+  return existsSync(tarball) && statSync(tarball).mtimeMs > startedMs ? tarball : undefined
 }
 
 async function pack(): Promise<string> {
@@ -219,7 +227,7 @@ if (import.meta.main) {
       // Otherwise npm would also pack the pages and lockfiles that the package leaves out.
       for (const folder of ['docs', 'examples']) rmSync(join(root, folder), { recursive: true })
       cpSync(staging, root, { recursive: true })
-    } else console.log(await makePackage())
+    } else console.log(await pack())
   } catch (error) {
     console.error(error instanceof Error ? error.message : error)
     process.exitCode = 1

@@ -97,6 +97,8 @@ const longest = [
   'test/documents/snippets.test.ts',
   'test/threads/processes/matrix.test.ts',
   'test/files/mount.test.ts',
+  'test/hosts/postgres/three-machines.test.ts',
+  'test/hosts/postgres/relay.test.ts',
   'test/durable/kill-points.test.ts',
   'test/mutants/fixed-seeds.test.ts',
 ]
@@ -139,7 +141,7 @@ if (files.length > 0) {
   if (isEverything && !runsSlowTests)
     console.log(`${thoroughFiles.size} costly files run only with --slow, or by name.`)
   const [staged] = await Promise.all([
-    files.some(isStaged) ? stageForTests(stagedFolders, runsSlowTests) : undefined,
+    files.some(isStaged) ? stageForTests(stagedFolders, runsSlowTests || process.env['MINIFIED'] === '1') : undefined,
     ...(files.length >= filesForCacheMin ? [fillCompileCache(), fillCompileCache('threads')] : []),
   ])
   runTests(writeGroups(staged))
