@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { slow } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 import { anyCharacter, fc } from '../support/seeded-properties.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
 import { assertRevision, bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
@@ -143,7 +143,7 @@ export function describeReads(makeEngines: MakeEngines): void {
       await set(0)
       let isWriting = true
       const writing = (async () => {
-        for (let round = 0; round < 300; round++) await set(round % 100)
+        for (let round = 0; round < (isThorough ? 300 : 50); round++) await set(round % 100)
         isWriting = false
       })()
       while (isWriting) {

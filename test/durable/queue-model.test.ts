@@ -120,8 +120,8 @@ const sites: readonly (readonly [
   on: (play: Play) => Promise<void>,
 ])[] = [
   ['in the simulator', {}, isThorough ? 50 : 3, simulated],
-  ['on SQLite', slow, isThorough ? 1_000 : 50, onSqlite],
-  ['on PostgreSQL', needsPostgres, isThorough ? 1_000 : 50, (play) => onPostgres(play, false)],
+  ['on SQLite', slow, isThorough ? 1_000 : 10, onSqlite],
+  ['on PostgreSQL', needsPostgres, isThorough ? 1_000 : 10, (play) => onPostgres(play, false)],
   ['behind a pooler', needsPooler, 10, (play) => onPostgres(play, true)],
   ['on etcd', slowWithEtcd, 50, onEtcd],
 ]

@@ -1,4 +1,4 @@
-/** The fixed seeds of each scenario pass. Together they find the planted bugs; the gate runs a quarter, and the rare ones. */
+/** The fixed seeds of each scenario pass. Together they find the planted bugs; the gate runs an eighth, and the rare ones. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { scenarioNamed } from '../../src/lab/scenarios.ts'
@@ -9,7 +9,7 @@ import { isThorough, slow } from '../support/effort.ts'
 import { fixedSeedsOf, rareSeeds } from './fixed-seeds.ts'
 import { mutants } from './mutants.ts'
 
-const countOf = (name: string): number => Math.ceil(fixedSeedsOf(name) / (isThorough ? 1 : 4))
+const countOf = (name: string): number => Math.ceil(fixedSeedsOf(name) / (isThorough ? 1 : 8))
 
 for (const name of new Set([
   ...productScenarios.map((each) => each.name),

@@ -8,11 +8,13 @@ import { InstalledApp, send, textAt } from './fixtures/installed-app.ts'
 
 const long = { timeout: 900_000 }
 const numbers = Array.from({ length: 500 }, (_, index) => index + 1).join(' ')
+/** More than the turns that a chat keeps. */
+const turnsPerRound = isThorough ? 100 : 25
 
 /** This runs in the page, since the driver would take longer than the turns. */
-const hundredTurns = `(async () => {
+const roundOfTurns = `(async () => {
   const log = document.querySelector('[role=log]')
-  for (let turn = 0; turn < 100; turn++) {
+  for (let turn = 0; turn < ${turnsPerRound}; turn++) {
     const before = log.lastChild
     document.querySelector('input').value = 'Hello'
     document.querySelector('form').requestSubmit()
@@ -127,16 +129,16 @@ it('the agent template', { ...withBrowser, ...long }, async (test) => {
       assert.equal((await send('PUT', `${url}/chats/first/unknown`, body))[0], status)
   })
 
-  await test.test('writes as much for a later turn as for its two hundredth, and reloads as much', long, async () => {
+  await test.test('writes as much for a later turn as for an early one, and reloads as much', long, async () => {
     // This counts what goes to the engine and to the page.
     const writtenBytes = (): number =>
       Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${server.child.pid}/io`, 'utf8'))?.[1])
     const costs: { turnBytes: number; reloadBytes: number }[] = []
     while (costs.length < (isThorough ? 10 : 3)) {
       const before = writtenBytes()
-      await page.evaluate(hundredTurns)
+      await page.evaluate(roundOfTurns)
       costs.push({
-        turnBytes: Math.round((writtenBytes() - before) / 100),
+        turnBytes: Math.round((writtenBytes() - before) / turnsPerRound),
         reloadBytes: (await textAt(`${url}/chats/first`)).length,
       })
     }

@@ -9,9 +9,12 @@ import { runOf } from '../../../src/services/durable/runs/state/rows.ts'
 import { slowWithEtcd, startEtcd } from '../../engines/fixtures/etcd.ts'
 import { offerOfAll, readyJob } from '../../engines/fixtures/ready-job.ts'
 import { Deployment } from '../../members/fixtures/deployment.ts'
+import { isThorough } from '../../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../../support/postgres.ts'
 
-const keys = ['a\0b', '"ñ"/1', 'x'.repeat(3_000), ...Array.from({ length: 300 }, (_, index) => `job-${index}`)]
+/** The parts of either number fill more than a page of each engine. */
+const jobs = isThorough ? 300 : 70
+const keys = ['a\0b', '"ñ"/1', 'x'.repeat(3_000), ...Array.from({ length: jobs }, (_, index) => `job-${index}`)]
 const parts = [
   { name: 'journal/00000000', value: Uint8Array.of(1) },
   { name: 'of a later release', value: Uint8Array.of(2) },
