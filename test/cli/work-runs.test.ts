@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { Capability, join as joinSystem, type RunDescription, type RunHandle } from '../../src/cardumen.ts'
 import { slow } from '../support/effort.ts'
+import { importOfStep } from '../support/library-import.ts'
 import { writeRow } from '../support/stored-runs.ts'
 import { until } from '../support/until.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
@@ -20,9 +21,7 @@ function writeShop(box: Sandbox, firstStep = "await step('charge', () => 12n)"):
   const path = join(box.folder, 'shop.mjs')
   writeFileSync(
     path,
-    // With a plain import, each command would read all our sources to find the module's version.
-    `const library = '${new URL('../../src/cardumen.ts', import.meta.url).href}'
-    const { step } = await import(library)
+    `${importOfStep}
     const anything = { '~standard': { version: 1, validate: (value) => ({ value }) } }
     export async function order() { ${firstStep}; return await step.receive('go', anything) }
     export const saga = () => step('book', () => 0).then(broken).finally(() => step('undo', () => 0))

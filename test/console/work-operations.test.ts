@@ -13,6 +13,7 @@ import { runsPerStateMax } from '../../src/console/work/run-query.ts'
 import { rowNameOf } from '../../src/platform/run-store.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
+import { importOfStep } from '../support/library-import.ts'
 import { writeRow } from '../support/stored-runs.ts'
 import { until } from '../support/until.ts'
 import { type Ask, openConsole } from './fixtures/open-console.ts'
@@ -80,7 +81,7 @@ describe('the operations of the view Work', slow, () => {
     const family = join(sandbox.folder, 'family.mjs')
     writeFileSync(
       family,
-      `import { step } from '${new URL('../../src/cardumen.ts', import.meta.url).href}'
+      `${importOfStep}
       export const child = () => step.sleep('nap', 86_400_000)
       export const parent = () => step.call('child', child)`,
     )

@@ -9,9 +9,10 @@ import { moveRuns, runsOfModule } from '../../src/services/durable/runs/read/ins
 import { modulePrefix } from '../../src/services/durable/runs/claim/interface.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
+import { importOfStep } from '../support/library-import.ts'
 
 const cardumen = new URL('../../src/cardumen.ts', import.meta.url).href
-const flowsOf = (result: string): string => `import { step } from '${cardumen}'
+const flowsOf = (result: string): string => `${importOfStep}
 import { z } from '${import.meta.resolve('zod')}'
 export const order = () => step.receive('go', z.boolean()).then(() => '${result}')`
 /** Starts a run, and then either leaves it waiting or prints its module and result. */

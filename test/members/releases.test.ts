@@ -33,6 +33,15 @@ it('no fallback serves a level that has expired', () => {
   assert.deepEqual(expired, [])
 })
 
+const folders = new Map<string, string>()
+
+/** All engines share a release's folder, because Node's compile cache goes by the path. */
+function folderOf(version: string): string {
+  const folder = folders.get(version) ?? extractSources(commitOf(version), temporaryFolder().path)
+  folders.set(version, folder)
+  return folder
+}
+
 for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
   const needs = { SQLite: slow, PostgreSQL: needsPostgres, etcd: slowWithEtcd }[engine]
   describe(
@@ -40,14 +49,10 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
     needs.skip === false ? onlyIf(isCommit(commitOf('0.1.0')), 'in a whole clone') : needs,
     () => {
       const stack = new AsyncDisposableStack()
-      const folders = new Map<string, string>()
-      const folderOf = (version: string): string => folders.get(version) ?? assert.fail()
       let postgres: TestPostgres | undefined
       let etcd: Etcd | undefined
       const newAddress = (): string | undefined => postgres?.newSystem() ?? etcd?.access(randomUUID()).address
       before(async () => {
-        const { path } = stack.use(temporaryFolder())
-        for (const { version, commit } of earlierReleases()) folders.set(version, extractSources(commit, path))
         postgres = engine === 'PostgreSQL' ? stack.use(await TestPostgres.start()) : undefined
       })
       // A restore turns on the authentication of the whole etcd.

@@ -8,6 +8,7 @@ import { defineService, defineWork, join, type RunHandle, step, type System } fr
 import { lastSampledMs } from '../../src/services/members/metrics/history.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
+import { importOfStep } from '../support/library-import.ts'
 import { eventually } from '../support/eventually.ts'
 import { until } from '../support/until.ts'
 
@@ -112,11 +113,7 @@ describe('on call', () => {
 
   it('a step that hangs on a thread is named, also if it is the first of its kind', slow, async () => {
     const path = `${sandbox.folder}/hang.mjs`
-    const library = new URL('../../src/cardumen.ts', import.meta.url).href
-    writeFileSync(
-      path,
-      `import { step } from '${library}'\nexport const hang = () => step('ask', () => new Promise(() => {}))`,
-    )
+    writeFileSync(path, `${importOfStep}\nexport const hang = () => step('ask', () => new Promise(() => {}))`)
     const run = await system.import<{ hang(): Promise<void> }>(path).hang.with({ timeoutMs: Infinity }).start()
     await told('steps-slow', /"ask" has run for .* no time limit/, hourMs)
     assert.deepEqual(await problemsOf('steps-slow', 60_000), [])

@@ -2,7 +2,17 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { appendFileSync, existsSync, globSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  existsSync,
+  globSync,
+  mkdtempSync,
+  readFileSync,
+  mkdirSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -22,6 +32,7 @@ export const binFolder = [
 const pgBouncer = ['/usr/sbin', ...(process.env['PATH'] ?? '').split(delimiter)]
   .map((folder) => join(folder, 'pgbouncer'))
   .find((path) => existsSync(path))
+const archivesFolder = join(import.meta.dirname, '../../build/empty-postgres')
 
 export const postgresMissing = binFolder === undefined ? 'PostgreSQL is missing: apt-get install postgresql' : undefined
 export const poolerMissing =
@@ -60,7 +71,7 @@ export class TestPostgres {
   static async start(options: ServerOptions = {}): Promise<TestPostgres> {
     const server = new TestPostgres(options, await freePort())
     const settings = { fsync: 'off', shared_buffers: '32MB', unix_socket_directories: '', ...options.settings }
-    await server.run('initdb', '-D', server.data, '-U', 'admin', '-A', 'trust', '-E', 'UTF8', '--no-sync')
+    await server.#createData()
     appendFileSync(
       join(server.data, 'postgresql.conf'),
       Object.entries({ listen_addresses: '127.0.0.1', ...settings })
@@ -199,6 +210,25 @@ export class TestPostgres {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** `initdb` takes over a second of CPU time, so its result is kept as an archive for each build of the server. */
+  async #createData(): Promise<void> {
+    const { size, mtimeMs } = statSync(join(binFolder ?? '', 'postgres'))
+    const archive = join(archivesFolder, `${size}-${mtimeMs}.tar`)
+    if (existsSync(archive)) {
+      await promisify(execFile)('tar', ['-xf', archive, '--no-same-owner', '-C', this.folder])
+      // Cardumen tells servers apart by the identifier at the start of this file. `pg_resetwal` renews its checksum, and starts a log.
+      const identifier = BigUint64Array.of(randomBytes(8).readBigUInt64LE() >> 1n)
+      writeFileSync(join(this.data, 'global', 'pg_control'), identifier, { flag: 'r+' })
+      await this.run('pg_resetwal', '--force', this.data)
+      return
+    }
+    await this.run('initdb', '-D', this.data, '-U', 'admin', '-A', 'trust', '-E', 'UTF8', '--no-sync')
+    mkdirSync(archivesFolder, { recursive: true })
+    const unfinished = `${archive}.${randomBytes(6).toString('hex')}`
+    await promisify(execFile)('tar', ['-cf', unfinished, '--exclude=pg_wal/0*', '-C', this.folder, 'data'])
+    renameSync(unfinished, archive)
   }
 
   #spawn(readyText: string, program: string, ...given: string[]): Promise<ChildProcess> {

@@ -13,7 +13,7 @@ export async function until(
     if (await answer) return
     const waitedMs = performance.now() - startMs
     if (waitedMs > timeoutMs) throw new Error(`Timed out after ${timeoutMs} ms: ${what}`)
-    // An asynchronous condition usually asks another process, so a long wait polls it less often.
-    await delay(typeof answer === 'boolean' ? 2 : Math.min(20, 2 + waitedMs / 20))
+    // Polling takes CPU time from the other tests, so a long wait polls less often. An asynchronous condition usually asks another process.
+    await delay(typeof answer === 'boolean' ? 2 : Math.min(100, 2 + waitedMs / 20))
   }
 }
