@@ -466,6 +466,7 @@ export class Wiring {
         onServing: (closed) => this.#offerSampling(closed),
         release: this.versions.release,
         queueIdOf: (path) => queues.idOf(path),
+        reviewLimits: (path, review) => queues.reviewLimits(path, review),
       },
       work,
       options,

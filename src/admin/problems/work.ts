@@ -126,7 +126,7 @@ export async function scheduleProblems(
       problems.push(problem('schedule-late', { subject: path, why: 'Its row cannot be read.', commands }))
     if (nextAtMs === undefined || nextAtMs === Infinity) return []
     const lateMs = Math.max(0, nowMs - nextAtMs)
-    const { backlog, problems: causes } = await conditionOf(member, id, row)
+    const { backlog, problems: causes } = await conditionOf(member, runs.starts, id, row)
     const told = (['rows', 'start', 'clock', 'run', 'backlog'] as const).flatMap((cause) => causes.get(cause) ?? [])
     const isLate = lateMs > lateMsMax
     if (isLate && told.length === 0)

@@ -38,10 +38,10 @@ import {
   flawOf,
   foundPages,
   isUnreadable,
+  type LimitsReview,
   readableRunOf,
   type RunCallOptions,
   type Runs,
-  unlessUnreadable,
   untilClaimsSettled,
 } from '../runs/client.ts'
 import type {
@@ -58,6 +58,7 @@ import type {
   QueuePauseOptions,
   RetryFailedOptions,
 } from '../types.ts'
+import { DeclaredLimits, isSameLimits } from './declared-limits.ts'
 import { EndingReader } from './ending-reader.ts'
 import { type Ask, askedPages, Removal } from './removal.ts'
 import { countedStateOf, registryPrefix, unfinishedStates } from './rows.ts'
@@ -118,9 +119,11 @@ export class Queues {
   readonly #entered = new WeakSet<Resource>()
   /** The latest declaration of each queue, while it is being stored. */
   readonly #declaring = new Map<ResourceTarget, Declaration>()
+  readonly #limits: DeclaredLimits
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#limits = new DeclaredLimits(parts.member)
   }
 
   /** Limits are stored in the background. Every use of the queue waits for that write, and retries it if it failed. */
@@ -149,6 +152,15 @@ export class Queues {
     if (handle !== undefined) return (handle.cached(enqueue) ?? (await handle.find(enqueue, options))).id
     const named = target as ResourceTarget
     return (this.#cached(named, enqueue) ?? (await this.#findDeclared(named, enqueue, options))).id
+  }
+
+  /** See `DeclaredLimits.review`. Only `system.serve` creates a queue, so a removed one does not come back by itself. */
+  async reviewLimits(path: string, review: LimitsReview): Promise<boolean> {
+    const resource =
+      review.occasion === 'workers-change'
+        ? await this.#parts.resources.existing(path, ['queue']).catch(recoverWith(undefined, 'name-unknown'))
+        : await this.#findDeclared(path, steer, {})
+    return resource !== undefined && (await this.#limits.review(resource.id, review))
   }
 
   /** For the command line: every queue, including queues whose name was removed. */
@@ -189,6 +201,7 @@ export class Queues {
         hint: 'Let them end, or cancel them with "cardumen work queues PATH --cancel".',
       })
     await engine.runs.changeQueue(id, { kind: 'forget' })
+    await this.#limits.forget(id)
     await engine.delete(registryPrefix + id)
   }
 
@@ -247,11 +260,7 @@ export class Queues {
   async #declare(target: ResourceTarget, limits: QueueLimits, options: RunCallOptions): Promise<void> {
     const { member } = this.#parts
     const resource = await this.#find(target, steer, options)
-    await askAbout(member, resource, options, async () => {
-      const [stored] = (await member.engine.runs.queues([resource.id]).catch(unlessUnreadable)) ?? []
-      if (stored === undefined || !isSameLimits(stored.limits, limits))
-        await member.engine.runs.changeQueue(resource.id, { kind: 'limit', limits })
-    })
+    await askAbout(member, resource, options, () => this.#limits.replace(resource.id, limits))
   }
 }
 
@@ -494,11 +503,6 @@ function endOfPause({ forMs, untilMs }: QueuePauseOptions, nowMs: number): numbe
   return endMs > timeMsMax ? Infinity : endMs
 }
 
-function isSameLimits(left: QueueLimits, right: QueueLimits): boolean {
-  const fields = ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot', 'calls', 'perMs']
-  return JSON.stringify(left, fields) === JSON.stringify(right, fields)
-}
-
 function askAbout<Answer>(
   member: Member,
   { path }: ListedQueue,
@@ -511,7 +515,7 @@ function askAbout<Answer>(
 const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-newer')
 
 /** Validates the limits, and omits those that are unset or Infinity. */
-function checkedLimits(options: QueueOptions): QueueLimits {
+export function checkedLimits(options: QueueOptions): QueueLimits {
   checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
   const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = options
   checkFlag('keepSlot', keepSlot)

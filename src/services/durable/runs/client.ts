@@ -127,7 +127,7 @@ export {
 } from './state/rows.ts'
 export { unfinishedRun, untilFinished } from './end/endings.ts'
 export type { LocalWork } from './code/code.ts'
-export type { Declaration } from './code/declarations.ts'
+export type { Declaration, LimitsReview } from './code/declarations.ts'
 export { versionOf } from './code/release-order.ts'
 export { liveScopes, ownScopes, without, type WorkerScope } from './code/scopes.ts'
 export { Slots } from './claim/slots.ts'

@@ -208,7 +208,7 @@ export class ScheduleClient implements Schedules {
   async checkUnused(queueId: string): Promise<void> {
     for await (const entry of entriesOf(this.#parts.member.engine, schedulePrefix)) {
       const row = scheduleTable.read(entry)
-      if (isReadable(row) && row.template.job?.queue === queueId)
+      if (isReadable(row) && (await declaredOf(this.#parts.durable.starts, row)).template.job?.queue === queueId)
         throw new CardumenError('queue-in-use', `The schedule ${row.path} puts its runs into the queue.`, {
           hint: 'Declare the schedule without this queue, or remove it with "cardumen work schedules PATH --remove".',
         })
@@ -288,7 +288,7 @@ export class ScheduleClient implements Schedules {
     const { member, durable } = this.#parts
     const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped, endAtMs } = row
     const { module, functionName } = row.template
-    const { overlap, backlog, currentRun, problems } = await conditionOf(member, row.id, row)
+    const { overlap, backlog, currentRun, problems } = await conditionOf(member, durable.starts, row.id, row)
     const problem = [await durable.problemOfModule(module), ...problems.values()].filter(Boolean).join(' ')
     const lastRun = lastRunOf(row)
     return {

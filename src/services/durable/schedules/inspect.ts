@@ -4,12 +4,12 @@ import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { tableById } from '../../../store/rows.ts'
 import { countReadyJobs, readQueue, type StoredQueue } from '../queues/inspect.ts'
-import { isUnreadable, readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
+import { type Starts, isUnreadable, readRun, unfinishedRun, unlessUnreadable } from '../runs/client.ts'
 import { storedProblemOf } from '../runs/read/inspect.ts'
 import { readBacklog, unfinishedAt } from './backlog.ts'
 import { ambiguityIn, instantText } from './calendar.ts'
 import type { Overlap } from './interface.ts'
-import { lastRunOf, readSchedule, replacementOf, schedulePrefix, type ScheduleRow } from './rows.ts'
+import { declaredOf, lastRunOf, readSchedule, replacementOf, schedulePrefix, type ScheduleRow } from './rows.ts'
 
 export { readSchedule, type ScheduleRow } from './rows.ts'
 
@@ -34,9 +34,15 @@ export async function overlapOf({ engine }: Member, row: ScheduleRow): Promise<O
 }
 
 /** A row that cannot be read is one of the problems. */
-export async function conditionOf(member: Member, id: string, row: ScheduleRow): Promise<ScheduleCondition> {
+export async function conditionOf(
+  member: Member,
+  starts: Starts,
+  id: string,
+  row: ScheduleRow,
+): Promise<ScheduleCondition> {
   try {
-    return await readCondition(member, id, row)
+    const { template } = await declaredOf(starts, row)
+    return await readCondition(member, id, { ...row, template })
   } catch (error) {
     if (!isUnreadable(error)) throw error
     const problems = new Map([['rows', error.message]])

@@ -9,7 +9,6 @@ import { BoundedMap } from '../../../base/bounded-map.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { anyOutage, unreadableCodes } from '../../../base/temporary-errors.ts'
-import type { Member } from '../../../kernel/member.ts'
 import { DueIndex } from '../../../store/due-index.ts'
 import { dutySetter, isUnreadable, type KnownWorker, shareOf, together } from '../runs/client.ts'
 import { admit, advanceBacklogs } from './backlog.ts'
@@ -165,7 +164,7 @@ export class ScheduleServer {
     if (warn === undefined || (before !== undefined && atMs - before.atMs < checkEveryMs)) return
     const known = before?.causes ?? []
     this.#checked.set(id, { atMs, causes: known })
-    const { path, problems } = await problemsOf(member, id)
+    const { path, problems } = await problemsOf(this.#parts, id)
     this.#checked.set(id, { atMs, causes: [...problems.keys()] })
     // An operator who has paused a queue knows it.
     for (const [cause, text] of problems)
@@ -174,12 +173,15 @@ export class ScheduleServer {
 }
 
 async function problemsOf(
-  member: Member,
+  { member, durable }: ScheduleParts,
   id: string,
 ): Promise<{ readonly path: string; readonly problems: ReadonlyMap<string, string> }> {
   try {
     const { row } = await readSchedule(member.engine, id)
-    return { path: row?.path ?? id, problems: row ? (await conditionOf(member, id, row)).problems : new Map() }
+    return {
+      path: row?.path ?? id,
+      problems: row ? (await conditionOf(member, durable.starts, id, row)).problems : new Map(),
+    }
   } catch (error) {
     if (!isUnreadable(error)) throw error
     return { path: id, problems: new Map([['rows', `It cannot fire: ${error.message}`]]) }

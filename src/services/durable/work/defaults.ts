@@ -14,7 +14,7 @@ import type { QueueOptions } from '../types.ts'
 
 /** The settings of a function. The options of a start or of a step override them. */
 export interface FunctionDefaults extends RunDefaults {
-  /** The limits of `queue`, which must stand beside them. `system.serve` sets them, as `system.queue` does. */
+  /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` replaces them. */
   readonly limits?: QueueOptions | undefined
   readonly steps?: StepDefaults | undefined
 }

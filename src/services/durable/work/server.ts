@@ -18,6 +18,7 @@ import { runSpan } from '../../../platform/tracer.ts'
 import { defaultsIn, workModuleOf } from '../../../platform/work-targets.ts'
 import { executionsMax, type JobReply } from '../../../platform/workers.ts'
 import { JobExecution, type RunJob } from '../../compute/client.ts'
+import { checkedLimits } from '../queues/client.ts'
 import { endExecution } from '../replay/execution-span.ts'
 import { executionOf } from '../replay/first-call.ts'
 import type { Replayer, ReplayThread } from '../replay/replayer.ts'
@@ -45,6 +46,7 @@ export interface WorkParts {
   onServing?(closed: Signal): void
   onHookFailed(hook: string, module: string, key: string, error: unknown): void
   queueIdOf(this: void, path: string): Promise<string>
+  readonly reviewLimits: LocalWork['reviewLimits']
 }
 
 export async function serveWork(parts: WorkParts, work: Work, options: ServeWorkOptions = {}): Promise<ServedWork> {
@@ -62,8 +64,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   if (queues !== undefined && !(Array.isArray(queues) && queues.every((path) => typeof path === 'string')))
     throw invalidOption('queues', queues, 'a list of paths, such as ["/queues/mails"]')
   const ids = queues && (await Promise.all(queues.map((path: string) => parts.queueIdOf(path))))
-  for (const [path, limits] of limitedQueuesOf(work[workKey].defaults))
-    await parts.system.queue(path, limits).describe()
+  const limits = limitedQueuesOf(work[workKey].defaults).map(([path, given]) => [path, checkedLimits(given)] as const)
   const executor = new WorkExecutor(parts, work, around)
   const isWrapped = around !== undefined || middleware?.execution !== undefined
   const hooks: HookParts = {
@@ -85,7 +86,8 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     slots: new Slots(concurrency ?? Infinity),
     ...hooksIn(hooks, newContext(hooks)),
     forOneExecution: isWrapped && (onFailed ?? onUndoOwed) ? () => withOwnHooks(local, executor, hooks) : undefined,
-    declaration: declarationOf(executor.module, [...defaults]),
+    declaration: declarationOf(executor.module, [...defaults], limits),
+    reviewLimits: parts.reviewLimits,
     defaultsOf: (functionName) => defaults.get(functionName),
     execute: (request, events) => executor.execute(request, events),
   }
@@ -109,10 +111,14 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
 }
 
 /** A declaration that cannot be stored names no function, so that the first claim of each run adds the defaults. */
-function declarationOf(module: string, functions: Declaration['functions']): Declaration {
-  const bytes = attempt(() => encode([module, functions]))
-  if (bytes === undefined || bytes.length > declarationBytesMax) return declarationOf(module, [])
-  return { id: bytesToHex(sha256(bytes)).slice(0, digestCharacters), functions }
+function declarationOf(
+  module: string,
+  functions: Declaration['functions'],
+  limits: Declaration['limits'],
+): Declaration {
+  const sizeBytes = attempt(() => encode(functions).length) ?? Infinity
+  const declared = { functions: sizeBytes > declarationBytesMax ? [] : functions, limits }
+  return { id: bytesToHex(sha256(encode([module, declared]))).slice(0, digestCharacters), ...declared }
 }
 
 /** The hooks run in the context of the wrapper once it has called the function, and until then in an empty one. */

@@ -134,9 +134,10 @@ export class CodeOffer {
 
   /** Resolves when other members can see that this member serves the work. @throws CardumenError from the engine. */
   async add(work: LocalWork): Promise<void> {
-    await request(this.#member, { subject: `serve ${work.url}` }, (progress) =>
-      progress.transact({ then: [inUseMark(durableFeature)] }),
-    )
+    await request(this.#member, { subject: `serve ${work.url}` }, async (progress) => {
+      await this.#declarer.beforeServing(work)
+      await progress.transact({ then: [inUseMark(durableFeature)] })
+    })
     this.#warnOfDroppedQueues(work)
     this.#servedWorks.add(work)
     this.#onInUse()

@@ -7,7 +7,7 @@ import type { FailedRun, WorkRun } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
 import type { Slots } from '../claim/slots.ts'
 import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
-import type { Declaration } from './declarations.ts'
+import type { Declaration, LimitsReview } from './declarations.ts'
 
 interface Executable extends Pin {
   readonly url: string
@@ -22,6 +22,8 @@ export interface LocalWork extends Executable {
   readonly queues: readonly string[] | undefined
   readonly slots: Slots
   readonly declaration: Declaration
+  /** Resolves to whether the limits of the queue have changed. */
+  reviewLimits(path: string, review: LimitsReview): Promise<boolean>
   /** Undefined if the work has no such function. */
   defaultsOf(functionName: string): RunDefaults | undefined
   /** Returns a copy whose hooks run in the context of its execution. Unset if no wrapper gives one. */

@@ -13,6 +13,7 @@ import { attempt } from '../../../../base/thrown.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
 import { type RunDefaults, runDefaultNames } from '../../../../platform/run-defaults.ts'
+import type { QueueLimits } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { scoped } from '../state/rows.ts'
@@ -29,10 +30,28 @@ export interface Declaration {
   /** A hash of the module and of the other fields. */
   readonly id: string
   readonly functions: readonly (readonly [name: string, defaults: RunDefaults])[]
+  readonly limits: readonly (readonly [path: string, limits: QueueLimits])[]
+}
+
+/** What a declaration says about the limits of one queue. */
+export interface LimitsReview {
+  readonly module: string
+  /** The id of the declaration, and the rank of its version. */
+  readonly declaration: string
+  readonly rank: number
+  /** Undefined if it declares none. */
+  readonly limits: QueueLimits | undefined
+  readonly occasion: 'current-serves' | 'older-serves' | 'workers-change'
+  /** Whether it takes back the limits that another declaration of the work has set. */
+  withdraws(other: Pick<LimitsReview, 'declaration' | 'rank'>): boolean
 }
 
 export interface DeclarationRow {
   readonly declaration: Declaration
+  /** The rank of its version. */
+  readonly rank: number
+  /** The paths of the queues that this declaration or an earlier one has limited. */
+  readonly limited: readonly string[]
   /** The ids in the order in which they first appeared. It decides between workers whose versions are the same. */
   readonly order: readonly string[]
   /** The rank of the module's newest version, live or not, when the row was written. */
@@ -68,13 +87,16 @@ export async function readDeclaration(engine: Engine, module: string): Promise<S
   const entries = new Map((await entriesBelow(engine, keys.prefix)).map((entry) => [entry.key, entry]))
   const entry = entries.get(keys.row)
   const row = entry && attempt(() => decodeRow(entry) as Partial<DeclarationRow> | null)
-  const isWhole = Array.isArray(row?.order) && Array.isArray(row.declaration?.functions)
+  const isWhole = [row?.order, row?.limited, row?.declaration?.functions, row?.declaration?.limits].every(Array.isArray)
   return { row: isWhole ? (row as DeclarationRow) : undefined, entries, unchanged: asRead(keys.row, entry) }
 }
 
 /** The live code whose declaration is current: that of the newest version, which gets the new runs. */
-export function currentAmong(live: readonly LiveCode[], order: readonly string[]): LiveCode | undefined {
-  const placeOf = ({ declaration = '' }: LiveCode): number => order.indexOf(declaration)
+export function currentAmong<Code extends Pick<LiveCode, 'rank' | 'declaration'>>(
+  live: readonly Code[],
+  order: readonly string[],
+): Code | undefined {
+  const placeOf = ({ declaration = '' }: Code): number => order.indexOf(declaration)
   return live.toSorted((left, right) => left.rank - right.rank || placeOf(left) - placeOf(right)).at(-1)
 }
 

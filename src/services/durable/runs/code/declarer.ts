@@ -1,5 +1,6 @@
 /**
- * Keeps the stored declaration of each work that this member serves (`declarations.ts`) that of the current release.
+ * Keeps the stored declaration of each work that this member serves (`declarations.ts`) that of the current release,
+ * and with it the limits of its queues.
  *
  * A worker reviews it when it begins to serve. Whenever the work's workers change, so do the worker whose lease marks it as
  * served, and the oldest worker of each declaration. So a release takes over again when a newer one has been withdrawn.
@@ -18,6 +19,7 @@ import {
   type Declaration,
   declarationKeysOf,
   type DeclarationRow,
+  type LimitsReview,
   readDeclaration,
   type StoredDeclaration,
 } from './declarations.ts'
@@ -26,6 +28,7 @@ import type { ReleaseOrder } from './release-order.ts'
 import type { KnownWorkers, LiveCandidate } from './workers.ts'
 
 const idsKeptMax = 64
+const formerQueuesMax = 64
 
 interface Parts {
   readonly member: Member
@@ -54,6 +57,24 @@ export class Declarer {
     this.#parts = parts
   }
 
+  /** Call this before the work is offered, so that it claims no job beyond its limits. */
+  async beforeServing(work: LocalWork): Promise<void> {
+    const { member, workers, order: versions } = this.#parts
+    const { url: module, declaration } = work
+    if (declaration.limits.length === 0) return
+    const own = { declaration: declaration.id, rank: await versions.add(module, work.version, work.release) }
+    const { row } = await readDeclaration(member.engine, module)
+    const others = (await workers.read()).filter(({ address }) => address !== member.address)
+    const current = currentAmong([...workers.candidatesOf(module, undefined, others), own], orderWith(row, declaration))
+    const occasion = current?.declaration === declaration.id ? 'current-serves' : 'older-serves'
+    for (const [path, limits] of declaration.limits) {
+      // An older version, which may have other functions, limits only queues that the current one has nothing to do with.
+      const isOfCurrent = row !== undefined && (row.limited.includes(path) || usesQueue(row.declaration, path))
+      if (occasion === 'older-serves' && isOfCurrent) continue
+      await work.reviewLimits(path, { module, ...own, limits, occasion, withdraws: () => false })
+    }
+  }
+
   async #reviewAll(): Promise<void> {
     const works = this.#parts.works()
     for (const module of this.#marks.keys()) if (!works.has(module)) await this.#unmark(module)
@@ -68,32 +89,59 @@ export class Declarer {
       ])
       const last = this.#reviewed.get(module)
       const hasDuty = this.#marks.has(module) || oldest === this.#parts.member.address
-      if (last?.work !== work || (hasDuty && last.workers !== workers)) await this.#declare(module, work.declaration)
+      if (last?.work !== work || (hasDuty && last.workers !== workers)) await this.#declare(work)
       this.#reviewed.set(module, { work, workers })
     }
   }
 
   /** The row is read before the workers, so a newer worker is either seen here, or writes the row later. */
-  async #declare(module: string, declaration: Declaration): Promise<void> {
+  async #declare(work: LocalWork): Promise<void> {
     const { member, workers } = this.#parts
-    for (;;) {
-      const stored = await readDeclaration(member.engine, module)
-      const [all, versions] = await Promise.all([workers.read(), this.#parts.order.of(module)])
-      const live = workers.candidatesOf(module, undefined, all)
-      const known = stored.row?.order ?? []
-      const order = known.includes(declaration.id) ? known : [...known.slice(1 - idsKeptMax), declaration.id]
-      const then: Operation[] = []
-      if (currentAmong(live, order)?.declaration === declaration.id) {
-        const row = { declaration, order, newestRank: versions.at(-1)?.rank ?? 0 }
-        then.push(...writesOf(module, stored, row), ...this.#marking(module, declaration, stored, live))
-      } else {
-        // The newer worker may be one of 0.4.0, which does not replace the row.
-        await this.#unmark(module)
-        if (stored.row !== undefined) then.push(...writesOf(module, stored, { ...stored.row, order }))
-      }
-      if (then.length === 0 || (await member.engine.transact({ conditions: [stored.unchanged], then })).succeeded)
-        return
+    const { url: module, declaration } = work
+    const stored = await readDeclaration(member.engine, module)
+    const [all, versions] = await Promise.all([workers.read(), this.#parts.order.of(module)])
+    const live = workers.candidatesOf(module, undefined, all)
+    const order = orderWith(stored.row, declaration)
+    const current = currentAmong(live, order)
+    const commit = async (then: readonly Operation[]): Promise<boolean> =>
+      then.length === 0 || (await member.engine.transact({ conditions: [stored.unchanged], then })).succeeded
+    if (current?.declaration !== declaration.id) {
+      // The newer worker may be one of 0.4.0, which does not replace the row.
+      await this.#unmark(module)
+      if (stored.row !== undefined && !(await commit(writesOf(module, stored, { ...stored.row, order }))))
+        await this.#declare(work)
+      return
     }
+    const paths = declaration.limits.map(([path]) => path)
+    const former = stored.row?.limited.filter((path) => !paths.includes(path)).slice(-formerQueuesMax) ?? []
+    const row = {
+      declaration,
+      rank: current.rank,
+      limited: [...former, ...paths],
+      order,
+      newestRank: versions.at(-1)?.rank ?? 0,
+    }
+    const isStored = await commit([
+      ...writesOf(module, stored, row),
+      ...this.#marking(module, declaration, stored, live),
+    ])
+    await (isStored ? this.#setLimits(work, row) : this.#declare(work))
+  }
+
+  /** A change of limits has no condition. So one that comes after a newer declaration is followed by the limits of that. */
+  async #setLimits(work: LocalWork, { declaration, rank, limited, order }: DeclarationRow): Promise<void> {
+    const own = { module: work.url, declaration: declaration.id, rank, occasion: 'workers-change' } as const
+    const declared = new Map(declaration.limits)
+    let isChanged = false
+    for (const path of limited) {
+      // A queue that a newer release no longer uses keeps its limits, for the jobs that are left in it.
+      const withdraws: LimitsReview['withdraws'] = (other) =>
+        usesQueue(declaration, path) || currentAmong([other, own], order) === other
+      if (await work.reviewLimits(path, { ...own, limits: declared.get(path), withdraws })) isChanged = true
+    }
+    if (!isChanged) return
+    const { row } = await readDeclaration(this.#parts.member.engine, work.url)
+    if (row !== undefined && row.declaration.id !== declaration.id) await this.#setLimits(work, row)
   }
 
   /** Marks the declaration as served, unless a worker that still serves it has done so. */
@@ -123,6 +171,15 @@ export class Declarer {
     })
     this.#marks.delete(module)
   }
+}
+
+function usesQueue({ functions }: Declaration, path: string): boolean {
+  return functions.some(([, { queue }]) => queue === path)
+}
+
+function orderWith(row: DeclarationRow | undefined, { id }: Declaration): readonly string[] {
+  const known = row?.order ?? []
+  return known.includes(id) ? known : [...known.slice(1 - idsKeptMax), id]
 }
 
 /** Stores the row, and deletes the keys that starts under the earlier declaration require. */

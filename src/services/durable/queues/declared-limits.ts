@@ -1,0 +1,98 @@
+/**
+ * The limits that the defaults of a work give a queue. They follow the work's current release, until `system.queue` or another
+ * work replaces them. The row `declared-limits/ID` says which of these has set the limits of a queue.
+ */
+import { equalBytes } from '../../../base/bytes.ts'
+import { attempt } from '../../../base/thrown.ts'
+import { asRead } from '../../../kernel/engine-rows.ts'
+import type { Member } from '../../../kernel/member.ts'
+import { inUseMark } from '../../../kernel/ports/server-rows.ts'
+import type { Engine } from '../../../platform/engine.ts'
+import type { QueueLimits } from '../../../platform/run-store.ts'
+import { decodeRow, encodeRow } from '../../../store/rows.ts'
+import { type LimitsReview, unlessUnreadable } from '../runs/client.ts'
+
+const prefix = 'declared-limits/'
+const feature = 'declared-limits'
+
+/** Stored: fields may be added, never renamed. */
+interface Origin {
+  readonly module: string
+  /** The id of the declaration that has set the limits, and the rank of its version. */
+  readonly declaration: string
+  readonly rank: number
+  readonly limits: QueueLimits
+  /** The limits that the queue gets back when the work no longer declares any. */
+  readonly before: QueueLimits
+}
+
+const replaced = 'replaced'
+
+export class DeclaredLimits {
+  readonly #engine: Engine
+  #isInUse = false
+
+  constructor(member: Member) {
+    this.#engine = member.engine
+    member.onceInUse(feature, () => (this.#isInUse = true))
+  }
+
+  /** Sets the limits for `system.queue`. */
+  async replace(queue: string, limits: QueueLimits): Promise<void> {
+    const entry = this.#isInUse ? await this.#engine.get(prefix + queue) : undefined
+    const value = encodeRow([replaced])
+    // This comes first, since `review` reads in the other order.
+    if (entry !== undefined && !equalBytes(entry.value, value)) await this.#engine.put(entry.key, value)
+    await this.#change(queue, await this.#limitsOf(queue), limits)
+  }
+
+  /** Safe to repeat. Resolves to whether the limits have changed. */
+  async review(queue: string, review: LimitsReview): Promise<boolean> {
+    const { module, declaration, rank, limits, occasion } = review
+    const key = prefix + queue
+    const stored = await this.#limitsOf(queue)
+    const entry = await this.#engine.get(key)
+    const origin = entry && attempt(() => decodeRow(entry) as Origin)
+    const own = origin?.module === module ? origin : undefined
+    if (limits === undefined) {
+      if (own === undefined || !review.withdraws(own)) return false
+      const isChanged = isSameLimits(stored, own.limits) && (await this.#change(queue, stored, own.before))
+      await this.#engine.transact({ conditions: [asRead(key, entry)], then: [{ kind: 'delete', key }] })
+      return isChanged
+    }
+    const maySet = {
+      'current-serves': true,
+      'older-serves': entry === undefined && isSameLimits(stored, {}),
+      'workers-change': entry === undefined || own !== undefined,
+    }[occasion]
+    if (!maySet) return false
+    const value = encodeRow({ module, declaration, rank, limits, before: own?.before ?? stored ?? {} } satisfies Origin)
+    if (entry === undefined || !equalBytes(entry.value, value)) {
+      const then = [{ kind: 'put', key, value } as const, ...(this.#isInUse ? [] : [inUseMark(feature)])]
+      const { succeeded } = await this.#engine.transact({ conditions: [asRead(key, entry)], then })
+      if (!succeeded) return await this.review(queue, review)
+    }
+    this.#isInUse = true
+    return await this.#change(queue, stored, limits)
+  }
+
+  async forget(queue: string): Promise<void> {
+    if (this.#isInUse) await this.#engine.delete(prefix + queue)
+  }
+
+  /** Undefined if they cannot be read. */
+  async #limitsOf(queue: string): Promise<QueueLimits | undefined> {
+    return (await this.#engine.runs.queues([queue]).catch(unlessUnreadable))?.[0]?.limits
+  }
+
+  async #change(queue: string, stored: QueueLimits | undefined, limits: QueueLimits): Promise<boolean> {
+    if (isSameLimits(stored, limits)) return false
+    await this.#engine.runs.changeQueue(queue, { kind: 'limit', limits })
+    return true
+  }
+}
+
+export function isSameLimits(left: QueueLimits | undefined, right: QueueLimits): boolean {
+  const fields = ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot', 'calls', 'perMs']
+  return JSON.stringify(left, fields) === JSON.stringify(right, fields)
+}
