@@ -65,7 +65,7 @@ export {
   type WorkFunction,
   type WorkOptions,
 } from './services/durable/work/interface.ts'
-export type { FunctionDefaults, WorkDefaults } from './services/durable/work/defaults.ts'
+export type { FailureHandlerName, FunctionDefaults, WorkDefaults } from './services/durable/work/defaults.ts'
 export type { RunDefaults, StepDefaults } from './platform/run-defaults.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export type {

@@ -16,6 +16,8 @@ export interface RunDefaults
   readonly queue?: string | undefined
   readonly deadlineMs?: number | undefined
   readonly retentionMs?: number | RetentionByOutcome | undefined
+  /** The function that handles its failures. It is looked up when a run fails, so a start cannot give it. */
+  readonly onFailure?: string | undefined
 }
 
 /** The options of a step that a work may declare. A step with `once` takes only the timeout. */
@@ -31,7 +33,7 @@ export interface Defaults {
   readonly steps?: StepDefaults | undefined
 }
 
-export const runDefaultNames: readonly (keyof RunDefaults)[] = [
+export const runDefaultNames: readonly Exclude<keyof RunDefaults, 'onFailure'>[] = [
   'queue',
   'priority',
   'attempts',
@@ -42,6 +44,8 @@ export const runDefaultNames: readonly (keyof RunDefaults)[] = [
   'retentionMs',
   'tags',
 ]
+
+export const declaredNames: readonly string[] = [...runDefaultNames, 'onFailure']
 
 /** Each option replaces its default as a whole, unless it is undefined. */
 export function withDefaults<Options extends object>(

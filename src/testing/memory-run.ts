@@ -4,12 +4,14 @@
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { equalBytes } from '../base/bytes.ts'
+import { invalidOption } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
 import { outcomeOfCancellation } from '../platform/execution-messages.ts'
 import { delayMsOf, type JobSettings } from '../platform/job-options.ts'
 import type { Arrival, CancelReason, Entry, ReplayEnd, RunHistory, StepIdentity } from '../platform/journal.ts'
+import { resolveRun } from '../platform/run-defaults.ts'
 import type { EventItem, OutputItem } from '../platform/run-output.ts'
 import { type Retention, retentionMsDefault, retentionTimesOf } from '../platform/run-retention.ts'
 import { RunningJob } from '../platform/running-job.ts'
@@ -33,6 +35,8 @@ import {
   awaitsAny,
   decideChild,
   type EndedState,
+  handlerInputOf,
+  handlerKeyOf,
   isOver,
   type Outcome,
   reportOf,
@@ -77,6 +81,8 @@ export interface RunStart {
   /** Set for a child. */
   readonly origin?: { readonly starter: MemoryRun; readonly functionName: string }
   readonly parent?: MemoryRun | undefined
+  /** It is a failure handler, or descends from one. */
+  readonly isOfHandler?: boolean | undefined
 }
 
 const runsByJob = new WeakMap<object, MemoryRun>()
@@ -106,9 +112,13 @@ export class MemoryRun {
   /** The steps that it has asked for, also before `step.continueAs`. */
   readonly stepNames = new Set<string>()
   hasRunRealCode = false
+  /** The run that handles its latest failure. */
+  handler: MemoryRun | undefined
   readonly #family: Family
   readonly #start: RunStart
   readonly #startedAtMs: number
+  /** How many runs have had its key before. */
+  readonly #earlierRuns: number
   /** The functions and classes that the run has referred to, keyed by the names in its journal. */
   readonly #named: Map<string, unknown>
   readonly #work: Work | undefined
@@ -122,6 +132,7 @@ export class MemoryRun {
   #parent: MemoryRun | undefined
   #generation = 0
   #failures = 0
+  #retries = 0
   #executionId = 0
   #warmLength: number | undefined
   #replayer: Executing | undefined
@@ -141,6 +152,8 @@ export class MemoryRun {
     this.#parent = start.parent
     this.#startedAtMs = family.time.nowMs
     this.call = { target: start.target, input: start.input }
+    const earlier = family.runs.get(start.key)
+    this.#earlierRuns = earlier === undefined ? 0 : earlier.#earlierRuns + 1
     family.runs.set(start.key, this)
     const work = workTargetOf(start.target)?.work?.() as Work | undefined
     this.#work = work
@@ -428,6 +441,7 @@ export class MemoryRun {
         retention: retentionOfChild(this.#retention, entry),
         origin: { starter: this, functionName },
         parent: type === 'call' ? this : undefined,
+        isOfHandler: this.#start.isOfHandler,
       }).setDeadline(deadlineMs)
     const { origin } = child.#start
     const decision = decideChild(this.key, entry, {
@@ -453,6 +467,7 @@ export class MemoryRun {
         child.unfinished = undefined
         child.#cancelReason = undefined
         child.#failures = 0
+        child.#retries++
         child.#executeSoon()
         child.setDeadline(deadlineMs)
     }
@@ -526,6 +541,29 @@ export class MemoryRun {
       for (const run of this.#family.runs.values()) if (run.#parent === this) run.cancel('cancelled')
     this.#cancelDeadline?.()
     this.#report(this.outcome)
+    if (end.kind === 'failed' && this.#start.isOfHandler !== true) this.#startHandler(end.value)
+  }
+
+  #startHandler(error: Uint8Array): void {
+    const { functionName = '', defaults } = workTargetOf(this.#start.target) ?? {}
+    const name = defaults?.run?.onFailure
+    const real = name === undefined ? undefined : (this.#named.get(name) as Target | undefined)
+    if (name === undefined || real === undefined) return
+    const key = handlerKeyOf(this.key, this.#generation, `${this.#earlierRuns} ${this.#retries}`)
+    // A replay of an ended run is not another failure.
+    if (this.#family.runs.has(key)) return
+    const mock = this.#family.mocks.find(name)
+    if (mock === undefined) this.#family.mocks.onUnmocked(name)
+    const { settings, deadlineMs } = resolveRun({}, workTargetOf(real)?.defaults?.run, invalidOption)
+    this.handler = new MemoryRun(this.#family, {
+      key,
+      target: mock ?? real,
+      isMock: mock !== undefined,
+      input: handlerInputOf(error, workRunOf({ ...this.saved(), functionName, input: this.#start.input })),
+      settings: { ...settings, carried: this.carried },
+      isOfHandler: true,
+    })
+    this.handler.setDeadline(deadlineMs)
   }
 
   #report(end: EndedState, parent = this.#parent): void {

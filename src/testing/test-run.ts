@@ -74,7 +74,7 @@ export interface TestRun<Result = unknown> {
   /** After its end, the steps that it did not await and the messages that it did not receive, as in `describe`. */
   readonly problem: string | undefined
   /**
-   * Skips time until the run has ended, and returns or throws what `result` of a real run does.
+   * Skips time until the run and any failure handlers have ended, and returns or throws what `result` of a real run does.
    * @throws CardumenError `run-stopped` if it waits for a message that was not sent, or does not end; `option-invalid` for a mock.
    */
   result(): Promise<Result>
@@ -184,6 +184,9 @@ export class FamilyRun implements TestRun {
     await this.#pass(Infinity, () => this.root.outcome !== undefined)
     const { outcome } = this.root
     if (outcome === undefined) throw this.#stuck('waits, and no time will end that')
+    const areHandled = (): boolean =>
+      this.runs.every(({ handler }) => handler === undefined || handler.outcome !== undefined)
+    if (!areHandled()) await this.#pass(Infinity, areHandled)
     // A child that has not begun may still ask for any step.
     const haveAllBegun = this.runs.every((run) => run.outcome !== undefined || run.stepNames.size > 0)
     if (haveAllBegun && this.runs.some((run) => run.hasRunRealCode)) this.#family.mocks.warnOfUnmatched()

@@ -127,7 +127,7 @@ export interface WorkRun<Carried = unknown> extends CurrentRun {
   readonly carried?: Carried
 }
 
-/** What `onFailed` is told of a run. */
+/** What `onFailed` and the function of `onFailure` are told of a run. */
 export interface FailedRun extends WorkRun {
   readonly state: 'failed' | 'stopped'
 }

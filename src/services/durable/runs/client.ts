@@ -198,7 +198,7 @@ export class DurableClient implements Runs {
     this.starts = new Starts(parts)
     this.#parts = { ...parts, starts: this.starts }
     this.#starter = new Starter(this.#parts)
-    this.#endings = new Endings(parts.member, parts)
+    this.#endings = new Endings(parts.member, this.#parts)
   }
 
   start(target: RemoteTarget, args: readonly unknown[]): Promise<StartedRun> {

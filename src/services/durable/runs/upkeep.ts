@@ -1,6 +1,7 @@
 /**
  * The duties of the oldest worker (`code/duties.ts`): it releases the runs of lost owners, acts on deadlines, and
  * removes what has expired. All writes are conditional, so two members with one duty cost only some failed writes.
+ * The oldest worker of a work with failure handlers also looks for failures that lack theirs.
  */
 import { coalesced } from '../../../base/coalesced.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
@@ -9,7 +10,7 @@ import { entriesOf } from '../../../kernel/engine-rows.ts'
 import type { RunPage } from '../../../platform/run-store.ts'
 import { retryInBackground, retryWhile } from '../../../store/retry.ts'
 import { atWallTime } from '../../../store/wall-timer.ts'
-import { oldestAmong } from './code/duties.ts'
+import { dutySetter, oldestAmong } from './code/duties.ts'
 import { resumeIncompatibleRuns } from './code/incompatible-runs.ts'
 import { workerKeyOf } from './code/workers.ts'
 import { outOfQueue, updateOf } from './state/changes.ts'
@@ -17,6 +18,7 @@ import { enforceDeadline } from './end/deadlines.ts'
 import { afterMemberLoss } from './end/decisions.ts'
 import { isCancelAsked } from './state/parts.ts'
 import { removeExpiredRuns } from './end/retention.ts'
+import { handleFailuresOf } from './end/unhandled-failures.ts'
 import { notificationPrefix, type RunRow, type StoredRun } from './state/rows.ts'
 import { readableOrSetAside, restoreSetAside } from './state/set-aside.ts'
 import { enter } from './state/transitions.ts'
@@ -30,6 +32,7 @@ export class RunUpkeep {
   readonly #context: RunContext
   /** Set while this member is the oldest worker. */
   #asOldest: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
+  readonly #setHandledWorks = dutySetter((module, signal) => void handleFailuresOf(this.#context, module, signal))
 
   constructor(context: RunContext) {
     this.#context = context
@@ -38,13 +41,38 @@ export class RunUpkeep {
   /** Call this at startup too: a lease may have ended while no member was alive. */
   onWorkersChanged(): void {
     const { member, workers } = this.#context
-    if (oldestAmong(workers.all()) !== member.address) return this.close()
+    this.#reviewHandlers()
+    if (oldestAmong(workers.all()) !== member.address) return this.#resign()
     if (this.#asOldest === undefined) this.#becomeOldest()
     this.#asOldest?.onCodeChanged()
     void this.#searchOrphans()
   }
 
   close(): void {
+    this.#setHandledWorks([])
+    this.#resign()
+  }
+
+  #reviewHandlers(): void {
+    const { member, workers, offer, warnings } = this.#context
+    const duties: string[] = []
+    for (const module of workers.known(member.address)?.modules ?? []) {
+      const own = offer.workOf(module, undefined)?.declaration
+      if (own?.functions.some(([, { onFailure }]) => onFailure !== undefined) !== true) continue
+      const live = workers.candidatesOf(module)
+      const alike = live.flatMap(({ worker, declaration }) => (declaration === own.id ? worker : []))
+      if (oldestAmong(alike) === member.address) duties.push(module)
+      // Fallback for level 6.
+      if (live.some(({ declaration }) => declaration === undefined))
+        warnings?.warnOnce(
+          `onFailure ${module}`,
+          `A worker of ${module} has Cardumen 0.4.0, which does not know onFailure. The handler of a run that fails there starts a few seconds late, and not at all if the run is retried or replaced first. Upgrade that worker.`,
+        )
+    }
+    this.#setHandledWorks(duties)
+  }
+
+  #resign(): void {
     this.#asOldest?.stopper.abort()
     this.#asOldest = undefined
   }

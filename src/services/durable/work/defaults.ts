@@ -1,31 +1,45 @@
 /** Checks the option `defaults` of a work, and works out what holds for each function. */
-import { invalidOption } from '../../../base/cardumen-error.ts'
+import { type CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import type { Refusal } from '../../../base/options.ts'
 import { checkDelay, checkOptions, jobSettingsOf, retriesOf } from '../../../platform/job-options.ts'
 import {
+  declaredNames,
   type Defaults,
-  runDefaultNames,
   type RunDefaults,
   type StepDefaults,
   withDefaults,
 } from '../../../platform/run-defaults.ts'
 import { checkedRetention } from '../../../platform/run-retention.ts'
+import type { FailedRun } from '../replay/step.ts'
 import type { QueueOptions } from '../types.ts'
 
 /** The settings of a function. The options of a start or of a step override them. */
-export interface FunctionDefaults extends RunDefaults {
+export interface FunctionDefaults<Handler extends string = never> extends RunDefaults {
+  /** The name of a function of the work. Each final failure starts it as a run, with the error and the `FailedRun`. */
+  readonly onFailure?: Handler | undefined
   /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` replaces them. */
   readonly limits?: QueueOptions | undefined
   readonly steps?: StepDefaults | undefined
 }
 
 /** The settings of all functions of a work. */
-export interface WorkDefaults<Name extends PropertyKey = string> extends FunctionDefaults {
+export interface WorkDefaults<Name extends PropertyKey = string, Handler extends string = never>
+  extends FunctionDefaults<Handler> {
   /** What differs for single functions. */
-  readonly functions?: Readonly<Partial<Record<Name, FunctionDefaults>>> | undefined
+  readonly functions?: Readonly<Partial<Record<Name, FunctionDefaults<Handler>>>> | undefined
 }
 
-const optionNames = [...runDefaultNames, 'limits', 'steps']
+/** The names of the functions that `onFailure` may name. They may state the types of `args` and `carried`. */
+export type FailureHandlerName<Functions> = {
+  [Name in keyof Functions & string]: Functions[Name] extends (
+    error: CardumenError,
+    run: FailedRun & { readonly args: never; readonly carried: never },
+  ) => void
+    ? Name
+    : never
+}[keyof Functions & string]
+
+const optionNames = [...declaredNames, 'limits', 'steps']
 
 /** @throws CardumenError `option-invalid`. */
 export function defaultsByFunction(
@@ -39,7 +53,15 @@ export function defaultsByFunction(
   checkObject('functions', functions, names, invalid)
   checkLevel(shared, invalid)
   const own = new Map(Object.entries(functions))
-  const byName = new Map(names.map((name) => [name, merged(shared, own.get(name), refusalIn(`${work}.${name}`))]))
+  const handlers = handlersIn(declared, names, invalid)
+  // A handler would miss the work's deadline for the same reason as the run that it handles.
+  const { onFailure: _onFailure, deadlineMs: _deadlineMs, ...ofHandlers } = shared
+  const byName = new Map(
+    names.map((name) => [
+      name,
+      merged(handlers.has(name) ? ofHandlers : shared, own.get(name), refusalIn(`${work}.${name}`)),
+    ]),
+  )
   const paths = limitedQueuesOf(declared).map(([path]) => path)
   const repeated = paths.find((path, index) => paths.indexOf(path) < index)
   if (repeated !== undefined)
@@ -51,6 +73,27 @@ export function limitedQueuesOf(declared: WorkDefaults = {}): (readonly [path: s
   return [declared, ...Object.values(declared.functions ?? {})].flatMap(({ queue, limits } = {}) =>
     queue === undefined || limits === undefined ? [] : [[queue, limits] as const],
   )
+}
+
+function handlersIn(
+  declared: WorkDefaults<string, string>,
+  names: readonly string[],
+  invalid: Refusal,
+): ReadonlySet<string> {
+  const { functions = {} } = declared
+  const named = [declared, ...Object.values(functions)].map((level) => level?.onFailure)
+  const handlers = new Set(named.filter((name) => name !== undefined))
+  for (const name of handlers) {
+    if (!names.includes(name))
+      throw invalid(
+        'onFailure',
+        typeof name === 'string' ? name : `of type ${typeof name}`,
+        `the name of one of its functions: ${names.join(', ')}`,
+      )
+    if (functions[name]?.onFailure !== undefined)
+      throw invalid(`onFailure of ${name}`, 'given', 'left out, since a failure handler has no handler itself')
+  }
+  return handlers
 }
 
 function merged(shared: FunctionDefaults, own: FunctionDefaults = {}, invalid: Refusal): Defaults {

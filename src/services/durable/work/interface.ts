@@ -20,7 +20,7 @@ import type { Callable } from '../../compute/client.ts'
 import { declaresCleanups, hasDeclaredCleanups, isPinned, pinned, setClasses } from '../replay/marks.ts'
 import type { FailedRun, WorkRun } from '../replay/step.ts'
 import type { OwedUndo, RunCallOptions, StartedRun, StartMany, StartOptions } from '../types.ts'
-import { defaultsByFunction, type WorkDefaults } from './defaults.ts'
+import { defaultsByFunction, type FailureHandlerName, type WorkDefaults } from './defaults.ts'
 import { checkMiddleware, type Middleware } from '../replay/middleware.ts'
 
 export type { FailedRun, WorkRun }
@@ -50,11 +50,11 @@ export interface WorkDefinition extends WorkOptions {
 }
 
 /** The options of `defineWork`. */
-export interface WorkOptions<Name extends PropertyKey = string, Carried = unknown> {
+export interface WorkOptions<Name extends PropertyKey = string, Carried = unknown, Handler extends string = never> {
   /** Carries values from a start to its run, and wraps executions and steps. */
   readonly middleware?: Middleware<Carried> | undefined
   /** The attempts, time limits and queues of its functions and their steps. They hold for every start, and `with` overrides them. */
-  readonly defaults?: WorkDefaults<Name> | undefined
+  readonly defaults?: WorkDefaults<Name, Handler> | undefined
   /** The classes of errors that its functions recognise with `instanceof`. Their keys are stored with the errors. */
   readonly errors?: Readonly<Record<string, abstract new (...args: never[]) => unknown>> | undefined
   /**
@@ -112,7 +112,7 @@ export interface ServeWorkOptions {
   readonly concurrency?: number | undefined
   /**
    * Called in one worker when a run has failed for good or has stopped. `error` is what `result()` throws, and its `cause` is
-   * what the function threw. A crash can lose the call.
+   * what the function threw. A crash can lose the call, unlike the run of `onFailure` in `defaults`.
    */
   readonly onFailed?: ((error: CardumenError, run: FailedRun) => unknown) | undefined
   /**
@@ -149,7 +149,7 @@ export interface ServedWork extends AsyncDisposable {
 export function defineWork<Functions extends object, Carried = unknown>(
   name: string,
   functions?: Functions,
-  options: WorkOptions<NoInfer<keyof Functions>, Carried> = {},
+  options: WorkOptions<NoInfer<keyof Functions>, Carried, NoInfer<FailureHandlerName<Functions>>> = {},
 ): Work<Functions> {
   if (typeof name !== 'string') throw invalidOption('The type of the name of a work', typeof name, 'string')
   checkName(name)

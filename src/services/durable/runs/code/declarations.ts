@@ -12,7 +12,7 @@ import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
-import { type RunDefaults, runDefaultNames } from '../../../../platform/run-defaults.ts'
+import { declaredNames, type RunDefaults } from '../../../../platform/run-defaults.ts'
 import type { QueueLimits } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
@@ -56,6 +56,17 @@ export interface DeclarationRow {
   readonly order: readonly string[]
   /** The rank of the module's newest version, live or not, when the row was written. */
   readonly newestRank: number
+  /** Unset if no function has `onFailure`. */
+  readonly handlers?: readonly DeclaredHandler[]
+}
+
+export interface DeclaredHandler {
+  readonly functionName: string
+  readonly onFailure: string
+  /** The function has had a handler since this time. */
+  readonly sinceMs: number
+  /** It has had one since the work was first served. */
+  readonly isOfFirstVersion: boolean
 }
 
 /** The keys of one module, as they were read together. */
@@ -175,6 +186,21 @@ export class KnownDeclarations {
 
 /** A function with a default that only a later release of Cardumen knows is left to its worker. */
 function functionsOf({ declaration }: DeclarationRow): ReadonlyMap<string, RunDefaults> {
-  const isKnown = (name: string): boolean => runDefaultNames.includes(name as keyof RunDefaults)
+  const isKnown = (name: string): boolean => declaredNames.includes(name)
   return new Map(declaration.functions.filter(([, defaults]) => Object.keys(defaults).every(isKnown)))
+}
+
+/** The field `handlers` of a row that replaces `before`. A function that had a handler keeps its time. */
+export function handlersOf(
+  { functions }: Declaration,
+  before: DeclarationRow | undefined,
+  versionCount: number,
+  nowMs: number,
+): Pick<DeclarationRow, 'handlers'> {
+  const fresh = { sinceMs: nowMs, isOfFirstVersion: before === undefined && versionCount <= 1 }
+  const earlier = new Map(before?.handlers?.map((handler) => [handler.functionName, handler]))
+  const handlers = functions.flatMap(([functionName, { onFailure }]) =>
+    onFailure === undefined ? [] : { ...(earlier.get(functionName) ?? fresh), functionName, onFailure },
+  )
+  return handlers.length === 0 ? {} : { handlers }
 }

@@ -19,6 +19,7 @@ import {
   type Declaration,
   declarationKeysOf,
   type DeclarationRow,
+  handlersOf,
   type LimitsReview,
   readDeclaration,
   type StoredDeclaration,
@@ -120,6 +121,7 @@ export class Declarer {
       limited: [...former, ...paths],
       order,
       newestRank: versions.at(-1)?.rank ?? 0,
+      ...handlersOf(declaration, stored.row, versions.length, member.clock.wallMs()),
     }
     const isStored = await commit([
       ...writesOf(module, stored, row),

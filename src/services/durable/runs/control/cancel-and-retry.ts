@@ -208,7 +208,12 @@ export async function retryRun(
   if ((await guard.transact(change)).succeeded) return
   const later = mode.skipsUnasked ? await afterTrial(member, run.key) : await existingRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()
-  if (mode.skipsUnasked && 'isMisfit' in later.row.state) await retryRun(member, endings, later, mode, guard)
+  // The late start of a failure handler rewrites the row, but leaves the run as it was.
+  const isSameFailure =
+    state.kind === 'failed' && later.row.state.kind === 'failed' && later.row.state.atMs === state.atMs
+  const wasHandled = isSameFailure && later.row.failures?.isHandled !== run.row.failures?.isHandled
+  if (wasHandled || (mode.skipsUnasked && 'isMisfit' in later.row.state))
+    await retryRun(member, endings, later, mode, guard)
 }
 
 /** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */

@@ -196,7 +196,9 @@ export class Deletion {
     journal: readonly StoredEntry[],
     ancestors: readonly string[],
   ): Promise<void> {
-    if (isUntouched(parent.row) && parent.row.continuation === undefined) return
+    // A retry clears the note of a failure handler, and leaves its own mark in the journal.
+    const mayHaveHandlers = parent.row.failures?.isHandled === true || journal.length > 0
+    if (isUntouched(parent.row) && parent.row.continuation === undefined && !mayHaveHandlers) return
     const isOwn: RunTest = ({ key, row }) => isChildOf(row, parent) && !ancestors.includes(key)
     const recorded = new Set(journal.flatMap((entry) => (entry.kind === 'child' ? [entry.key] : [])))
     for (const keys of chunksOf([...recorded], childrenAtOnce)) {

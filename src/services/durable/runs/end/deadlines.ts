@@ -4,15 +4,18 @@
  * the result, since there may be no worker.
  */
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
+import { inlineBytesMax } from '../../../contents/interface.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
-import { noChange, readyToCleanUp, together, updateOf } from '../state/changes.ts'
+import { noChange, readyToCleanUp, type RunChange, together, updateOf } from '../state/changes.ts'
 import { reportToParent } from '../wait/children.ts'
 import { unownedDeadlineOf } from '../state/facts.ts'
 import type { RunStores } from '../start/key-reuse.ts'
 import { isUntouched, type RunRow, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
+import { asHandled, type HandlerParts, isUnhandled, startOfHandler } from './failure-handlers.ts'
 
-export interface DeadlineParts extends RunStores {
+export interface DeadlineParts extends RunStores, HandlerParts {
   readonly reports?: { onStoredWithoutOwner(key: string, row: RunRow): void } | undefined
 }
 
@@ -24,9 +27,22 @@ export async function enforceDeadline(parts: DeadlineParts, run: StoredRun, nowM
   const state = enter.ended('abort', nowMs, outcomeOfCancellation(run.key, 'timed-out'))
   const row = { ...run.row, state, owedUndos: run.row.earlierUndos }
   const notice = reports === undefined ? noticeOfOwed(run, row) : noChange
-  const { succeeded } = await engine.transact(
-    together(updateOf(run, row), await reportToParent(parts, run.key, row, state), notice),
-  )
+  const change = together(await failureOf(parts, run, row), await reportToParent(parts, run.key, row, state), notice)
+  const { succeeded } = await engine.transact(change)
   if (succeeded) reports?.onStoredWithoutOwner(run.key, row)
+  else parts.starts.declarations.distrust(change.conditions)
   return succeeded
+}
+
+/** Stores the failed row, and starts the handler that the stored declaration names. */
+async function failureOf(parts: DeadlineParts, run: StoredRun, row: RunRow): Promise<RunChange> {
+  const { module, functionName, input } = row
+  // A thin client may have no store for large values, so it leaves those to `unhandled-failures.ts`.
+  const canStore = parts.reports !== undefined || (input instanceof Uint8Array && input.length <= inlineBytesMax / 2)
+  if (workNameOf(module) === undefined || !isUnhandled(row) || !canStore) return updateOf(run, row)
+  const { functions, condition } = await parts.starts.declarations.of(module)
+  const check = { conditions: [condition], then: [] }
+  const handler = functions.get(functionName)?.onFailure
+  if (handler === undefined) return together(check, updateOf(run, row))
+  return together(check, updateOf(run, asHandled(row)), await startOfHandler(parts, { ...run, row }, handler))
 }

@@ -30,8 +30,8 @@ export class Endings {
   readonly #member: Participant
   readonly #parts: DeadlineParts
 
-  constructor(member: Participant, { contents, reports }: Omit<DeadlineParts, 'engine'>) {
-    this.#parts = { engine: member.engine, contents, reports }
+  constructor(member: Participant, { contents, starts, reports }: Omit<DeadlineParts, 'engine'>) {
+    this.#parts = { engine: member.engine, contents, starts, reports }
     this.#member = member
   }
 

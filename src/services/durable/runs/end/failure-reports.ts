@@ -4,11 +4,10 @@
  * The member that has committed the state reports it, so a crash right after the commit loses the report.
  */
 import { type BackgroundOwner, reportAs } from '../../../../base/background-errors.ts'
-import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
-import { decode } from '../../../../base/codec/codec.ts'
+import type { CardumenError } from '../../../../base/cardumen-error.ts'
 import { oneLine } from '../../../../base/safe-text.ts'
 import { anyOutage } from '../../../../base/temporary-errors.ts'
-import { attempt, isError, messageOf } from '../../../../base/thrown.ts'
+import { isError, messageOf } from '../../../../base/thrown.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel, Clock } from '../../../../platform/clock.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
@@ -19,7 +18,7 @@ import { type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
 import type { Code, LocalWork } from '../code/code.ts'
 import type { KnownWorkers } from '../code/workers.ts'
-import { failureTextOf, withRootCause } from './failure-text.ts'
+import { errorOfFailure, failureTextOf, withRootCause } from './failure-text.ts'
 import { type EndedState, queueOf, type RunRow, stoppedRun } from '../state/rows.ts'
 import { newlyOwed, owingText } from '../undos/owed-undos.ts'
 
@@ -151,13 +150,8 @@ export class FailureReports {
   async #errorOf({ state }: RunRow): Promise<{ readonly error: CardumenError; readonly cause: string }> {
     if (state.kind === 'stopped') return { error: stoppedRun(state.message), cause: oneLine(state.message) }
     const { value } = state as EndedState
-    const bytes = await this.#load(value)
-    const error = attempt(() => bytes && decode(bytes.slice()))
-    const cause = failureTextOf(bytes ?? value)
-    return {
-      error: isCardumenError(error) ? error : new CardumenError('handler-failed', cause, { cause: error }),
-      cause,
-    }
+    const loaded = (await this.#load(value)) ?? value
+    return { error: errorOfFailure(loaded), cause: failureTextOf(loaded) }
   }
 
   async #load(value: StoredValue): Promise<Uint8Array | undefined> {

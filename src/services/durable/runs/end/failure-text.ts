@@ -1,5 +1,5 @@
 /** Why a run has failed, in one line. It leaves out the run's key, so that runs which fail alike have the same text. */
-import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { codesOf, missingMessageOf } from '../../../../base/error-details.ts'
 import { oneLine, redacted } from '../../../../base/safe-text.ts'
@@ -42,4 +42,10 @@ function innerOf(error: Error): unknown {
 export function shortLine(message: string, lengthMax = charactersMax): string {
   const text = oneLine(redacted(message))
   return abridged(text, lengthMax).toWellFormed()
+}
+
+/** The error that hooks and handlers get. A value that was not loaded gives only its text. */
+export function errorOfFailure(value: StoredValue, form: 'whole' | 'text' = 'whole'): CardumenError {
+  const error = form === 'whole' && value instanceof Uint8Array ? attempt(() => decode(value.slice())) : undefined
+  return isCardumenError(error) ? error : new CardumenError('handler-failed', failureTextOf(value), { cause: error })
 }

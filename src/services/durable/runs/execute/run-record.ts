@@ -75,6 +75,7 @@ import {
   hasEnded,
   type InboxItem,
   notificationPrefixOf,
+  queueOf,
   type RunRow,
   type StoredEntry,
   type StoredRun,
@@ -83,6 +84,7 @@ import { settingAsideOf } from '../state/set-aside.ts'
 import { usedTokenParts } from '../wait/tokens.ts'
 import { type Details, enter } from '../state/transitions.ts'
 import { isFailedUndo, mayOwe } from '../undos/owed-undos.ts'
+import { asHandled, isUnhandled, startOfHandler } from '../end/failure-handlers.ts'
 import type { FailureReports } from '../end/failure-reports.ts'
 import { OutputRecord } from '../output/output-record.ts'
 import type { StuckWarnings } from '../wait/stuck-warnings.ts'
@@ -402,7 +404,9 @@ export class RunRecord {
       row.hasOutput = true
       parts.push(...output.writes)
     }
-    const commit = this.#commitOf(this.#changeTo(row, parts), entries, row)
+    const handler = isUnhandled(row) ? this.#failureHandler() : undefined
+    if (handler !== undefined) row.failures = asHandled(row).failures
+    const commit = this.#commitOf(this.#changeTo(row, parts), entries, row, handler)
     // A condition fails if the inbox has changed, or if a parent or child has changed since it was read.
     while (!(await this.context.retry(commit)).succeeded)
       if (needsFreshInbox(row)) {
@@ -438,6 +442,13 @@ export class RunRecord {
     return grown
   }
 
+  /** A run that has only repeated undos has not failed again. */
+  #failureHandler(): string | undefined {
+    const { module, functionName, endedAs } = this.#row
+    const work = this.code?.kind === 'work' ? this.code : this.context.offer.workOf(module, queueOf(this.#row))
+    return endedAs === undefined ? work?.defaultsOf(functionName)?.onFailure : undefined
+  }
+
   #changeTo(row: RunRow, parts: readonly PartWrite[]): RunChange {
     const { key, ifVersion, put } = this.#writeOf(row)
     const ifParts = needsFreshInbox(row) ? withoutBell : undefined
@@ -446,12 +457,17 @@ export class RunRecord {
   }
 
   /** Each call of the result tries once to commit the change, with what follows from it for the parent and children. */
-  #commitOf(own: RunChange, entries: readonly Entry[], row: RunRow): () => Promise<Settled> {
+  #commitOf(
+    own: RunChange,
+    entries: readonly Entry[],
+    row: RunRow,
+    handler: string | undefined,
+  ): () => Promise<Settled> {
     const hasFamily =
       (row.parent !== undefined && hasEnded(row.state) && this.#row.endedAs === undefined) || entries.some(isChild)
-    if (!hasFamily) return () => this.#transact(own)
+    if (!hasFamily && handler === undefined) return () => this.#transact(own)
     const write = async (claim?: ClaimRun): Promise<Settled> =>
-      await this.#transact(await this.#withFamily(own, entries, row, claim))
+      await this.#transact(await this.#withFamily(own, entries, row, handler, claim))
     let isFirst = true
     return async () => {
       const result = await (isFirst ? this.context.workers.withClaims(write) : write())
@@ -505,7 +521,13 @@ export class RunRecord {
   }
 
   /** @param claim - set for the first attempt, which also expects the children to be new. */
-  async #withFamily(own: RunChange, entries: readonly Entry[], row: RunRow, claim?: ClaimRun): Promise<RunChange> {
+  async #withFamily(
+    own: RunChange,
+    entries: readonly Entry[],
+    row: RunRow,
+    handler: string | undefined,
+    claim?: ClaimRun,
+  ): Promise<RunChange> {
     const run = { key: this.key, row, version: this.#version }
     const children = entries.filter(isChild)
     // Children that start together are left for all workers to claim.
@@ -513,6 +535,7 @@ export class RunRecord {
     const changes = children.map((entry) => startOfChild(this.context, run, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)
       changes.push(reportToParent(this.context, run.key, row, row.state, claim))
+    if (handler !== undefined) changes.push(startOfHandler(this.context, run, handler))
     return together(own, ...(await Promise.all(changes)))
   }
 

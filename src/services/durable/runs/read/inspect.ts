@@ -50,6 +50,7 @@ export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { Versions } from '../code/versions.ts'
 export { decideChild, reportOf, retentionOfChild } from '../wait/children.ts'
+export { handlerInputOf, handlerKeyOf } from '../end/failure-handlers.ts'
 export { isOver } from '../start/key-reuse.ts'
 export { type EndedState, stoppedRun } from '../state/rows.ts'
 export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../end/decisions.ts'

@@ -119,6 +119,8 @@ export interface RunSpec extends Retention {
   readonly parent?:
     | { readonly key: string; readonly awaits: boolean; readonly id?: string; readonly isKeyChosen?: true }
     | undefined
+  /** The run is a failure handler or descends from one, so its own failure starts none. */
+  readonly isOfHandler?: true
   /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
   /** Set if the key may be reused. The run's generations and offsets count from this number (`../start/key-reuse.ts`). */
@@ -188,6 +190,8 @@ export interface RunRow extends RunSpec {
         readonly latest?: readonly FailedAttempt[]
         /** Set if the function has postponed itself since the last failure. */
         readonly postponedUntilMs?: number
+        /** The handler of the final failure was started. It is noted here because a retry of any release clears `failures`. */
+        readonly isHandled?: true
       }
     | undefined
   /** The owner sets this before the first step begins, because a step has no record until it ends. */

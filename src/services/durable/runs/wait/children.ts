@@ -136,7 +136,7 @@ export async function startOfChild(
 ): Promise<RunChange> {
   const { key, functionName, value, type, atMs, settings, deadlineMs = Infinity, isKeyChosen = false } = entry
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
-  const { pin, carried } = parent.row
+  const { pin, carried, isOfHandler } = parent.row
   const retention = retentionOfChild(parent.row, entry)
   const input = await stores.contents.store(value, rowNameOf(key))
   const link = {
@@ -149,7 +149,11 @@ export async function startOfChild(
   const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
   const { template, check } = await stores.starts.declared(given)
   const { retentionMs, retentionByOutcome } = retentionOfChild(parent.row, { type, retention: template })
-  const spec = { ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs), parent: link }
+  const spec = {
+    ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs),
+    parent: link,
+    ...(isOfHandler && { isOfHandler }),
+  }
   const claim: Claim = { key }
   const child = asNew === undefined ? await readRun(stores.engine, key) : undefined
   if (child === undefined || (await isReplaced(stores.engine, child.row, parent, entry))) {

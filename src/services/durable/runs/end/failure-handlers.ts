@@ -1,0 +1,85 @@
+/**
+ * Starts the function that `onFailure` names, as a child of the run that has failed.
+ *
+ * One commit stores the failure, creates the handler's run, and notes that in the failed run's row. So no crash loses or
+ * repeats the start. `unhandled-failures.ts` finds the failures that were stored without their handler.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { toHex } from '../../../../base/bytes.ts'
+import { recoverWith } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import { toUtf8 } from '../../../../base/text.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { retentionMsDefault } from '../../../../platform/run-retention.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import type { Values } from '../../../contents/client.ts'
+import { contentBytesMax, type StoredValue } from '../../../contents/interface.ts'
+import { keyBelow } from '../../replay/step-requests.ts'
+import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
+import type { Starts } from '../start/starts.ts'
+import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
+import { firstKeyOf } from '../state/moved-runs.ts'
+import { type EndedState, generationOf, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
+import { errorOfFailure } from './failure-text.ts'
+
+const hashBytes = 8
+
+export interface HandlerParts {
+  readonly contents: Values
+  readonly starts: Starts
+}
+
+/** Whether the run has failed, and is due a handler if its function declares one. */
+export function isUnhandled({ state, failures, isOfHandler, isBeingRemoved }: RunRow): boolean {
+  return state.kind === 'failed' && (failures?.isHandled ?? isOfHandler ?? isBeingRemoved) === undefined
+}
+
+/** The row to commit with `startOfHandler`. */
+export function asHandled(row: RunRow): RunRow {
+  return { ...row, failures: { count: 0, error: undefined, ...row.failures, isHandled: true } }
+}
+
+/** No step has such a key, since "@" is escaped in the names of steps. @param id - tells the run's failures apart. */
+export function handlerKeyOf(key: string, generation: number, id: string): string {
+  return keyBelow(key, generation, `@failure-${toHex(sha256(toUtf8(id)).subarray(0, hashBytes))}`)
+}
+
+/** The handler's encoded arguments. If they cannot be stored together, it gets only the text of the error, and no `args`. */
+export function handlerInputOf(error: StoredValue, run: WorkRun): Uint8Array {
+  const failed: FailedRun = { ...run, state: 'failed' }
+  const whole = attempt(() => encode([errorOfFailure(error), failed]))
+  if (whole !== undefined && whole.length <= contentBytesMax) return whole
+  return encode([errorOfFailure(error, 'text'), { ...failed, args: [] }])
+}
+
+/**
+ * If the commit fails, give its conditions to `declarations.distrust`.
+ * @param failed - has the failed state, and the version that the commit replaces.
+ */
+export async function startOfHandler(
+  { contents, starts }: HandlerParts,
+  failed: StoredRun,
+  functionName: string,
+): Promise<RunChange> {
+  const { row, version } = failed
+  const { module, carried, traceContext } = row
+  const { value } = row.state as EndedState
+  const load = (stored: StoredValue): Promise<Uint8Array | undefined> =>
+    contents.load(stored).catch(recoverWith(undefined, 'content-missing', 'state-damaged'))
+  const run = workRunOf({
+    key: firstKeyOf(failed),
+    attempt: (row.failures?.count ?? 0) + 1,
+    attempts: row.retries?.attempts ?? 1,
+    startedAtMs: row.startedAtMs,
+    functionName: row.functionName,
+    input: await load(row.input),
+    carried,
+  })
+  const input = handlerInputOf((await load(value)) ?? value, run)
+  const parent = { key: run.key, awaits: false, id: runIdOf(row) }
+  const key = handlerKeyOf(run.key, generationOf(row), `${parent.id} ${version}`)
+  const call = { module, functionName, input, deadlineMs: Infinity, retentionMs: retentionMsDefault }
+  const { template, check } = await starts.declared({ ...call, carried, traceContext, given: [] })
+  const spec = starts.specOf(template, await contents.store(input, rowNameOf(key)))
+  return together(check, startOf(key, firstRow({ ...spec, parent, isOfHandler: true })))
+}
