@@ -31,7 +31,7 @@ export { type AuditReader, type RevokeOptions, System } from './services/system.
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal } from './os/workers/current-job.ts'
-export type { Middleware, WrappedStep } from './services/durable/replay/middleware.ts'
+export type { ExecutionState, Middleware, WrappedStep } from './services/durable/replay/middleware.ts'
 export { step } from './node/jobs/step.ts'
 export { exitOnSignal } from './node/exit-on-signal.ts'
 export { declaresCleanups, pinned } from './services/durable/replay/marks.ts'

@@ -270,6 +270,10 @@ export interface RunHistory {
   readonly code: CodeRelation
   /** The latest execution was lost or aborted, so it may have begun a body that has no entry. */
   readonly wasCutOff?: boolean | undefined
+  /** The previous execution has ended with this flag, so no attempt follows if the function throws. Only for a work. */
+  readonly isFailureFinal?: boolean | undefined
+  /** The encoded value for the middleware. Only for a work. */
+  readonly carried?: Uint8Array | undefined
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
   /**
@@ -309,8 +313,6 @@ export interface RunHistory {
 export interface ExecutionRequest extends RunHistory {
   readonly moduleUrl: string
   readonly functionName: string
-  /** As in `JobSettings`. */
-  readonly carried?: Uint8Array | undefined
   /** As in `JobRequest`. */
   readonly terms?: string | undefined
   readonly traceContext?: TraceContext | undefined
@@ -402,6 +404,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
        * first.
        */
       readonly needsPin?: true
+      /** Set if the reason is that the middleware has made a failure final, and the function has yet to undo its steps. */
+      readonly isFailureFinal?: true
     }
   /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
   | {

@@ -15,6 +15,7 @@ export interface WorkTarget {
   readonly work?: () => object
   /** Unset if the work is only named here. */
   readonly defaults?: Defaults | undefined
+  readonly middleware?: { readonly carry?: () => unknown } | undefined
   /** It comes from a client's `with`. */
   readonly hasOptions?: boolean
 }

@@ -14,7 +14,8 @@ import { nameInWork, type Work, workKey } from '../services/durable/work/interfa
 import type { System } from '../services/system.ts'
 import type { Target } from './memory-run.ts'
 import { TestTime } from './test-time.ts'
-import { wrapBody } from '../services/durable/replay/middleware.ts'
+import { type ExecutionState, type Middleware, wrapBody } from '../services/durable/replay/middleware.ts'
+import { retryAdviceOf } from '../services/durable/replay/retry-errors.ts'
 
 /** A module or a work. */
 export interface CheckedCode extends KnownClasses {
@@ -22,7 +23,10 @@ export interface CheckedCode extends KnownClasses {
   find(functionName: string): Target
 }
 
-type Verdict = Awaited<ReturnType<typeof rehearse>>
+type Verdict = Awaited<ReturnType<typeof rehearse>> | undefined
+
+/** Begins the problem of a run that its middleware refuses. No patch helps such a run. */
+export const middlewareProblem = 'Its middleware threw'
 
 export const replayTimeoutMsDefault = 10_000
 
@@ -63,27 +67,51 @@ export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Incompat
   } catch (error) {
     return { verdict: 'stops', problem: messageOf(error) }
   }
-  // A function without steps does its work when it is called.
-  if (!run.journal.some((entry) => 'type' in entry)) return undefined
+  const middleware = (workTargetOf(target)?.work?.() as Work | undefined)?.[workKey].middleware
+  const hasSteps = run.journal.some((entry) => 'type' in entry)
+  // A run without a key only asks whether the function exists.
+  if (!hasSteps && (run.key === '' || !lacksValue(run, middleware))) return undefined
   const { clock } = new TestTime(Date.now())
   const thread = { ...code, clock, system: noSystem }
   const begin: Stage['begin'] = (history, standIns) => Replayer.rehearsing(history, thread, standIns, target)
-  const replay = (): Promise<Verdict> => rehearse({ history: { ...run, code: 'changed' }, clock, begin })
+  // A function without steps does its work when it is called.
+  const replay = async (): Promise<Verdict> =>
+    hasSteps ? await rehearse({ history: { ...run, code: 'changed' }, clock, begin }) : undefined
   const verdict = await currentJob.run(new RunningJob(), () =>
-    withSystem(noSystem, () => inContext(run, target, replay)),
+    withSystem(noSystem, () => inContext(run, middleware, replay)),
   )
-  if (!('problem' in verdict)) return undefined
+  if (verdict === undefined || !('problem' in verdict)) return undefined
   // Without their keys, runs with the same problem have the same text.
   return { ...verdict, problem: verdict.problem.replace(`The run "${run.key}"`, 'The run') }
 }
 
 /** The function may need the context of its middleware to choose its steps. */
-async function inContext(run: SavedRun, target: Target, replay: () => Promise<Verdict>): Promise<Verdict> {
-  const middleware = (workTargetOf(target)?.work?.() as Work | undefined)?.[workKey].middleware
+async function inContext(
+  run: SavedRun,
+  middleware: Middleware | undefined,
+  replay: () => Promise<Verdict>,
+): Promise<Verdict> {
   if (middleware?.execution === undefined) return await replay()
-  try {
-    return (await wrapBody('execution', (next) => middleware.execution?.(workRunOf(run), next), replay)) as Verdict
-  } catch (error) {
-    return { verdict: 'unsure', problem: `Its middleware threw: ${messageOf(error)}` }
+  let verdict: Verdict
+  const execute = async (): Promise<ExecutionState> => {
+    verdict = await replay()
+    return 'waiting'
   }
+  try {
+    await wrapBody('execution', (next) => middleware.execution?.(workRunOf(run), next), execute)
+    return verdict
+  } catch (error) {
+    const isFinal = retryAdviceOf(error, Date.now()) === 'never'
+    const fate = isFinal ? 'The run would fail' : 'If a worker does the same, the run uses up its attempts and fails'
+    const cure = lacksValue(run, middleware)
+      ? 'It carries no value: let middleware.execution call next() when run.carried is undefined.'
+      : 'Let middleware.execution accept this run, or give the check the environment that it needs.'
+    const problem = `${middlewareProblem}: ${messageOf(error).replace(/\.$/, '')}. ${fate} without running its undos. ${cure}`
+    return { verdict: isFinal ? 'fails' : 'unsure', problem }
+  }
+}
+
+/** True of the runs that were started before their work had a middleware, and of most scheduled runs. */
+function lacksValue({ carried }: SavedRun, middleware: Middleware | undefined): boolean {
+  return carried === undefined && middleware?.carry !== undefined
 }

@@ -9,7 +9,14 @@ import { attempt } from '../base/thrown.ts'
 import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
 import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
 import { isWork, workKey } from '../services/durable/work/interface.ts'
-import { type CheckedCode, codeOfExports, codeOfWork, dryRun, replayTimeoutMsDefault } from './dry-run.ts'
+import {
+  type CheckedCode,
+  codeOfExports,
+  codeOfWork,
+  dryRun,
+  middlewareProblem,
+  replayTimeoutMsDefault,
+} from './dry-run.ts'
 import type { Incompatibility } from '../services/durable/replay/rehearsal.ts'
 import { readJournalFile, writeJournalFile } from './journal-file.ts'
 import { FamilyRun, type TestRun } from './test-run.ts'
@@ -87,9 +94,11 @@ export async function checkJournals(
   if (findings.length === 0) return report
   const lines = findings.slice(0, findingsShownMax).map(({ file, problem }) => `- ${file}: ${problem}`)
   const message = [`${findings.length} of ${files.length} saved runs would not continue with this code.`, ...lines]
+  const needsPatch = findings.some(({ problem }) => !problem.startsWith(middlewareProblem))
+  const cure = needsPatch ? 'Put the change behind step.patched' : 'Change the middleware'
   throw new CardumenError('run-stopped', message.join('\n'), {
     cause: report,
-    hint: 'Put the change behind step.patched, or delete the journals that no live run resembles any more.',
+    hint: `${cure}, or delete the journals that no live run resembles any more.`,
   })
 }
 

@@ -144,6 +144,7 @@ export class MemoryRun {
   #cancelReason: CancelReason | undefined
   #isUntouched = true
   #wasCutOff = false
+  #isFailureFinal = false
 
   constructor(family: Family, start: RunStart) {
     this.key = start.key
@@ -221,6 +222,7 @@ export class MemoryRun {
     this.close()
     this.#warmLength = undefined
     this.#wasCutOff = true
+    this.#isFailureFinal = false
     void Promise.resolve(after).then(() => {
       if (this.#replayer === undefined) this.#executeSoon()
       release()
@@ -287,6 +289,8 @@ export class MemoryRun {
       inbox: [...this.inbox.values()],
       code: 'same' as const,
       wasCutOff: this.#wasCutOff,
+      isFailureFinal: this.#isFailureFinal,
+      carried: this.carried,
       cancel: reason,
       isAwaited: this.#parent !== undefined,
       valueBytesMax: contentBytesMax,
@@ -508,6 +512,7 @@ export class MemoryRun {
 
   #onEnd(end: ReplayEnd): void {
     this.#leave()
+    this.#isFailureFinal = end.kind === 'again' && (end.isFailureFinal ?? this.#isFailureFinal)
     this.#warmLength = end.kind === 'suspended' && end.isWarm === true ? this.journal.length : undefined
     if (end.kind === 'suspended') {
       this.suspension = { ...end, entries: [] }

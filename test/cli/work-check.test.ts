@@ -9,7 +9,7 @@ import { slow } from '../support/effort.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
 const head = `import { appendFileSync } from 'node:fs'
-  import { defineService, defineWork, join, step } from '${import.meta.resolve('cardumen')}'
+  import { defineService, defineWork, join, NonRetryableError, step } from '${import.meta.resolve('cardumen')}'
   import { z } from '${import.meta.resolve('zod')}'
   const act = (name) => step(name, () => appendFileSync('bodies', name))
   const wait = () => step.receive('go', z.boolean())
@@ -24,6 +24,9 @@ const main = `${head}
   await system.open(Account, '/ana').pay()
   await flows.report.with({ key: 'later', delayMs: 1e9 }).start()
   await system.schedule('/nightly', '0 3 1 1 *', flows.report)
+  await system.open(mails).send.with({ key: 'queued', delayMs: 1e9 }).start()
+  await system.schedule('/weekly', '0 3 1 1 *', system.open(mails).send)
+  await system.schedule('/of-acme', '0 3 1 1 *', system.open(mails).send.with({ carried: 'acme' }))
   for (const run of [await flows.order.with({ key: 'order' }).start(), await system.open(mails).send.with({ key: 'mail' }).start()])
     while ((await run.describe()).state !== 'waiting') await new Promise((resolve) => setTimeout(resolve, 20))`
 
@@ -70,6 +73,13 @@ it('work check finds what a release would stop, and runs no body', slow, async (
   assert.deepEqual(await check(bad), [1, 'later stops', 'order stops', '/nightly stops'])
   assert.deepEqual(await check(bad, 'app.js'), [1, 'mail stops', '/ana stops'])
   assert.ok(!existsSync(join(bad, 'bodies')))
+
+  const strict = release('strict', {
+    'app.js': `${head}
+      const execution = ({ carried }, next) => carried ? next() : Promise.reject(new NonRetryableError('No tenant.'))
+      export const mails = defineWork('mails', { send() {} }, { middleware: { carry() {}, execution } })`,
+  })
+  assert.deepEqual(await check(strict, 'app.js'), [1, 'mail fails', 'queued fails', '/weekly fails'])
 
   const looping = release('looping', {
     'flows.js': flows("while (!process.env.READY); await act('charge')"),

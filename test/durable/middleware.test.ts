@@ -3,7 +3,16 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
 import { it } from 'node:test'
-import { defineWork, type Middleware, NonRetryableError, step, type System } from 'cardumen'
+import {
+  type CardumenError,
+  defineWork,
+  type ExecutionState,
+  type Middleware,
+  NonRetryableError,
+  RetryAfterError,
+  step,
+  type System,
+} from 'cardumen'
 import { simulate } from 'cardumen/simulate'
 import { checkCrashes, checkJournals, saveJournal, testRun } from 'cardumen/testing'
 import { z } from 'zod'
@@ -240,4 +249,155 @@ it('each attempt of a body or an undo is wrapped, and fails with its wrapper', a
     await assert.rejects(system.open(shop).order(), /declined/)
     assert.deepEqual(seen.splice(0), ['a 3', 'b.0 1', 'a.undo 1'])
   })
+})
+
+const answers = {
+  plain: () => new Error('Plain.'),
+  never: () => new NonRetryableError('Never.'),
+  after: () => new RetryAfterError('After.', 20_000),
+  postponed: () => new RetryAfterError('Postponed.', 10_000, { usesAttempt: false }),
+}
+type Answer = keyof typeof answers
+type Shape = 'job' | 'step' | 'saga'
+
+class Refusal extends Error {
+  answer: Answer = 'plain'
+}
+
+/** A function whose requests are refused by the script. Either it or its middleware turns a refusal into a retry error. */
+function syncWith(script: Answer[], shape: Shape, by: 'function' | 'middleware', note: (name: string) => void) {
+  const request = (): void => {
+    note('request')
+    const answer = script.shift()
+    if (answer !== undefined) throw Object.assign(new Refusal('Plain.'), { answer })
+  }
+  const classify = (error: unknown, cause = error): never => {
+    throw cause instanceof Refusal && cause.answer !== 'plain' ? answers[cause.answer]() : error
+  }
+  const body = async (): Promise<void> => {
+    // The undo waits for its second attempt, so the run is released in between.
+    if (shape === 'saga')
+      await step('charge', () => note('charge'), {
+        undo: (_, { attempt }) => (attempt === 1 ? assert.fail() : note(`refund ${who()}`)),
+        undoOptions: { attempts: 2 },
+      })
+    if (shape === 'job') request()
+    else await step('request', request)
+  }
+  const execution: Middleware['execution'] = (_, next) =>
+    tenant.run('acme', next).catch((error: Error) => classify(error, error.cause))
+  const user = (): Promise<void> => (by === 'function' ? body().catch(classify) : body())
+  return defineWork('sync', { user }, { cleanups: 'declared', errors: { Refusal }, middleware: { execution } })
+}
+
+it('a retry error of an execution counts as if the function had thrown it', slow, async () => {
+  const scripts = fc.array(fc.constantFrom(...(Object.keys(answers) as Answer[])), { minLength: 1, maxLength: 4 })
+  const shapes = fc.constantFrom<Shape>('job', 'step', 'saga')
+  const property = fc.asyncProperty(
+    scripts,
+    shapes,
+    fc.integer({ min: 1, max: 4 }),
+    async (script, shape, attempts) => {
+      // The last attempt of a saga is undone before the middleware can postpone it.
+      fc.pre(shape !== 'saga' || script.lastIndexOf('postponed') < attempts - 1)
+      const logs = { function: [] as string[], middleware: [] as string[] }
+      for (const by of ['function', 'middleware'] as const) {
+        const log = logs[by]
+        const noteFailure = ({ cause }: Error): number => log.push((cause as Error).message)
+        const tested = syncWith([...script], shape, by, (name) => log.push(name))
+        await testRun(tested.user, [], { attempts }).result().catch(noteFailure)
+        await simulated(async (system) => {
+          const sync = syncWith([...script], shape, by, (name) => log.push(name))
+          await system.serve(sync)
+          const run = await system.open(sync).user.with({ attempts }).start()
+          await run.result().catch(noteFailure)
+          const { startedAtMs, endedAtMs = 0, owedUndos } = await run.describe()
+          log.push(`${Math.round((endedAtMs - startedAtMs) / 10_000) * 10} s`)
+          assert.equal(owedUndos, undefined)
+        })
+      }
+      assert.deepEqual(logs.middleware, logs.function)
+    },
+  )
+  await fc.assert(property, { numRuns: 25 })
+})
+
+it('a middleware ends a saga with its undos, and does not postpone one that is undone', async () => {
+  for (const [answer, attempts] of [
+    ['never', 3],
+    ['postponed', 1],
+  ] as const) {
+    const log: string[] = []
+    const sync = syncWith([answer], 'saga', 'middleware', (name) => log.push(name))
+    await simulated(async (system) => {
+      await system.serve(sync)
+      const run = await system.open(sync).user.with({ attempts }).start()
+      await assert.rejects(run.result(), new RegExp(answer, 'i'))
+      await run.retry()
+      await run.result()
+    })
+    assert.deepEqual(log, ['charge', 'request', 'refund acme', 'charge', 'request'])
+  }
+})
+
+it('a middleware makes a timeout final, and leaves a missed deadline its code', () =>
+  simulated(async (system) => {
+    let calls = 0
+    const execution: Middleware['execution'] = (_, next) => {
+      calls++
+      return next().catch(() => Promise.reject(answers.never()))
+    }
+    const work = defineWork('w', { hang }, { middleware: { execution } })
+    await system.serve(work)
+    await assert.rejects(system.open(work).hang.with({ attempts: 3, attemptTimeoutMs: 500 })(), /Never/)
+    assert.equal(calls, 1)
+    await assert.rejects(system.open(work).hang.with({ deadlineMs: 500 })(), { code: 'timed-out' })
+  }))
+
+it('next tells a wait from an end', async () => {
+  const states: ExecutionState[] = []
+  const execution: Middleware['execution'] = async (_, next) => states.push((await next()) as ExecutionState)
+  const nap = () => step.sleep('nap', 1_000)
+  const work = defineWork('w', { nap, first: () => step.continueAs(nap) }, { middleware: { execution } })
+  await testRun(work.first).result()
+  assert.deepEqual(states, ['waiting', 'waiting', 'ended'])
+})
+
+it('a child warns only if its own carry gives another value than it inherits', async (context) => {
+  const warnings = context.mock.method(process, 'emitWarning', () => undefined)
+  const ofUser = defineWork('users', { who }, { middleware: { carry: () => undefined } })
+  const functions = {
+    who,
+    same: () => step.call('c', other.who),
+    chosen: () => tenant.run('zeta', () => step.with({ carried: 'zeta' }).call('c', who)),
+    empty: () => tenant.run(undefined, () => step.call('c', who)),
+    calls: () => tenant.run('zeta', () => step.call('c', who)),
+    starts: () => tenant.run('zeta', () => step.start('c', other.who)),
+    crosses: () => step.call('c', ofUser.who),
+  }
+  const parents = defineWork('parents', functions, { middleware: ofTenant })
+  for (const each of Object.values<() => unknown>(parents)) await testRun(each, [], { carried: 'acme' }).result()
+  const named = warnings.mock.calls.flatMap(
+    (call) => /parents\.(\w+), .*step\.with/.exec(String(call.arguments[0]))?.[1] ?? [],
+  )
+  assert.deepEqual(named, ['calls', 'starts', 'crosses'])
+})
+
+it('a check says that a new middleware would fail the runs that carry nothing', async () => {
+  const functions = { nap: () => step.sleep('nap', 1_000) }
+  const run = testRun(defineWork('w', functions).nap)
+  await run.result()
+  const file = `${temporaryFolder().path}/run.json`
+  await saveJournal(run, file)
+  for (const [answer, verdict] of [
+    ['never', 'fails'],
+    ['plain', 'unsure'],
+  ] as const) {
+    const middleware = { carry: who, execution: () => Promise.reject(answers[answer]()) }
+    await assert.rejects(checkJournals(file, defineWork('w', functions, { middleware })), (error: CardumenError) => {
+      assert.partialDeepStrictEqual(error.cause, { findings: [{ verdict }] })
+      assert.match(error.message, /when run\.carried is undefined/)
+      return error.hint?.startsWith('Change the middleware')
+    })
+  }
 })

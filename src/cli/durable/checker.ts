@@ -38,6 +38,11 @@ type Outcome = Checked['outcome']
 const lossesMax = 3
 const none = new Uint8Array(0)
 
+/** A run, or what a schedule starts. */
+interface StoredCall extends Pick<SavedRun, 'key' | 'module' | 'functionName' | 'carried'> {
+  readonly input: Parameters<CheckedState['contents']['load']>[0]
+}
+
 export class Checker {
   readonly #state: CheckedState
   readonly #process: CheckProcess
@@ -55,6 +60,8 @@ export class Checker {
   readonly #losses = new Map<string, { readonly count: number; readonly finding: Incompatibility }>()
   /** What is known of functions for which only their existence counts. */
   readonly #existence = new Map<string, Outcome>()
+  /** The functions whose middleware has accepted a run without a carried value. One job stands for their whole backlog. */
+  readonly #needNoValue = new Set<string>()
 
   constructor(state: CheckedState, process: CheckProcess, project: Project, skipped: readonly string[]) {
     this.#skipped = new Set(skipped)
@@ -118,18 +125,19 @@ export class Checker {
         continue
       }
       const { key, row } = run
-      const { functionName } = row.continuation ?? row
+      const { functionName, input } = row.continuation ?? row
       const read = (): Promise<SavedRun | undefined> => this.#state.savedRunOf(run)
       // The next runs of a pinned function need a bundle of the new code.
       if (row.pin !== undefined) await this.#codeOf(row.module)
-      const outcome = row.pin === undefined ? await this.#checkCall(row.module, functionName, read) : 'pinned'
+      const call = { key, module: row.module, functionName, input, carried: row.carried }
+      const outcome = row.pin === undefined ? await this.#checkCall(call, read) : 'pinned'
       yield { kind: 'run', key, code: `${row.module} ${functionName}`, outcome }
     }
     for await (const { entries } of pagesOf(engine, scheduleTable.prefix))
       for (const entry of entries) {
         const { path, template }: Pick<ScheduleRow, 'path'> & Partial<ScheduleRow> = scheduleTable.read(entry)
         const outcome = template
-          ? await this.#checkCall(template.module, template.functionName)
+          ? await this.#checkCall({ ...template, key: path })
           : unreadable('Its row cannot be read.')
         yield {
           kind: 'schedule',
@@ -156,7 +164,8 @@ export class Checker {
     }
   }
 
-  async #checkCall(module: string, functionName: string, read?: () => Promise<SavedRun | undefined>): Promise<Outcome> {
+  async #checkCall(call: StoredCall, read?: () => Promise<SavedRun | undefined>): Promise<Outcome> {
+    const { key, module, functionName } = call
     if (this.#skipped.has(module) || this.#skipped.has(workNameOf(module) ?? module)) return 'skipped'
     const code = await this.#codeOf(module)
     if (typeof code !== 'string') return code ?? 'unchecked'
@@ -165,11 +174,17 @@ export class Checker {
     const existence =
       this.#existence.get(subject) ?? (await this.#ask(subject, () => ({ kind: 'run', code, run: bare })))
     this.#existence.set(subject, existence)
-    if (existence !== 'fits' || read === undefined) return existence
-    return await this.#ask(subject, async () => {
-      const run = await read()
-      return run?.journal.length ? { kind: 'run', code, run } : undefined
+    if (existence !== 'fits') return existence
+    const mayBeRefused =
+      call.carried === undefined && workNameOf(module) !== undefined && !this.#needNoValue.has(subject)
+    const outcome = await this.#ask(subject, async () => {
+      const run = await read?.()
+      if (run?.journal.length) return { kind: 'run', code, run }
+      if (!mayBeRefused) return undefined
+      return { kind: 'run', code, run: { ...bare, ...run, key, input: await this.#state.contents.load(call.input) } }
     })
+    if (mayBeRefused && outcome === 'fits') this.#needNoValue.add(subject)
+    return outcome
   }
 
   async #codeOf(module: string): Promise<string | Incompatibility | undefined> {

@@ -28,10 +28,25 @@ import type { StepErrors } from './step-errors.ts'
 import { hasEffect, listOf } from './step-requests.ts'
 import type { OpenUndo } from './undo-ledger.ts'
 
+/** How a function has failed its attempt, for a middleware that may replace the error. */
+export interface Thrown {
+  readonly error: unknown
+  readonly step: StepIdentity | undefined
+  /** Another attempt would be sound, and no undo has begun. */
+  readonly isRepeatable: boolean
+  /** The undos were left for later, since another attempt was to follow. */
+  readonly hasUndosLeft: boolean
+}
+
 /** An execution at the moment of the decision. */
 export interface Situation {
   readonly history: RunHistory
-  readonly thread: { readonly clock: Clock; readonly dateMs?: () => number; readonly standIns?: StandIns }
+  readonly thread: {
+    readonly clock: Clock
+    readonly dateMs?: () => number
+    readonly standIns?: StandIns
+    readonly onThrown?: (thrown: Thrown) => void
+  }
   readonly call: FunctionCall
   readonly writer: JournalWriter
   readonly recorded: RecordedSteps
@@ -81,7 +96,7 @@ export function afterReturn(situation: Situation, returned: Returned): Decision 
 
 function afterThrow(situation: Situation, error: unknown): Decision {
   const { call, writer, thread, errors, cancelReason, exceeded, isOnlyReplayed } = situation
-  const { key, journal, attempt = 1, attempts = 1 } = situation.history
+  const { key, journal, attempt = 1, attempts = 1, isFailureFinal = false } = situation.history
   call.noteLeftOvers()
   const atMs = thread.clock.wallMs()
   const cause = errors.stepThatCaused(error)
@@ -95,6 +110,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   const isRetried = isOnlyReplayed && cause !== undefined && kind !== 'unsound' && isCoveredByRetry(journal, cause)
   const thrown = { error, step, record: errors.recordOf(error) }
   const failure = failureOf(key, thrown, kind, call.live.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
+  if (isFailureFinal) failure.mayRepeat = false
   const hasAttemptLeft = attempt < attempts || failure.isPostponed === true
   const isLast = failure.mayRepeat !== true || !hasAttemptLeft || cancelReason !== undefined
   if (isLast && !isRetried && thread.standIns === undefined) {
@@ -116,6 +132,12 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   if (isLast) call.noteOwed(false)
   const lacksUndo = isLast && missingUndosOf(situation).length > 0
   const owesUndos = call.undos?.latest !== undefined
+  thread.onThrown?.({
+    error,
+    step,
+    isRepeatable: kind === 'sound' && !call.isLeft && !isFailureFinal,
+    hasUndosLeft: !isLast && (owesUndos || writer.ledger !== undefined || call.hasLeftChildren),
+  })
   return {
     kind: 'failed',
     entries: writer.takeUnsent(),

@@ -22,6 +22,7 @@ import {
   type Outcome,
   type PendingStep,
 } from './live-steps.ts'
+import { warnOfOtherValue } from './inherited-value.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { type AwaitClocks, PlainAwaits, subjectOf } from './plain-awaits.ts'
 import { PlainWrites } from './plain-writes.ts'
@@ -123,12 +124,14 @@ export class FunctionCall {
   readonly #races = new RaceTracker()
   readonly #run: Step['run']
   readonly #caller: Caller
+  readonly #carried: Uint8Array | undefined
   #hasCausedRejection = false
   /** Maps each explicit child key to the id of the latest step that has called that child. */
   #callsByKey: Map<string, string> | undefined
 
   constructor(history: RunHistory, caller: Caller) {
     this.#run = currentRunOf(history)
+    this.#carried = history.carried
     this.#caller = caller
     this.live = new LiveSteps(history, caller)
     this.pending = new PendingSteps(this.live)
@@ -224,6 +227,10 @@ export class FunctionCall {
     const isAwaited = (step: PendingStep): boolean =>
       this.live.childOutcomeOf(step) === undefined && this.undos?.followsOpen(step) === true
     return !this.isLeft && this.#leftCalls?.some(isAwaited) === true ? this.#latestOutcomeAtMs + graceMs : 0
+  }
+
+  get hasLeftChildren(): boolean {
+    return (this.#leftCalls?.length ?? 0) > 0
   }
 
   /** Notes the children that a failed or cancelled run leaves behind: those with undos, and those that may build on its undone steps. */
@@ -353,6 +360,8 @@ export class FunctionCall {
     const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
+    if ('target' in request && this.#caller.thread().standIns === undefined)
+      warnOfOtherValue(this.target, this.#carried, request)
     if (isStale) this.staleStep ??= step.identity
     if (hasEffect(step.identity)) for (const each of cancelled) each.wentOnWith ??= step.identity
     if (this.returned === undefined) this.failed.onAsked()

@@ -3,6 +3,9 @@ import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../../base/options.ts'
 import type { StepContext, WorkRun } from './step.ts'
 
+/** What `next()` of an execution resolves to. `waiting`: the run will be executed again. `ended`: it will not. */
+export type ExecutionState = 'ended' | 'waiting'
+
 /** Gives the runs of a work a context, such as a tenant or a logger. If a method throws, the wrapped code does not begin. */
 export interface Middleware<Carried = unknown> {
   /**
@@ -12,10 +15,11 @@ export interface Middleware<Carried = unknown> {
   carry?(): Carried
   /**
    * Wraps each execution. The function, its steps, its undos and the hooks of `serve` see the asynchronous context of `next()`.
-   * That resolves when the function has returned or only waits, and rejects if it has failed. The attempt also fails if this
-   * method throws, or ends without the call.
+   * That resolves to an `ExecutionState`, and rejects if the attempt has failed. A `NonRetryableError` or `RetryAfterError` of
+   * this method then replaces the failure. The attempt also fails if this method throws, or ends without the call.
    */
-  execution?(run: WorkRun<Carried>, next: () => Promise<void>): unknown
+  // oxlint-disable-next-line typescript/no-explicit-any -- released programs both take and pass `next` as `() => Promise<void>`
+  execution?(run: WorkRun<Carried>, next: () => Promise<any>): unknown
   /** Wraps each attempt of a body or an undo. That attempt fails if this method throws, or ends without calling `next`. */
   step?(step: WrappedStep<Carried>, next: () => Promise<unknown>): unknown
 }

@@ -50,6 +50,7 @@ import {
   isUndoing,
   type Situation,
   staleEndOf,
+  type Thrown,
   undoNext,
 } from './ending.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
@@ -87,6 +88,8 @@ export interface ReplayThread extends CallThread {
   readonly system: System
   readonly warmRuns?: WarmRuns<Replayer> | undefined
   readonly wrapStep?: StepWrapper
+  /** Called before `onEnd`, if the attempt fails because the function has thrown. */
+  readonly onThrown?: (thrown: Thrown) => void
   /** The span of this execution. */
   readonly traceContext?: TraceContext | undefined
   /** The time that `Date` shows the function, if it differs from `clock`. A test skips time only on `clock`. */

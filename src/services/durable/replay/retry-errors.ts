@@ -62,11 +62,14 @@ export function retryErrorNameOf(target: unknown): string | undefined {
   )
 }
 
-/** What the outermost retry error in the chain of causes asks for: a pause, or no further attempt. */
-export function retryAdviceOf(thrown: unknown, nowMs: number): Pause | 'never' | undefined {
+/**
+ * What the outermost retry error in the chain of causes asks for: a pause, or no further attempt.
+ * @param boundary - a cause at which the search stops.
+ */
+export function retryAdviceOf(thrown: unknown, nowMs: number, boundary?: unknown): Pause | 'never' | undefined {
   let mayPostpone = true
   let error = thrown
-  for (let depth = 0; depth < causesMax && Object(error) === error; depth++) {
+  for (let depth = 0; depth < causesMax && Object(error) === error && error !== boundary; depth++) {
     if (isInstanceOf(NonRetryableError, error)) return 'never'
     if (isInstanceOf(RetryAfterError, error)) {
       const after = fieldOf(error as object, 'retryAfter')

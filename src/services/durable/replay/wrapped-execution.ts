@@ -3,18 +3,23 @@
  *
  * A middleware fails closed. The function is called only through its `next`, and the end is reported only when the middleware
  * has ended too, so that its error can still fail the attempt. `around` has no say in either.
+ *
+ * A middleware sees a failure only after the replayer has decided whether to undo. If it makes the failure final, the run is
+ * replayed once more for its undos. That is not stored: after a crash, the replay fails alike, and the middleware answers again.
  */
 import { decodeCopy } from '../../../base/codec/codec.ts'
-import { messageOf } from '../../../base/thrown.ts'
+import { isError, messageOf } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel } from '../../../platform/clock.ts'
 import { outcomeOfCancellation, outcomeOfTimeout, type ToReplayer } from '../../../platform/execution-messages.ts'
 import type { CancelReason, Outcome, ReplayEnd, RunHistory } from '../../../platform/journal.ts'
+import type { Thrown } from './ending.ts'
 import type { DurableFunction } from './function-call.ts'
 import type { Replayer, ReplayThread } from './replayer.ts'
+import { retryAdviceOf } from './retry-errors.ts'
 import { failureOf } from './run-ends.ts'
 import { StepErrors } from './step-errors.ts'
 import { type StepWrapper, withSystem, type WorkRun } from './step.ts'
-import { type Middleware, nextNotCalled, wrapBody } from './middleware.ts'
+import { type ExecutionState, type Middleware, nextNotCalled, wrapBody } from './middleware.ts'
 
 /** A cancellation or a hook waits this long for the context of a wrapper. */
 export const wrapperMsMax = 30_000
@@ -51,7 +56,7 @@ class WrappedExecution implements Executing {
   readonly #thread: ReplayThread
   readonly #inner: Executing
   /** What `next` returns. */
-  readonly #executed = Promise.withResolvers<void>()
+  readonly #executed = Promise.withResolvers<ExecutionState>()
   /** Resolves when a cancellation has waited long enough for `around`. */
   readonly #overdue = Promise.withResolvers<void>()
   /** A replayer must take no turn before its function is called. Undefined from then on. */
@@ -59,6 +64,7 @@ class WrappedExecution implements Executing {
   #innerEnd: ReplayEnd | undefined
   /** The error with which `next` has rejected. */
   #failure: unknown
+  #thrown: Thrown | undefined
   #wrapperEnd: 'returned' | { readonly error: unknown } | undefined
   #cancelReason: CancelReason | undefined
   #cancelTimer: Cancel | undefined
@@ -69,7 +75,11 @@ class WrappedExecution implements Executing {
     this.#history = history
     this.#thread = thread
     this.#cancelReason = history.cancel
-    this.#inner = create(history, { ...thread, onEnd: (end) => this.#onInnerEnd(end) })
+    this.#inner = create(history, {
+      ...thread,
+      onThrown: (thrown) => (this.#thrown = thrown),
+      onEnd: (end) => this.#onInnerEnd(end),
+    })
     // The wrapper need not await the execution.
     this.#executed.promise.catch(() => undefined)
   }
@@ -101,10 +111,10 @@ class WrappedExecution implements Executing {
     this.#isClosed = true
     this.#cancelTimer?.()
     if (this.#innerEnd === undefined) this.#inner.close()
-    this.#executed.resolve()
+    this.#executed.resolve('waiting')
   }
 
-  async #wrap(next: () => Promise<void>): Promise<void> {
+  async #wrap(next: () => Promise<ExecutionState>): Promise<void> {
     const { run, middleware, around } = this.#wrapping
     try {
       await (around === undefined ? middleware?.execution?.(run, next) : around(run, next))
@@ -120,7 +130,7 @@ class WrappedExecution implements Executing {
       this.#fail(this.#wrapperEnd === 'returned' ? nextNotCalled('execution') : this.#wrapperEnd.error)
   }
 
-  #next(target: DurableFunction): Promise<void> {
+  #next(target: DurableFunction): Promise<ExecutionState> {
     const held = this.#held
     if (held !== undefined && !this.#isClosed) {
       this.#held = undefined
@@ -136,8 +146,11 @@ class WrappedExecution implements Executing {
     this.#innerEnd = end
     if (end.kind === 'failed') {
       this.#failure = decodeCopy(end.value)
+      // The stored copy has lost its class, by which a middleware may tell errors apart.
+      const cause = this.#wrapping.around === undefined ? this.#thrown?.error : undefined
+      if (isError(this.#failure) && isError(cause)) this.#failure.cause = cause
       this.#executed.reject(this.#failure)
-    } else this.#executed.resolve()
+    } else this.#executed.resolve(end.kind === 'done' || end.kind === 'cancelled' ? 'ended' : 'waiting')
     if (this.#wrapping.around !== undefined) this.#end(end)
     else if (this.#wrapperEnd === undefined) this.#limitWrapper()
     else this.#conclude(end)
@@ -146,9 +159,32 @@ class WrappedExecution implements Executing {
   /** Both the function and the middleware have ended. */
   #conclude(end: ReplayEnd): void {
     if (this.#isClosed || typeof this.#wrapperEnd !== 'object') return this.#end(end)
-    if (this.#mayStillFail(end)) return this.#fail(this.#wrapperEnd.error)
-    this.#wrapping.onIgnored?.(this.#wrapperEnd.error)
+    const { error } = this.#wrapperEnd
+    if (this.#mayStillFail(end)) return this.#fail(error)
+    const advice = retryAdviceOf(error, this.#nowMs, this.#failure)
+    if (end.kind === 'failed' && advice !== undefined) return this.#replaceFailure(end, error)
+    this.#wrapping.onIgnored?.(error)
     this.#end(end)
+  }
+
+  /** The middleware has answered a failure with an error that says whether and when to try again. */
+  #replaceFailure(end: Outcome, error: unknown): void {
+    const thrown = this.#thrown
+    // A missed deadline or a divergence is final, and keeps its code.
+    if (thrown === undefined && end.mayRepeat !== true) return this.#end(end)
+    const { attempt = 1, attempts = 1 } = this.#history
+    const failure = this.#failureOf(error)
+    const mayRepeat = failure.mayRepeat === true && thrown?.isRepeatable !== false
+    const isLast = !mayRepeat || (attempt >= attempts && failure.isPostponed !== true)
+    if (isLast && thrown?.hasUndosLeft === true) {
+      const entries = end.entries.filter(({ kind }) => kind !== 'threw')
+      return this.#end({ kind: 'again', entries, isFailureFinal: true })
+    }
+    const { pauseMs: _pauseMs, isPostponed: _isPostponed, ...rest } = end
+    const replaced = { ...rest, ...failure, mayRepeat }
+    // A function that has timed out was cut off, and cannot clean up.
+    if (isLast && thrown === undefined) this.#endWithoutCode(replaced)
+    else this.#end(replaced)
   }
 
   /** A failure keeps its own error, and a cleanup goes on. */
@@ -186,9 +222,16 @@ class WrappedExecution implements Executing {
       const remark = `It could not clean up. Its middleware threw: ${messageOf(error)}`
       return this.#endWithoutCode(outcomeOfCancellation(key, this.#cancelReason, remark))
     }
-    const thrown = { error, record: new StepErrors(this.#thread).recordOf(error), step: undefined }
-    const nowMs = this.#thread.dateMs?.() ?? this.#thread.clock.wallMs()
-    this.#endWithoutCode({ kind: 'failed', entries: [], ...failureOf(key, thrown, 'sound', true, nowMs) })
+    this.#endWithoutCode({ kind: 'failed', entries: [], ...this.#failureOf(error) })
+  }
+
+  #failureOf(error: unknown): ReturnType<typeof failureOf> {
+    const thrown = { error, record: new StepErrors(this.#thread).recordOf(error), step: this.#thrown?.step }
+    return failureOf(this.#history.key, thrown, 'sound', true, this.#nowMs)
+  }
+
+  get #nowMs(): number {
+    return this.#thread.dateMs?.() ?? this.#thread.clock.wallMs()
   }
 
   #endWithoutCode(outcome: Outcome): void {

@@ -52,6 +52,6 @@ export function startableOf(runs: Starter, target: RemoteTarget): unknown {
   own['startMany'] = many
   own['with'] = withMore
   own[targetKey] = targetOf
-  own[workTargetKey] = { module: url, functionName, defaults, hasOptions: Object.keys(options).length > 0 }
+  own[workTargetKey] = { module: url, functionName, defaults, middleware, hasOptions: Object.keys(options).length > 0 }
   return own
 }

@@ -3,7 +3,7 @@ import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { LocalWork } from '../runs/client.ts'
 import type { ServeWorkOptions, WorkRun } from './interface.ts'
-import type { Middleware } from '../replay/middleware.ts'
+import type { ExecutionState, Middleware } from '../replay/middleware.ts'
 import { wrapperMsMax } from '../replay/wrapped-execution.ts'
 
 type Work = () => Promise<void>
@@ -36,10 +36,11 @@ export function newContext(parts: HookParts): Context {
   if (middleware?.execution === undefined) return asJob
   return async (work, run) => {
     let working: Promise<void> | undefined
-    const next: Work = () => (working ??= work())
+    const begin: Work = () => (working ??= work())
+    const next = (): Promise<ExecutionState> => begin().then(() => 'ended')
     const wrapping = asJob(() => guarded(parts, 'middleware', run, () => middleware.execution?.(run, next)))
     await settlesWithin(clock, wrapperMsMax, wrapping)
-    await asJob(next)
+    await asJob(begin)
   }
 }
 

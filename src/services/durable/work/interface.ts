@@ -193,6 +193,7 @@ export function defineWork<Functions extends object, Carried = unknown>(
         module: workModuleOf(name),
         functionName,
         defaults: byFunction.get(functionName),
+        middleware,
         ...own,
       } satisfies WorkTarget,
     })

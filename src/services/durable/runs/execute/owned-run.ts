@@ -64,6 +64,7 @@ export class OwnedRun {
   #looks = 0
   /** No step can have begun, although the row may have `hasSteps` already. */
   #isUntouched: boolean
+  #isFailureFinal = false
 
   constructor(
     context: RunContext,
@@ -270,6 +271,7 @@ export class OwnedRun {
       inbox: inbox.size === 0 ? [] : [...inbox.values()],
       code: relation.code,
       wasCutOff: relation.wasCutOff,
+      isFailureFinal: this.#isFailureFinal,
       attempt: row.failures && row.failures.count + 1,
       attempts: row.retries?.attempts,
       startedAtMs: row.startedAtMs,
@@ -315,6 +317,7 @@ export class OwnedRun {
 
   #onReport(end: Exclude<ExecutionEnd, { kind: 'lost' }>, code: Code, executionId: number): Promise<unknown> {
     const { endedAs } = this.#record.row
+    this.#isFailureFinal = end.kind === 'again' && (end.isFailureFinal ?? this.#isFailureFinal)
     if (endedAs !== undefined && 'value' in end)
       return endAsBefore(
         this.#record,
