@@ -1,7 +1,6 @@
 /** The procedures in PostgreSQL have versions, and those of releases before 0.4.0 refuse once the format is raised. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
@@ -16,11 +15,13 @@ import { routinesSql, upgradeScript } from '../../src/engines/postgres/schema.ts
 import { PostgresTransfer } from '../../src/engines/postgres/system-transfer.ts'
 import { bytes, textOf } from '../conformance/engine-assertions.ts'
 import { onlyIf } from '../support/effort.ts'
+import { assertGolden } from '../support/golden.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { commitOf } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
 import { earlierOpener } from './fixtures/earlier-engine.ts'
+import { indentedSql } from './fixtures/indented-sql.ts'
 import { offerOfAll, readyJob } from './fixtures/ready-job.ts'
 
 const release = commitOf('0.2.0')
@@ -29,13 +30,13 @@ const commits = [release, 'd81225af', commitOf('0.2.1'), commitOf('0.3.0')]
 /** Its procedures keep working beside the current ones. */
 const neighbour = commitOf('0.4.0')
 
-it('the version of the procedures changes with their text', () => {
-  const digest = createHash('sha256').update(routinesSql.replaceAll(/--.*/g, '').replaceAll(/\s+/g, ' ')).digest('hex')
-  assert.deepEqual(
-    [routinesVersion, digest.slice(0, 12)],
-    [6, '8eed402100c3'],
-    'Raise routinesVersion, unless it is not released yet.',
-  )
+it('routines.sql shows the procedures whole, and their version changes with their text', () => {
+  const head = `-- The routines of version ${routinesVersion}, assembled from the files *-sql.ts. "@" stands for the schema.
+-- This copy is only for reading. To write it again: UPDATE=1 node --test test/engines/postgres-upgrade.test.ts
+-- If a statement changes, raise routinesVersion, unless that version is not released yet.`
+  const text = indentedSql(routinesSql)
+  assert.equal(text.replaceAll(/\s+/g, ' ').trim(), routinesSql.replaceAll(/\s+/g, ' ').trim())
+  assertGolden(join(root, 'src/engines/postgres/routines.sql'), `${head}\n\n${text}`)
 })
 
 describe(
