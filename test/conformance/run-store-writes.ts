@@ -50,6 +50,18 @@ export function describeWrites(bed: RunBed): void {
       assert.deepEqual(await bed.store.parts('a', allParts), [])
     })
 
+    it('of starts that are sent together, only those fail that require an absent key', async () => {
+      await Promise.all(['p', 'q'].map((key) => bed.engine.put(key, value)))
+      const start = async (keys: string): Promise<boolean> => {
+        const conditions = Array.from(keys, (key) => ({ kind: 'present', key }) as const)
+        return (await bed.engine.transact({ conditions, then: [], runs: [bed.creation(`run-${keys}`)] })).succeeded
+      }
+      assert.deepEqual(await Promise.all(['p', 'q', 'pq'].map(start)), [true, true, true])
+      assert.deepEqual(await Promise.all(['qp', 'px', '', 'x'].map(start)), [true, false, true, false])
+      assert.deepEqual(await Promise.all(['xq', 'qq'].map(start)), [false, true])
+      assert.equal((await bed.store.find({}, { by: 'key', runsMax: 10 })).length, 6)
+    })
+
     it('runs and keys commit together, or not at all', async () => {
       const transaction = (name: string, run: string, required: string): Transaction => ({
         conditions: [{ kind: 'present', key: required }],

@@ -3333,12 +3333,13 @@ begin
   end case;
 end $$;
 
--- Each condition of the request is that "required_key" is present. "apply" explains the other parameters. It turns
--- "synchronous_commit" off if the request must wait for the disk after its commit. After a restart of the server it
--- returns null, unless the request is alone.
+-- Each condition of the request is that one of "required_keys" is present. If one of several is absent, it executes
+-- nothing, and its answer is empty. "apply" explains the other parameters. It turns "synchronous_commit" off if the
+-- request must wait for the disk after its commit. After a restart of the server it returns null, unless the request is
+-- alone.
 create function @.apply_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_key bytea, locked_runs int[]) returns bytea language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+  run_rounds @.run_round[], required_keys bytea[], locked_runs int[]) returns bytea language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
   head bigint;
@@ -3377,11 +3378,22 @@ begin
     if attempt > 0 then
       ignored := pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
     end if;
-    ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)::text
-    || pg_advisory_xact_lock_shared((hashtextextended(encode(required_key, 'hex'), '@.kv'::regclass::oid::int) & -2))::text;
+    ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
+    if cardinality(required_keys) > 1 then
+      perform pg_advisory_xact_lock_shared(lock)
+      from unnest(array(select (hashtextextended(encode(key, 'hex'), '@.kv'::regclass::oid::int) & -2) from unnest(required_keys) key order by 1)) lock;
+    else
+      ignored := pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
+    end if;
   else
-    ignored := pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int)::text || pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)::text
-    || pg_advisory_xact_lock_shared((hashtextextended(encode(required_key, 'hex'), '@.kv'::regclass::oid::int) & -2))::text;
+    ignored := pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int);
+    ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
+    if cardinality(required_keys) > 1 then
+      perform pg_advisory_xact_lock_shared(lock)
+      from unnest(array(select (hashtextextended(encode(key, 'hex'), '@.kv'::regclass::oid::int) & -2) from unnest(required_keys) key order by 1)) lock;
+    else
+      ignored := pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
+    end if;
     foreach locked in array locked_runs loop
       ignored := pg_advisory_xact_lock(('@.kv'::regclass::oid::int::bigint << 32 # locked | 1));
     end loop;
@@ -3390,7 +3402,7 @@ begin
   select latest.version, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
     (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
-    required_key is not null and not exists (select from @.kv where k = required_key)
+    required_keys is not null and not exists (select from @.kv where k = required_keys[1])
   into last_version, calm_version, is_unflushed, is_plain, is_absent
   from @.run_commits latest
   order by latest.version desc
@@ -3458,6 +3470,12 @@ begin
     end if;
   end if;
 
+  if cardinality(required_keys) > 1 then
+    if (select count(*) from @.kv where k = any(required_keys)) < cardinality(required_keys) then
+      run_rounds := '{}';
+      answer := '';
+    end if;
+  end if;
   effects := (last_version, null, null, null, null, '{}')::@.run_effects;
   foreach run_round in array run_rounds loop
     failed := case when is_absent then run_round.guarded end;
@@ -3600,7 +3618,7 @@ end $$;
 
 create procedure @.write_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_key bytea, locked_runs int[], inout answer bytea) language plpgsql as $$
+  run_rounds @.run_round[], required_keys bytea[], locked_runs int[], inout answer bytea) language plpgsql as $$
 begin set local search_path = pg_catalog, pg_temp;
   declare
     is_flushed pg_catalog.bool;
@@ -3613,7 +3631,7 @@ begin set local search_path = pg_catalog, pg_temp;
       end if;
       answer := @.apply_runs(
         system_id, seen, me, number, attempt, seen_version, wake_turn,
-        run_rounds, required_key, locked_runs);
+        run_rounds, required_keys, locked_runs);
       exit when answer is not null;
       rollback; set local search_path = pg_catalog, pg_temp;
       locked_runs := null;

@@ -30,7 +30,7 @@ import {
 } from './runs/run-rounds.ts'
 import { answersKeptMs } from './runs/versions-sql.ts'
 import type { Row, StoredSystem } from './stored-system.ts'
-import { Answer, indexed } from './wire.ts'
+import { Answer, byteas, indexed } from './wire.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql, writeWithinSql } from './write-request.ts'
 
 export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,null)'
@@ -42,6 +42,7 @@ const refused: Answered = { kind: 'done', succeeded: false, wrote: false, revisi
 /** These limits bound how long a request keeps its locks. */
 const roundsMax = 64
 const itemsMax = 4_096
+const requiredKeysMax = 16
 const itemsPerRun = 7
 const requestBytesMax = 4 * 1_048_576
 /** At most this many writes overtake a waiting claim, so that a flood of them cannot starve it. */
@@ -142,17 +143,10 @@ export class WriteQueue {
     await new Promise((resolve) => setImmediate(resolve))
     const rounds = this.#nextRounds()
     const taken = this.#waiting.take(rounds.reduce((count, round) => count + round.length, 0))
-    const requiredKey = requiredKeyOf(taken)
+    const requiredKeys = requiredKeysOf(taken)
     try {
-      if (requiredKey === undefined) await this.#write(rounds, taken)
-      else {
-        const row = await this.#call(writeRunsSql, [
-          packRounds(rounds),
-          this.#bytesOf(requiredKey),
-          lockedRunsOf(rounds),
-        ])
-        this.#onRunsAnswer(row, rounds, taken)
-      }
+      const isExecuted = requiredKeys !== undefined && (await this.#writeRuns(rounds, taken, requiredKeys))
+      if (!isExecuted) await this.#write(rounds, taken)
       this.#isEarlierOpen = false
     } catch (error) {
       this.#onFailed(taken, error)
@@ -190,9 +184,11 @@ export class WriteQueue {
     return rounds
   }
 
-  #bytesOf(key: string | null): Buffer | null {
-    if (key === null) return null
-    if (this.#required?.key !== key) this.#required = { key, bytes: Buffer.from(indexed(key)) }
+  #bytesOf(keys: readonly string[]): Buffer | null {
+    const [key] = keys
+    if (key === undefined) return null
+    if (keys.length > 1) return byteas(keys.map(indexed))
+    if (this.#required?.key !== key) this.#required = { key, bytes: byteas([indexed(key)]) }
     return this.#required.bytes
   }
 
@@ -211,11 +207,18 @@ export class WriteQueue {
     })
   }
 
-  #onRunsAnswer(row: Row, rounds: readonly Round[], taken: readonly Waiting<Write>[]): void {
+  /** Resolves to false, with nothing executed, if one of several keys is absent. */
+  async #writeRuns(
+    rounds: readonly Round[],
+    taken: readonly Waiting<Write>[],
+    requiredKeys: readonly string[],
+  ): Promise<boolean> {
+    const row = await this.#call(writeRunsSql, [packRounds(rounds), this.#bytesOf(requiredKeys), lockedRunsOf(rounds)])
     const fields = new Fields(row.answer)
     fields.next()
     const claimed = this.#onEffects(fields.value(), fields)
     const answers = new Answer(fields.value())
+    if (!answers.hasMore) return false
     let index = 0
     for (const round of rounds) {
       const failed = answers.intSet()
@@ -230,6 +233,7 @@ export class WriteQueue {
         else onDone(done)
       }
     }
+    return true
   }
 
   /** Reads the fields of `effectsSql`. Returns the runs that the request has claimed, unless it was repeated. */
@@ -292,19 +296,16 @@ export class WriteQueue {
   }
 }
 
-/**
- * The parameter `required_key`, which is null if there are no conditions. Undefined unless these are transactions of runs
- * alone, which need nothing of the keys but that this one is present.
- */
-function requiredKeyOf(taken: readonly Waiting<Write>[]): string | null | undefined {
-  let required: string | undefined
+/** Undefined unless these are transactions of runs alone, which need nothing of the keys but that a few are present. */
+function requiredKeysOf(taken: readonly Waiting<Write>[]): string[] | undefined {
+  const required: string[] = []
   for (const { write } of taken) {
     const { conditions = [], then, otherwise } = write.transaction
     if (then.length > 0 || otherwise !== undefined || !concernsRuns(write.transaction)) return undefined
     for (const { kind, key } of conditions) {
-      required ??= key
-      if (kind !== 'present' || key !== required) return undefined
+      if (!required.includes(key)) required.push(key)
+      if (kind !== 'present' || required.length > requiredKeysMax) return undefined
     }
   }
-  return required ?? null
+  return required
 }

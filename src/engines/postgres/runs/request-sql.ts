@@ -96,12 +96,19 @@ export const endCalm: string = `update @.run_commits set calm_since = version + 
 /** `WriteQueue` reads these fields. */
 export const effectsSql = 'effects.version, effects.marks, own_offers, wake_turn, effects.claimed'
 
-const shareKeySql = `pg_advisory_xact_lock_shared(${turnLock})::text
-  || pg_advisory_xact_lock_shared(${keyLock('required_key')})::text`
+/** All requests lock keys in the same order. A single key, which is usual, needs no query. */
+const shareKeys = `
+  ignored := pg_advisory_xact_lock_shared(${turnLock});
+  if cardinality(required_keys) > 1 then
+    perform pg_advisory_xact_lock_shared(lock)
+    from unnest(array(select ${keyLock('key')} from unnest(required_keys) key order by 1)) lock;
+  else
+    ignored := pg_advisory_xact_lock_shared(${keyLock('required_keys[1]')});
+  end if;`
 
 const parameters = `
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_key bytea, locked_runs int[]`
+  run_rounds @.run_round[], required_keys bytea[], locked_runs int[]`
 
 /** A request that must be alone sets `is_met`. Any other sets `lacks_lines`. */
 const takeLocks = `
@@ -110,9 +117,10 @@ const takeLocks = `
     if attempt > 0 then
       ignored := pg_advisory_xact_lock(${turnLock});
     end if;
-    ignored := ${shareKeySql};
+    ${shareKeys}
   else
-    ignored := pg_advisory_xact_lock_shared(${runsLock})::text || ${shareKeySql};
+    ignored := pg_advisory_xact_lock_shared(${runsLock});
+    ${shareKeys}
     foreach locked in array locked_runs loop
       ignored := pg_advisory_xact_lock(${runLock('locked')});
     end loop;
@@ -169,9 +177,10 @@ begin
   end case;
 end $$;
 
--- Each condition of the request is that "required_key" is present. "apply" explains the other parameters. It turns
--- "synchronous_commit" off if the request must wait for the disk after its commit. After a restart of the server it
--- returns null, unless the request is alone.
+-- Each condition of the request is that one of "required_keys" is present. If one of several is absent, it executes
+-- nothing, and its answer is empty. "apply" explains the other parameters. It turns "synchronous_commit" off if the
+-- request must wait for the disk after its commit. After a restart of the server it returns null, unless the request is
+-- alone.
 create function @.apply_runs(${parameters}) returns bytea language plpgsql ${byIndex} as $$
 declare
   ${headVariables}
@@ -194,7 +203,7 @@ begin
   select latest.version, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
     (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
-    required_key is not null and not exists (select from @.kv where k = required_key)
+    required_keys is not null and not exists (select from @.kv where k = required_keys[1])
   into last_version, calm_version, is_unflushed, is_plain, is_absent
   from @.run_commits latest
   order by latest.version desc
@@ -219,6 +228,12 @@ begin
     end if;
   end if;
 
+  if cardinality(required_keys) > 1 then
+    if (select count(*) from @.kv where k = any(required_keys)) < cardinality(required_keys) then
+      run_rounds := '{}';
+      answer := '';
+    end if;
+  end if;
   effects := (last_version, null, null, null, null, '{}')::@.run_effects;
   foreach run_round in array run_rounds loop
     failed := case when is_absent then run_round.guarded end;

@@ -10,7 +10,7 @@
  * A client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
  *
  * The order of locks is: the runs' lock, the writers' turn, keys (`commit-order-sql.ts`), runs, lines, waits. A request
- * of runs shares the turn and the key that it requires, and needs no revision. So the turn alone excludes all writers
+ * of runs shares the turn and the keys that it requires, and needs no revision. So the turn alone excludes all writers
  * of runs.
  */
 import { endingsKeptMs } from '../../../platform/run-store.ts'

@@ -6,7 +6,7 @@
  *     durable/declaration/"MODULE"/served/ID    the same, under the lease of a worker that keeps the row current
  *
  * A caller keeps what it has read, and each of its starts requires one of the last two keys. They are separate keys because
- * PostgreSQL checks the presence of one key without leaving its fast path for runs.
+ * PostgreSQL checks the presence of a key without leaving its fast path for runs.
  */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { attempt } from '../../../../base/thrown.ts'
