@@ -1,6 +1,7 @@
 /** Plays a saga in a simulated world. The client is both the operator and the customer who sends the messages. */
 import { isCardumenError } from '../../../src/base/cardumen-error.ts'
 import { messageOf } from '../../../src/base/thrown.ts'
+import type { Engine } from '../../../src/platform/engine.ts'
 import type {
   RunDescription,
   RunHandle,
@@ -31,8 +32,14 @@ const retentionMs = 30_000
 const sweepMs = 25_000
 const surroundings = nodeSurroundings()
 
-export function play(saga: Saga): Promise<SagaLedger> {
-  return new Simulation(saga).play()
+interface PlayOptions {
+  readonly seed?: number
+  /** Called whenever all runs have ended, with their keys. */
+  readonly onQuiet?: (engine: Engine, keys: readonly string[]) => Promise<void>
+}
+
+export function play(saga: Saga, options: PlayOptions = {}): Promise<SagaLedger> {
+  return new Simulation(saga, options).play()
 }
 
 /** Returns the simplest saga to be found that still breaks the claim. */
@@ -45,6 +52,7 @@ export async function shrink(saga: Saga, claim: string): Promise<Saga> {
 class Simulation {
   readonly #ledger = new SagaLedger()
   readonly #saga: Saga
+  readonly #options: PlayOptions
   readonly #checks: Checks
   readonly #forkKeys: string[] = []
   #world!: World
@@ -54,8 +62,9 @@ class Simulation {
   #isMoving = false
   #isOver = false
 
-  constructor(saga: Saga) {
+  constructor(saga: Saga, options: PlayOptions) {
     this.#saga = saga
+    this.#options = options
     this.#checks = new Checks(saga, this.#ledger)
   }
 
@@ -70,7 +79,7 @@ class Simulation {
       await world.on('client', () => Promise.all([this.#direct(), this.#answerQuestions()]))
     })
     const report = await scenario.run(
-      { seed: 1, members: members.length, durationMs: 8 * hangMs, faults: [] },
+      { seed: this.#options.seed ?? 1, members: members.length, durationMs: 8 * hangMs, faults: [] },
       surroundings,
     )
     this.#ledger.violations.push(...report.violations)
@@ -191,7 +200,7 @@ class Simulation {
     const before = await run.describe()
     if (hasEnded(before)) this.#ledger.retries++
     const onUnchanged = (unchanged: UnchangedRun): void => {
-      this.#ledger.history.push(`refused: ${unchanged.reason}`)
+      this.#ledger.history.push(`refused: ${unchanged.reason}: ${unchanged.message}`)
       this.#checks.onRetryRefused(before, unchanged)
     }
     await run.retry({ onUnchanged })
@@ -255,6 +264,8 @@ class Simulation {
       const isQuiet = runs.every(hasEnded)
       if ((isQuiet && wasQuiet) || this.#world.nowMs > untilMs) {
         this.#checks.judge(runs)
+        const keys = runs.map(({ key }) => key)
+        await this.#options.onQuiet?.(this.#client.internals.member.engine, keys)
         return runs
       }
       for (const run of runs) {
