@@ -9,6 +9,7 @@ import { hostClock } from '../../os/clock.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { Project } from '../../platform/project.ts'
 import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
+import type { StoredValue } from '../../services/contents/interface.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
 import {
   latestNameOf,
@@ -40,7 +41,7 @@ const none = new Uint8Array(0)
 
 /** A run, or what a schedule starts. */
 interface StoredCall extends Pick<SavedRun, 'key' | 'module' | 'functionName' | 'carried'> {
-  readonly input: Parameters<CheckedState['contents']['load']>[0]
+  readonly input: StoredValue
 }
 
 export class Checker {
