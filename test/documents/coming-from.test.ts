@@ -1,19 +1,61 @@
 /**
  * Each row of "Their call, and ours" in `docs/coming-from/` has a test, which does what the right column says and expects
- * what the other product does. A row is named by a part of its left columns.
+ * what the other product does. A row is named by a part of its left columns. So has each row of another table that is about
+ * retries, failure, cancellation or duplicates. Where such a row spells out its options, the test takes them from the page.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { it } from 'node:test'
+import { runInThisContext } from 'node:vm'
 import { z } from 'zod'
 import { root } from '../../scripts/tools.ts'
-import { defineService, defineTopic, NonRetryableError, RetryAfterError, step } from '../../src/cardumen.ts'
+import {
+  defineService,
+  defineTopic,
+  defineWork,
+  type FailedRun,
+  NonRetryableError,
+  RetryAfterError,
+  step,
+} from '../../src/cardumen.ts'
+import { hang, testRun } from '../../src/testing.ts'
 import { type JobBed, queuePath, throwing, withJobs } from '../support/job-bed.ts'
 
 /** By the first word of the page's name. */
 type Rows = Partial<Record<'bullmq' | 'dbos' | 'durable' | 'inngest' | 'pg' | 'temporal', readonly string[]>>
 const tested: Rows[] = []
 const down = new Error('Down.')
+
+const pages = new Map(
+  readdirSync(`${root}/docs/coming-from`).map((file) => [file.split(/[-.]/)[0] as keyof Rows, rowsOf(file)]),
+)
+
+/** The rows of a page that need a test. */
+function rowsOf(file: string): { readonly theirs: string; readonly ours: string }[] {
+  const sections = readFileSync(`${root}/docs/coming-from/${file}`, 'utf8').split('\n## ')
+  assert.ok(
+    sections.some((section) => section.startsWith('Their call')),
+    file,
+  )
+  return sections.flatMap((section) =>
+    section
+      .split('\n')
+      .filter((line) => line.startsWith('| '))
+      .slice(1)
+      .filter(
+        (line) => section.startsWith('Their call') || /retr[iy]|backoff|fail|cancel|dedup|replace|drops/i.test(line),
+      )
+      .map((line) => ({ theirs: line.slice(0, line.lastIndexOf(' | ')), ours: line.slice(line.lastIndexOf(' | ')) })),
+  )
+}
+
+/** The options that a row spells out, such as `attempts: 5`. Call this outside of a test: it counts the row as tested. */
+function optionsOf(page: keyof Rows, name: string): object {
+  tested.push({ [page]: [name] })
+  const ours = pages.get(page)?.find(({ theirs }) => theirs.includes(name))?.ours ?? ''
+  const options = ours.match(/(?<=`)\w+: [^`]+/g) ?? assert.fail(`${page}: ${name} has no options`)
+  return runInThisContext(`({ ${options.join()} })`) as object
+}
 
 function translates(name: string, rows: Rows, test: (bed: JobBed) => Promise<void>): void {
   tested.push(rows)
@@ -114,6 +156,7 @@ translates(
     const options = { key: 'id', replace: 'ended', delayMs: 500 } as const
     await add('a', options)
     assert.equal((await add('a', options)).isNew, false)
+    await assert.rejects(add('b', options), { code: 'run-exists' })
     assert.equal(await (await add('b', { ...options, onConflict: 'use-existing' })).result(), 'a')
     assert.equal(await (await add('c', options)).result(), 'c')
   },
@@ -133,7 +176,7 @@ translates(
 
 for (const [option, rows, expected] of [
   ['debounce', { bullmq: ['`extend`'], inngest: ['debounce'], pg: ['a later `runAt`'] }, ['c']],
-  ['throttle', { pg: ['sendDebounced'] }, ['a', 'c']],
+  ['throttle', { bullmq: ['`ttl`'], pg: ['sendDebounced'] }, ['a', 'c']],
 ] as const)
   translates(`${option} merges a burst`, rows, async ({ system, add, begun }) => {
     for (const label of 'abc') {
@@ -144,15 +187,171 @@ for (const [option, rows, expected] of [
     assert.deepEqual(begun, expected)
   })
 
-for (const [backoff, rows, expected] of [
-  [{ initialMs: 0 }, { bullmq: ['`attempts`'], pg: ['retryLimit'] }, [0, 0, 0]],
-  [{ initialMs: 1_000, factor: 1 }, { pg: ['retryDelay'] }, [0, 1, 2]],
-  [{ initialMs: 1_000 }, { bullmq: ['backoff:'] }, [0, 1, 3]],
+/** The seconds between the first calls of a step that always throws, with these options for it or for its run. */
+async function pausesOf(subject: 'run' | 'step', options: object, callsMax: number): Promise<number[]> {
+  const timesMs: number[] = []
+  const fail = (): never => {
+    throw timesMs.push(step.now()) < callsMax ? down : new NonRetryableError('Down for good.')
+  }
+  const [ofRun, ofStep] = subject === 'run' ? [options, {}] : [{}, options]
+  await assert.rejects(testRun(() => step('fail', fail, ofStep), [], ofRun).result(), /Down/)
+  return timesMs.slice(1).map((atMs, index) => Math.round((atMs - (timesMs[index] ?? 0)) / 1_000))
+}
+
+const graphilePauses = Array.from({ length: 11 }, (_, index) => Math.round(Math.exp(Math.min(10, index + 1))))
+tested.push({ bullmq: ['backoff:'] })
+for (const [name, subject, options, expected] of [
+  ['BullMQ by default', 'run', { attempts: 3, ...optionsOf('bullmq', '`attempts`') }, [0, 0]],
+  ['BullMQ with a backoff', 'run', { attempts: 4, backoff: { initialMs: 20_000, maxMs: 1e9 } }, [20, 40, 80]],
+  ['pg-boss', 'run', { ...optionsOf('pg', 'retryLimit'), ...optionsOf('pg', 'retryDelay') }, [5, 5, 5, 5]],
+  ['Graphile Worker', 'run', { attempts: 25, ...optionsOf('pg', 'exponential') }, graphilePauses],
+  ['DBOS', 'step', optionsOf('dbos', 'retriesAllowed'), [1, 2]],
+  ['Temporal', 'step', optionsOf('temporal', 'default policy'), [1, 2, 4, 8, 16, 32, 64, 100, 100, 100, 100]],
 ] as const)
-  translates(`three attempts begin after ${expected.join(', ')} s`, rows, async ({ add, seconds }) => {
-    await assert.rejects((await add('a', { attempts: 3, backoff }, throwing(down, down, down))).result(), /Down/)
-    assert.deepEqual(seconds(), expected)
+  it(`a ${subject} has the attempts and pauses of ${name}`, async () => {
+    assert.deepEqual(await pausesOf(subject, options, 12), expected)
   })
+
+const retryBackoff = optionsOf('pg', 'retryBackoff')
+it('the pauses of pg-boss double 15 times, with a jitter of one half', async () => {
+  const pauses = await pausesOf('run', { attempts: 19, ...retryBackoff }, 19)
+  const shares = pauses.map((seconds, index) => seconds / (5 * 2 ** Math.min(16, index + 1)))
+  assert.equal(shares.filter((share) => share >= 0.5 && share <= 1).length, 18)
+})
+
+const retries = { plain: optionsOf('inngest', 'without steps'), stepped: optionsOf('inngest', 'with steps') }
+it('a function without steps is tried five times, and so is each step', async () => {
+  const calls = { plain: 0, first: 0, second: 0, both: 0 }
+  const call = (name: keyof typeof calls) => (): void => {
+    if (++calls[name] < 5 || name !== 'first') throw down
+  }
+  const functions = {
+    plain: call('plain'),
+    stepped: () => step('first', call('first')).then(() => step('second', call('second'))),
+    both: () => step('both', call('both')),
+  }
+  const defaults = { functions: { ...retries, both: { ...retries.plain, ...retries.stepped } } }
+  const work = defineWork('w', functions, { cleanups: 'declared', defaults })
+  for (const each of [work.plain, work.stepped, work.both]) await assert.rejects(testRun(each).result(), /Down/)
+  assert.deepEqual(calls, { plain: 5, first: 5, second: 5, both: 25 })
+})
+
+tested.push({ inngest: ['RetryAfterError'], bullmq: ['your own function'], dbos: ['timeoutMS'] })
+it('an error sets the pause of a step or ends its attempts, and a timeout uses one', async () => {
+  const body = throwing(new RetryAfterError('Later.', 30_000), new NonRetryableError('No.'))
+  const timed = async (): Promise<number> => {
+    const beganMs = step.now()
+    await assert.rejects(step('call', body, { attempts: 5, timeoutMs: 1_000, backoff: { initialMs: 0 } }))
+    return step.now() - beganMs
+  }
+  assert.equal(await testRun(timed).result(), 30_000)
+  assert.equal(await testRun(timed, [], { steps: { call: hang } }).result(), 5_000)
+})
+
+for (const [page, row] of [
+  ['inngest', 'onFailure'],
+  ['pg', 'dead letter queue'],
+] as const) {
+  const defaults = { attempts: 3, ...optionsOf(page, row) }
+  translates(
+    `${row}: a handler with steps follows the last attempt or a deadline, but no cancellation`,
+    {},
+    async ({ system }) => {
+      const log: string[] = []
+      const functions = {
+        job(label: string) {
+          log.push(label)
+          throw down
+        },
+        async report(_: Error, { args }: FailedRun) {
+          await step.sleep('replay', 100)
+          await step('mark', () => log.push(`report ${String(args[0])}`))
+        },
+      }
+      const work = defineWork('w', functions, { cleanups: 'declared', defaults })
+      await system.serve(work)
+      const { job } = system.open(work)
+      await job.start('a')
+      await (await job.with({ delayMs: 500 }).start('cancelled')).cancel()
+      await system.queue(queuePath).pause()
+      await job.with({ queue: queuePath, deadlineMs: 1_500 }).start('late')
+      await system.sleep(4_000)
+      assert.deepEqual(log, ['a', 'a', 'a', 'report a', 'report late'])
+    },
+  )
+}
+
+/** Each row, and the ends of a job that free its id in the other product. */
+const duplicates = (
+  [
+    ['bullmq', 'jobId', []],
+    ['bullmq', 'deduplication: { id }', ['done', 'failed']],
+    ['inngest', 'idempotency', []],
+    ['inngest', 'singleton', ['done', 'failed']],
+    ['pg', 'singletonKey', ['done', 'failed']],
+    ['pg', 'unsafe_dedupe', ['done']],
+    ['temporal', 'USE_EXISTING', ['done', 'failed']],
+  ] as const
+).map(([page, row, freeing]) => ({ row, freeing, options: optionsOf(page, row) }))
+translates(
+  'a duplicate is ignored between two attempts, and until the end that frees its id',
+  {},
+  async ({ system, add }) => {
+    for (const { row, freeing, options } of duplicates) {
+      const freed: string[] = []
+      for (const end of ['done', 'failed']) {
+        const keyed = { ...options, key: `${row} ${end}`, attempts: 2, backoff: { initialMs: 300 } }
+        await add(end, keyed, end === 'done' ? throwing(down) : throwing(down, down))
+        await system.sleep(150)
+        assert.equal((await add('duplicate', keyed)).isNew, false, row)
+        await system.sleep(500)
+        if ((await add('later', keyed)).isNew) freed.push(end)
+      }
+      assert.deepEqual(freed, freeing, row)
+    }
+  },
+)
+
+const changes = [optionsOf('bullmq', 'changeDelay'), optionsOf('dbos', 'changing the delay')]
+translates('a job that has not begun gets another delay and other data', {}, async ({ add, begun }) => {
+  for (const [index, options] of changes.entries()) {
+    await add('old', { key: `k${index}`, delayMs: 60_000 })
+    await (await add('new', { key: `k${index}`, ...options })).result()
+  }
+  assert.deepEqual(begun, ['new', 'new'])
+})
+
+translates(
+  'a cancelled job does not begin, and a cancelled run resumes after its last step',
+  { dbos: ['resumeWorkflow'], pg: ['`cancel`'] },
+  async ({ system, add }) => {
+    const log: string[] = []
+    await (await add('queued', { delayMs: 300 }, () => log.push('queued'))).cancel()
+    const run = await add('a', {}, async () => {
+      await step('first', () => system.sleep(500).then(() => log.push('first')))
+      await step('second', () => log.push('second'))
+    })
+    await system.sleep(200)
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    assert.deepEqual(log, ['first'])
+    await run.retry()
+    await run.result()
+    assert.deepEqual(log, ['first', 'second'])
+  },
+)
+
+translates('an alarm that throws is retried more than six times', { durable: ['6 retries'] }, async ({ system }) => {
+  const Clock = defineService('clock', { arm: {}, ring: {} }, { state: z.object({}) })
+  let rings = 0
+  await system.serve(Clock, {
+    arm: (_, { setAlarm }) => setAlarm('ring', 0),
+    ring: () => assert.equal(++rings, 8),
+  })
+  await system.open(Clock, '/clock').arm()
+  await system.sleep(130_000)
+  assert.equal(rings, 8)
+})
 
 translates(
   'a job is due at its time, or when it is promoted',
@@ -210,7 +409,7 @@ const limits: readonly (readonly [string, Rows, (bed: JobBed) => unknown, number
   ],
   [
     'a rate',
-    { bullmq: ['setGlobalRateLimit'], inngest: ['throttle'] },
+    { bullmq: ['setGlobalRateLimit'], inngest: ['throttle', 'rateLimit'] },
     ({ system }) => system.queue(queuePath, { rate }),
     [0, 2, 4, 6],
   ],
@@ -271,8 +470,8 @@ translates(
   },
 )
 
-tested.push({ bullmq: ['worker.on'], inngest: ['middleware', 'onFailure'] })
-it('around sees each failed attempt, and onFailed the last', async () => {
+tested.push({ bullmq: ['worker.on'], inngest: ['middleware'] })
+it('a middleware sees each failed attempt, and onFailed the last', async () => {
   const log: string[] = []
   await withJobs(
     async ({ system, add }) => {
@@ -313,7 +512,7 @@ translates(
   'a step is retried, recorded across sleeps, and repeated by a fork',
   {
     dbos: ['runStep', 'retriesAllowed', 'DBOS.sleep', 'writeStream', 'patch'],
-    inngest: ['step.run', 'sleepUntil', 'runId', 'retries'],
+    inngest: ['step.run', 'sleepUntil', 'runId'],
     temporal: ['| an activity', 'startToCloseTimeout', 'sleep(', 'patched', 'resetting'],
   },
   async ({ add, dateIn, seconds }) => {
@@ -423,7 +622,8 @@ translates(
     await (
       await add('race', {}, () => step.race('race', { slow: wait('loser'), fast: () => step.sleep('nap', 9) }))
     ).result()
-    assert.deepEqual(cleaned, ['cancelled', 'loser'])
+    await assert.rejects((await add('late', { deadlineMs: 300 }, wait('late'))).result(), { code: 'timed-out' })
+    assert.deepEqual(cleaned, ['cancelled', 'loser', 'late'])
   },
 )
 
@@ -488,15 +688,9 @@ it('each row has a test, and each test a row', () => {
   )
   const faults = unused.map(([, file, text]) => `${file} lacks ${text}`)
   const all = [...tested, ...testedElsewhere.map(([rows]) => rows)]
-  for (const file of readdirSync(`${root}/docs/coming-from`)) {
-    const sections = readFileSync(`${root}/docs/coming-from/${file}`, 'utf8').split('\n## ')
-    const table = sections.find((section) => section.startsWith('Their call')) ?? assert.fail(file)
-    const rows = table
-      .split('\n')
-      .filter((line) => line.startsWith('| '))
-      .slice(1)
-      .map((line) => line.slice(0, line.lastIndexOf(' | ')))
-    const names = all.flatMap((each) => each[file.split(/[-.]/)[0] as keyof Rows] ?? [])
+  for (const [file, table] of pages) {
+    const rows = table.map(({ theirs }) => theirs)
+    const names = all.flatMap((each) => each[file] ?? [])
     for (const row of rows) if (!names.some((name) => row.includes(name))) faults.push(`${file}: no test of ${row}`)
     for (const name of names)
       if (rows.filter((row) => row.includes(name)).length !== 1) faults.push(`${file}: ${name} is not one row`)
