@@ -266,6 +266,8 @@ export type {
   RunFilter,
   RunSearch,
   RunSearchPage,
+  RunCancellation,
+  RunCancellationOptions,
   RunDeletion,
   RunDeletionOptions,
   KeptRun,

@@ -13,7 +13,7 @@ interface UndoChange {
 
 /** Without `retry`, `runNow`, `unpin` or `undos`, the runs are cancelled. */
 export type ChangeOptions = Readonly<
-  Partial<Record<'retry' | 'unpin' | 'runNow' | 'skipUnasked' | 'force', boolean>>
+  Partial<Record<'retry' | 'unpin' | 'runNow' | 'skipUnasked' | 'force' | 'descendants', boolean>>
 > & { readonly unless?: readonly Exclusion[]; readonly undos?: UndoChange }
 
 export const unlessRemoved = recoverWith(undefined, 'run-unknown')
@@ -27,7 +27,7 @@ export function exclusionsFor(include: readonly Exclusion[] = [], state?: string
 export async function changeQuietly(
   runs: Runs,
   key: string,
-  { retry, unpin, runNow, skipUnasked, force, unless, undos }: ChangeOptions,
+  { retry, unpin, runNow, skipUnasked, force, descendants, unless, undos }: ChangeOptions,
 ): Promise<true | UnchangedRun> {
   const run = runs.get(key)
   let answer: true | UnchangedRun = true
@@ -38,6 +38,6 @@ export async function changeQuietly(
   else if (runNow) await run.runNow({ onUnchanged })
   else if (unpin) await run.unpin({ onUnchanged })
   else if (retry) await run.retry({ skipUnasked, force, unless, onUnchanged })
-  else await run.cancel({ force, onUnchanged })
+  else await run.cancel({ force, descendants, onUnchanged })
   return answer
 }

@@ -76,6 +76,9 @@ const inputs = [
   includeOption,
   option('--skip-unasked', 'with --retry: the code may leave out steps that were recorded'),
   option('--cancel', 'cancel runs, and let them clean up'),
+  option('--descendants', 'with --cancel: also all that they have started, even if they have ended').conflicts(
+    'dryRun',
+  ),
   option(
     '--force',
     'with --cancel: end them at once, without their code, and remove those that are damaged; with --retry or --fork: also on top of steps that may have been undone',
@@ -151,6 +154,7 @@ export const runsCommand = defineCommand({
     if (options.fork !== undefined) return await fork(options, key, options.fork)
     if (verbOf(options) !== undefined && (key === undefined || !options.dryRun)) {
       await using system = await joinExisting(options)
+      if (key === undefined && options.descendants) return await cancelWithDescendants(system, options)
       if (key === undefined) return await changeAll(system, options)
       return (await change(system.runs, key, options)) ? exitCode.ok : exitCode.failed
     }
@@ -233,6 +237,7 @@ function checkUsage(options: Options, key: string | undefined): void {
     throw usageError('--occurrence and --new-key need --fork.')
   if (options.include !== undefined && (!options.retry || key !== undefined))
     throw usageError('--include needs --retry and a filter.')
+  if (options.descendants && !options.cancel) throw usageError('--descendants needs --cancel.')
   if (options.keepChildren && !options.purge) throw usageError('--keep-children needs --purge.')
   if (options.waiveUndos && !options.purge) throw usageError('--waive-undos needs --purge.')
   if (options.waiveUndos && key === undefined && !hasFilter)
@@ -390,6 +395,24 @@ async function changeAll(system: System, options: Options): Promise<number | voi
   }
   bar.clear()
   noteLeftOut(unchanged)
+}
+
+async function cancelWithDescendants(system: System, options: Options): Promise<void> {
+  const { onlyTagOf } = await import('../../services/durable/runs/read/inspect.ts')
+  const { stuck, pinnedTo, limit, force } = options
+  const keys: string[] = []
+  for await (const page of pagesOf(finderOf(system, options), options, rowsPerPage))
+    for (const { key } of page) keys.push(key)
+  if (mayAsk(options)) await confirmMany(`Cancel ${counted(keys.length, 'run')} with all descendants?`, keys.length)
+  const tag = (stuck ?? pinnedTo ?? limit) === undefined ? onlyTagOf(filterOf(options)) : undefined
+  const { cancelled, unreadable } = await system.runs.cancel(tag === undefined ? keys : { tag }, {
+    descendants: true,
+    force,
+    timeoutMs: Infinity,
+  })
+  for (const key of cancelled) printChange(key, true, options)
+  if (unreadable.length > 0)
+    note(`Skipped ${counted(unreadable.length, 'run')} that cannot be read: see "cardumen work damaged".`)
 }
 
 /** Without a limit, a table has all steps, and is printed a page at a time. */

@@ -39,6 +39,8 @@ export async function changeWithProgress(
     /** Counts the runs that it leaves out in `outcome`. */
     find(outcome: Outcome): Promise<readonly string[]>
     act(this: void, key: string): Promise<ChangeAnswer>
+    /** Replaces `act`, for a change that takes all runs together. */
+    readonly actOnAll?: ((keys: readonly string[], outcome: Outcome) => Promise<unknown>) | undefined
   },
   signal: AbortSignal,
   onContinued?: OnContinued,
@@ -57,7 +59,7 @@ export async function changeWithProgress(
       const keys = await change.find(outcome)
       progress.total = keys.length
       if (keys.length > changesAtOnce) await report()
-      await changeMany(keys, change.act, signal, outcome)
+      await (change.actOnAll?.(keys, outcome) ?? changeMany(keys, change.act, signal, outcome))
       progress.state = 'finished'
       return outcome
     } catch (error) {

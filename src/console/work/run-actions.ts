@@ -9,13 +9,15 @@ import { keyOfText } from '../../platform/run-keys.ts'
 import { Deletion } from '../../services/durable/runs/read/inspect.ts'
 import type { Exclusion } from '../../services/durable/types.ts'
 import type { System } from '../../services/system.ts'
-import type { ChangeAnswer } from './many-changes.ts'
+import { type ChangeAnswer, countUnchanged, type Outcome } from './many-changes.ts'
 
 export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos', 'delete'] as const
 
 export const actionFields = {
   action: oneOf(...actions),
   force: optional(truth()),
+  /** A cancellation also takes all that the runs have started. */
+  descendants: optional(truth()),
   skipUnasked: optional(truth()),
   /** A deletion also takes the runs that owe undos. */
   waiveUndos: optional(truth()),
@@ -44,9 +46,9 @@ export function actorOf(
   given: RunAction,
   unless: readonly Exclusion[] = [],
 ): (key: string) => Promise<ChangeAnswer> {
-  const { action, force = false, skipUnasked = false, name = '', json = '', occurrence } = given
+  const { action, force = false, descendants = false, skipUnasked = false, name = '', json = '', occurrence } = given
   if (action === 'retry' || action === 'cancel')
-    return (key) => changeQuietly(runs, key, { retry: action === 'retry', force, skipUnasked, unless })
+    return (key) => changeQuietly(runs, key, { retry: action === 'retry', force, descendants, skipUnasked, unless })
   if (action === 'runNow') return (key) => changeQuietly(runs, key, { runNow: true })
   if (action === 'retryUndos' || action === 'waiveUndos')
     return (key) => changeQuietly(runs, key, { undos: { action, step: given.name, occurrence } })
@@ -63,6 +65,29 @@ export function actorOf(
       .get(key)
       .send(name, value)
       .then(() => true as const, unlessEnded)
+}
+
+/** One search finds the descendants of all the runs. Adds them to the outcome. */
+export async function cancelWithDescendants(
+  { runs }: System,
+  selection: readonly string[] | { readonly tag: string },
+  { force }: RunAction,
+  signal: AbortSignal,
+  outcome: Outcome = { changed: 0, unchanged: 0, failed: 0 },
+): Promise<Outcome> {
+  const { cancelled, unreadable } = await runs.cancel(selection, {
+    descendants: true,
+    force,
+    signal,
+    timeoutMs: Infinity,
+  })
+  outcome.changed += cancelled.length
+  for (const _ of unreadable) countUnchanged(outcome, 'unchanged', 'unreadable')
+  return outcome
+}
+
+export function takesDescendants({ action, descendants }: RunAction): boolean {
+  return action === 'cancel' && descendants === true
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   holdupBy,
   type ListedRun,
   listedRunOf,
+  onlyTagOf,
   pagesOfRuns,
   totalOf,
 } from '../../services/durable/runs/read/inspect.ts'
@@ -23,7 +24,15 @@ import { pageOf } from './listing.ts'
 import { changeMany, countUnchanged, type Outcome } from './many-changes.ts'
 import { type FoundRuns, NewestRuns } from './newest-runs.ts'
 import { idText } from './resources.ts'
-import { actionFields, actions, actorOf, exclusionsOf, type RunAction } from './run-actions.ts'
+import {
+  actionFields,
+  actions,
+  actorOf,
+  cancelWithDescendants,
+  takesDescendants,
+  exclusionsOf,
+  type RunAction,
+} from './run-actions.ts'
 import { problemText } from './value-text.ts'
 
 /** The groups of runs, in the order of the list. A run is stuck if it has a problem, whatever its state. */
@@ -160,6 +169,7 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
     workChangeListedRuns: change(
       objectOf({ keys: listOf(idText, keysMax), include: includeSchema, ...actionFields }),
       ({ keys, include, ...action }, signal) => {
+        if (takesDescendants(action)) return cancelWithDescendants(system, keys, action, signal)
         const act = actorOf(system, action, exclusionsOf(action.action, include))
         return changeMany([...new Set(keys)], (key) => act(key).catch(unlessRemoved), signal)
       },
@@ -186,19 +196,31 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
         // Every step changes the version of a run that has not ended.
         const wasListed = ({ version, summary }: Match): boolean =>
           version <= revision || (!isEnd(summary.state) && summary.startedAtMs < listedAtMs)
+        // A run that has ended, even since the list, may have live descendants.
+        const hadStarted = (run: Match): boolean => wasListed(run) || run.summary.startedAtMs < listedAtMs
         const find = async (outcome: Outcome): Promise<string[]> => {
           const keys: string[] = []
           for (const run of await finder.findAll(filter)) {
-            if (!isInState(run, filter) || !wasListed(run) || !allows(run, given.action, filter)) continue
+            if (!isInState(run, filter)) continue
+            if (!(takesDescendants(given) ? hadStarted(run) : wasListed(run) && allows(run, given.action, filter)))
+              continue
             const exclusion = exclusionOf(run, unless)
             if (exclusion === undefined) keys.push(run.summary.key)
             else countUnchanged(outcome, 'leftOut', exclusion)
           }
-          return keys.slice(0, count)
+          return takesDescendants(given) ? keys : keys.slice(0, count)
         }
+        const tag = onlyTagOf(filter)
+        const actOnAll = (keys: readonly string[], outcome: Outcome): Promise<Outcome> =>
+          cancelWithDescendants(system, tag === undefined ? keys : { tag }, given, signal, outcome)
         return await changeWithProgress(
           system.internals.member.engine,
-          { action: given.action, find, act: (key) => act(key).catch(unlessRemoved) },
+          {
+            action: given.action,
+            find,
+            act: (key) => act(key).catch(unlessRemoved),
+            ...(takesDescendants(given) && { actOnAll }),
+          },
           signal,
           onContinued,
         )

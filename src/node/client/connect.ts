@@ -103,6 +103,7 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
     },
     runs: {
       get: (key) => handleOf(key, opened) as RunHandle<never>,
+      cancel: async (runs, given) => await (await opened(given)).runs.cancel(runs, given),
       delete: async (runs, given) => await (await opened(given)).runs.delete(runs, given),
       completeToken: async (token, value, given) => await (await opened(given)).runs.completeToken(token, value, given),
       async *search(search) {

@@ -167,6 +167,8 @@ export interface RetryFailedOptions extends RunChangeOptions {
 
 /** The options of `RunHandle.cancel`. */
 export interface CancelOptions extends RunChangeOptions {
+  /** Also cancels all that the run has started with `step.start`, at any depth, even if the run itself has ended. */
+  readonly descendants?: boolean | undefined
   /** Ends the run and those that it awaits at once, so they cannot clean up. Removes a run whose row is damaged. */
   readonly force?: boolean | undefined
 }
@@ -279,6 +281,11 @@ export interface Runs {
   /** Finds the same runs as `list`, newest first. It also yields pages without a match, to say how far it has got. */
   search(search?: RunSearch): AsyncIterable<RunSearchPage>
   /**
+   * Cancels the runs with these keys, or all that match. It does not wait for their cleanups. After a failure, repeat the call.
+   * @throws CardumenError `option-invalid` for a filter that is empty, or has an unknown or undefined field.
+   */
+  cancel(runs: string | readonly string[] | RunFilter, options?: RunCancellationOptions): Promise<RunCancellation>
+  /**
    * Deletes the run with this key, or all that match, with their children, messages, events, logs and large values.
    * A key includes the runs that have moved aside from it. Runs that have not ended are kept, and without `waiveUndos`
    * so are those that owe an undo. The keys become free. After a failure, repeat the call.
@@ -290,6 +297,20 @@ export interface Runs {
    * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
    */
   completeToken(token: string, value?: unknown, options?: RunCallOptions): Promise<void>
+}
+
+/** The options of `runs.cancel`. */
+export interface RunCancellationOptions extends RunCallOptions, Pick<CancelOptions, 'descendants'> {
+  /** Ends the runs at once, so they cannot clean up. */
+  readonly force?: boolean | undefined
+}
+
+/** What `runs.cancel` has done. */
+export interface RunCancellation {
+  /** The keys of the runs that it has cancelled, or asked to cancel. These cancel the children that they await. */
+  readonly cancelled: readonly string[]
+  /** The keys of runs that may match, but whose rows cannot be read. */
+  readonly unreadable: readonly string[]
 }
 
 /** The options of `runs.delete`. */

@@ -46,6 +46,8 @@ const t = words(
       delete:
         'A run is erased with its children, messages, events and log, and its key becomes free. Its forks stay, and so do runs that had its key before. This cannot be taken back.',
     },
+    descendants: 'Include all descendants, also those that are not awaited',
+    onlyDescendants: 'Cancel descendants',
     waive: 'Also delete runs that owe undos. Those undos never run, and the audit records the waiver.',
     childUndo:
       'A parent may already have undone its child’s work by hand. A retry would undo it twice, so waive the undo in that case.',
@@ -97,6 +99,8 @@ const t = words(
       delete:
         'Cada ejecución se borra con sus hijas, mensajes, eventos y registro, y su clave queda libre. Se conservan sus repeticiones y las ejecuciones que tuvieron antes su clave. No hay vuelta atrás.',
     },
+    descendants: 'Incluir todas las descendientes, también las que no se esperan',
+    onlyDescendants: 'Cancelar las descendientes',
     waive:
       'Eliminar también las que tienen compensaciones pendientes. Estas nunca se ejecutarán, y el descarte queda en la auditoría.',
     childUndo:
@@ -134,9 +138,9 @@ export function ActionButton(props: {
   run(action: RunAction): Promise<string | void>
 }): JSX.Element {
   const { count, subject } = props
-  const { action } = props.of
-  const text =
-    count === undefined ? t.one[action] : t.many[action](t.runs(count) + (props.isCut === true ? t.orMore : ''))
+  const { action, descendants = false } = props.of
+  const ofOne = descendants ? t.onlyDescendants : t.one[action]
+  const text = count === undefined ? ofOne : t.many[action](t.runs(count) + (props.isCut === true ? t.orMore : ''))
   // The dialog keeps the fields and the `run` callback of the render that opened it, so both use the same draft.
   const draft = { ...props.of }
   const says = (
@@ -147,6 +151,7 @@ export function ActionButton(props: {
       {(action === 'fork' || (action === 'retry' && count !== undefined)) && (
         <Checkbox draft={draft} name="force" label={t.force[action]} />
       )}
+      {action === 'cancel' && !descendants && <Checkbox draft={draft} name="descendants" label={t.descendants} />}
       {action === 'delete' && <Checkbox draft={draft} name="waiveUndos" label={t.waive} />}
       {action === 'retryUndos' && props.mayUndoChild !== false && <p class="notice warning">{t.childUndo}</p>}
     </>
@@ -168,8 +173,8 @@ function Checkbox({
   name,
   label,
 }: {
-  readonly draft: { force?: boolean | undefined; waiveUndos?: boolean | undefined }
-  readonly name: 'force' | 'waiveUndos'
+  readonly draft: { force?: boolean | undefined; descendants?: boolean | undefined; waiveUndos?: boolean | undefined }
+  readonly name: 'force' | 'descendants' | 'waiveUndos'
   readonly label: string
 }): JSX.Element {
   // A dialog that was closed with the box ticked may be opened again with the same draft.

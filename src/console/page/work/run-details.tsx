@@ -211,6 +211,9 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
       {isOpen && button({ action: 'send', name: awaitedMessages[0] })}
       {isOpen && state !== 'stopped' && !isCancelling && button({ action: 'cancel' })}
       {isOpen && (isStuck || isCancelling) && lastResort(t.force, t.forceSays, { action: 'cancel', force: true })}
+      {!isOpen &&
+        run.steps.rows.some(({ type }) => type === 'start') &&
+        button({ action: 'cancel', descendants: true })}
       <RerunButton of={key} isOpen={isOpen} />
       {!isOpen && button({ action: 'delete' })}
       {unchanged?.canForce === true &&

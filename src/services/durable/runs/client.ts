@@ -37,6 +37,8 @@ import {
   type OwedUndoOptions,
   type RetryOptions,
   type RunCallOptions,
+  type RunCancellation,
+  type RunCancellationOptions,
   type RunChangeOptions,
   type RunDeletion,
   type RunDeletionOptions,
@@ -65,8 +67,10 @@ import {
   runNow,
   unpinRun,
 } from './control/cancel-and-retry.ts'
+import { cancelRuns } from './control/cancellation.ts'
 import { pinProblemOf } from './code/pins.ts'
-import { checkDeletionFilter, deleteRuns } from './control/deletion.ts'
+import { deleteRuns } from './control/deletion.ts'
+import { checkStrictFilter } from './control/strict-filter.ts'
 import type { FailureReports } from './end/failure-reports.ts'
 import type { StuckWarnings } from './wait/stuck-warnings.ts'
 import { removeDamagedRun } from './read/damaged-rows.ts'
@@ -331,13 +335,35 @@ export class DurableClient implements Runs {
     }
   }
 
+  async cancel(
+    runs: string | readonly string[] | RunFilter,
+    options: RunCancellationOptions = {},
+  ): Promise<RunCancellation> {
+    noteWrite('runs', 'cancel')
+    return await this.#cancelMany(runs, options)
+  }
+
+  #cancelMany(runs: string | readonly string[] | RunFilter, options: RunCancellationOptions): Promise<RunCancellation> {
+    checkOptionNames('runs.cancel', options, ['descendants', 'force', 'signal', 'timeoutMs'])
+    for (const name of ['descendants', 'force'] as const)
+      if (typeof (options[name] ?? false) !== 'boolean') throw invalidOption(name, options[name], 'true or false')
+    const { engine } = this.#parts.member
+    const parts = { ...this.#parts, find: (key: string) => this.#withRun(key, (stored) => existingRun(engine, stored)) }
+    if (typeof runs === 'string') return cancelRuns(parts, { keys: [runs] }, options)
+    if (Array.isArray(runs)) return cancelRuns(parts, { keys: runs as readonly string[] }, options)
+    const filter = runs as RunFilter
+    checkStrictFilter('cancel', filter, [...filterNames, 'after'])
+    checkFilter(filter)
+    return cancelRuns(parts, { filter }, options)
+  }
+
   async delete(runs: string | RunFilter, options: RunDeletionOptions = {}): Promise<RunDeletion> {
     warnOfUnknownOptions('runs.delete', options, ['waiveUndos', 'signal', 'timeoutMs'])
     if (typeof (options.waiveUndos ?? false) !== 'boolean')
       throw invalidOption('waiveUndos', options.waiveUndos, 'true or false')
     noteWrite('runs', 'delete')
     if (typeof runs !== 'string') {
-      checkDeletionFilter(runs, [...filterNames, 'after'])
+      checkStrictFilter('delete', runs, [...filterNames, 'after'])
       checkFilter(runs)
     }
     return await deleteRuns(this.#parts.member, runs, options)
@@ -449,10 +475,15 @@ export class DurableClient implements Runs {
     return this.#parts.latest?.() ?? this
   }
 
-  #cancel(key: string, options: CancelOptions): Promise<boolean> {
-    warnOfUnknownOptions('cancel', options, ['force', ...changeOptionNames])
+  async #cancel(key: string, options: CancelOptions): Promise<boolean> {
+    warnOfUnknownOptions('cancel', options, ['descendants', 'force', ...changeOptionNames])
+    const { descendants = false, force, signal, timeoutMs } = options
+    if (descendants) {
+      const { cancelled, unreadable } = await this.#cancelMany(key, { descendants, force, signal, timeoutMs })
+      if (cancelled.length > 0 && unreadable.length === 0) return true
+    }
     const parts = this.#parts
-    return request(parts.member, about('cancel', key, options), async (guard) => {
+    return await request(parts.member, about('cancel', key, options), async (guard) => {
       try {
         return await this.#withRun(key, (stored) => cancelRun(parts, stored, options.force === true, guard))
       } catch (error) {

@@ -39,6 +39,7 @@ import {
   journalEndOf,
   notificationPrefixOf,
   pinOf,
+  runIdOf,
   type RunRow,
   type StoredRun,
   unknownRun,
@@ -64,11 +65,21 @@ const trialMsMax = 10_000
 const replayMsMax = 3_000
 const pollMs = 50
 
-/** A stopped run has no code that could clean up, so it always ends at once. */
-export async function cancelRun(parts: Parts, key: string, isForced: boolean, guard: WriteGuard): Promise<boolean> {
+/**
+ * A stopped run has no code that could clean up, so it always ends at once.
+ * @param runId - spares a later run with this key.
+ */
+export async function cancelRun(
+  parts: Parts,
+  key: string,
+  isForced: boolean,
+  guard: WriteGuard,
+  runId?: string,
+): Promise<boolean> {
   const { engine, clock } = parts.member
   for (;;) {
     const run = await existingRun(engine, key)
+    if (runId !== undefined && runId !== runIdOf(run.row)) return false
     const { state } = run.row
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
     if (state.kind === 'cancelled')

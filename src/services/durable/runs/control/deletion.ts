@@ -3,9 +3,8 @@
  *
  * Children are deleted before their parent, so that repeating an interrupted deletion finds the remaining runs.
  */
-import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
+import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
-import { checkOptionNames } from '../../../../base/options.ts'
 import { redacted } from '../../../../base/safe-text.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
 import { type Engine, operationsPerTransactionMax, type Transaction } from '../../../../platform/engine.ts'
@@ -43,7 +42,6 @@ import { keyOfMovedJournal } from '../undos/moves.ts'
 
 const attemptsMax = 4
 const childrenAtOnce = 128
-const notCriteria: readonly string[] = ['signal', 'timeoutMs', 'redact']
 
 type RunTest = (run: StoredRun) => boolean
 
@@ -315,20 +313,4 @@ export async function deleteRuns(
     )
   })
   return deletion.result
-}
-
-/** Stricter than the check of a listing: ignoring a misspelt or empty field here could delete every customer's runs. */
-export function checkDeletionFilter(filter: RunFilter, names: readonly (keyof RunFilter)[]): void {
-  if (Object(filter) !== filter) throw invalidOption('runs', filter, 'a key or a filter')
-  checkOptionNames('runs.delete', filter, names)
-  const criteria = Object.entries(filter).filter(([name]) => !notCriteria.includes(name))
-  for (const [name, value] of criteria)
-    if ((value ?? '') === '') throw invalidOption(name, value, 'a value that selects runs')
-  // An empty array would be coerced to the empty string, which matches every key.
-  for (const name of ['prefix', 'after'] as const)
-    if (typeof (filter[name] ?? '') !== 'string') throw invalidOption(name, filter[name], 'a text')
-  if (criteria.length === 0)
-    throw new CardumenError('option-invalid', 'runs.delete needs a key, or a filter that is not empty.', {
-      hint: 'To delete all ended runs, pass the current time as untilMs.',
-    })
 }

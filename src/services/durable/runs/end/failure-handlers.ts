@@ -18,6 +18,7 @@ import { keyBelow } from '../../replay/step-requests.ts'
 import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { Starts } from '../start/starts.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
+import { lineageBelow } from '../state/lineage.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
 import { type EndedState, generationOf, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
 import { errorOfFailure } from './failure-text.ts'
@@ -81,5 +82,5 @@ export async function startOfHandler(
   const call = { module, functionName, input, deadlineMs: Infinity, retentionMs: retentionMsDefault }
   const { template, check } = await starts.declared({ ...call, carried, traceContext, given: [] })
   const spec = starts.specOf(template, await contents.store(input, rowNameOf(key)))
-  return together(check, startOf(key, firstRow({ ...spec, parent, isOfHandler: true })))
+  return together(check, startOf(key, firstRow({ ...spec, parent, lineage: lineageBelow(failed), isOfHandler: true })))
 }

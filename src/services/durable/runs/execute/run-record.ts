@@ -80,6 +80,7 @@ import {
   type StoredEntry,
   type StoredRun,
 } from '../state/rows.ts'
+import { readSeal } from '../state/seals.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
 import { usedTokenParts } from '../wait/tokens.ts'
 import { type Details, enter } from '../state/transitions.ts'
@@ -532,11 +533,14 @@ export class RunRecord {
     const children = entries.filter(isChild)
     // Children that start together are left for all workers to claim.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
-    const changes = children.map((entry) => startOfChild(this.context, run, entry, asNew))
+    const seal =
+      children.length > 0 ? await readSeal(this.context.engine, run, this.nowMs, claim !== undefined) : undefined
+    const parent = { ...run, isSealed: seal?.isSealed === true }
+    const changes = children.map((entry) => startOfChild(this.context, parent, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)
       changes.push(reportToParent(this.context, run.key, row, row.state, claim))
     if (handler !== undefined) changes.push(startOfHandler(this.context, run, handler))
-    return together(own, ...(await Promise.all(changes)))
+    return together(own, seal?.check ?? noChange, ...(await Promise.all(changes)))
   }
 
   #commit(change: RunChange): Promise<boolean> {

@@ -51,6 +51,7 @@ export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './
 export { Versions } from '../code/versions.ts'
 export { decideChild, reportOf, retentionOfChild } from '../wait/children.ts'
 export { handlerInputOf, handlerKeyOf } from '../end/failure-handlers.ts'
+export { onlyTagOf } from '../control/strict-filter.ts'
 export { isOver } from '../start/key-reuse.ts'
 export { type EndedState, stoppedRun } from '../state/rows.ts'
 export { afterExecution, arrivalOf, attemptLimitOf, awaitsAny } from '../end/decisions.ts'

@@ -14,7 +14,7 @@ import { operationsOf, type PartWrite, rowNameOf, type RunPart, type RunWrite } 
 import { encodeRow } from '../../../../store/rows.ts'
 import { heldConditions, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { putOf } from './facts.ts'
-import { bellPart, cancelPart, inboxPrefix } from './parts.ts'
+import { bellPart, cancelPart, inboxPrefix, sealPart } from './parts.ts'
 import {
   emptyRow,
   hasEnded,
@@ -212,7 +212,7 @@ export function retryOf(run: StoredRun, atMs: number, mode: RetryMode = { skipsU
     ...(run.row.keepsSlot === true && { keepsSlot: false }),
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })
-  return together(retry, changeOfRun({ key: run.key, parts: [{ name: cancelPart }] }))
+  return together(retry, changeOfRun({ key: run.key, parts: [{ name: cancelPart }, { name: sealPart }] }))
 }
 
 /**

@@ -4,6 +4,7 @@
  *     journal/PAGE      the entries of one commit, written once
  *     journal/bell      the inbox has changed, so the owner must read it before it suspends the run
  *     journal/children  empty; its version changes whenever a child succeeds with open undos, or ends after the run
+ *     journal/seal      the run was cancelled with its descendants (`seals.ts`)
  *     inbox/ID          a message, a child's outcome, or a request to cancel
  *
  * `../output/output-rows.ts`, `../wait/tokens.ts`, `../wait/messages.ts`, `fork-notes.ts` and `../undos/shared-steps.ts`
@@ -30,6 +31,7 @@ const partsPerRead = 256
 export const inboxPrefix = 'inbox/'
 export const cancelPart = `${inboxPrefix}${cancelItem.id}`
 export const bellPart = 'journal/bell'
+export const sealPart = 'journal/seal'
 export const childrenPart = 'journal/children'
 
 export function pagePartOf(page: number): string {

@@ -119,6 +119,8 @@ export interface RunSpec extends Retention {
   readonly parent?:
     | { readonly key: string; readonly awaits: boolean; readonly id?: string; readonly isKeyChosen?: true }
     | undefined
+  /** Unset without a parent, and for the children of releases before 0.5.0. */
+  readonly lineage?: Lineage
   /** The run is a failure handler or descends from one, so its own failure starts none. */
   readonly isOfHandler?: true
   /** Tells this start from others with the same key. Unset if the key was generated. */
@@ -144,6 +146,17 @@ export interface RunSpec extends Retention {
   readonly forkedFrom?: { readonly key: string; readonly step: string; readonly occurrence: number }
   /** The span that started the run. It is the parent of every execution, on whichever member. */
   readonly traceContext?: TraceContext | undefined
+}
+
+/** The ancestors of a child, as the digests of `lineage.ts`. */
+export interface Lineage {
+  /** Those above its parent, from the first on. */
+  readonly above?: readonly string[]
+  /** Their tags and those of the parent, each with the first ancestor that had it. */
+  readonly tags?: readonly (readonly [tag: string, digest: string])[]
+  /** The middle of `above` is left out. */
+  readonly isCut?: true
+  readonly lacksRoot?: true
 }
 
 /** The only version of the code that may execute a run (`pins.ts`). */

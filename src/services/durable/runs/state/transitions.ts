@@ -11,7 +11,7 @@ import type { EndedState, StoredState } from './rows.ts'
 
 export const transitions = {
   start: { from: ['new'], to: ['ready', 'waiting', 'running'] },
-  /** A fork holds its key while it copies its records. */
+  /** A fork holds its key while it copies its records. A run that a sealed run starts never begins. */
   reserve: { from: ['new'], to: ['cancelled'] },
   /** An owner claims its own run again to change the details of the state. */
   claim: { from: ['ready', 'waiting', 'running'], to: ['running'] },

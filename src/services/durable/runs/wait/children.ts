@@ -56,6 +56,8 @@ import {
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { lineageBelow } from '../state/lineage.ts'
+import { sealOf } from '../state/seals.ts'
 import { isChildOf, movedParentOf } from '../state/moved-runs.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
 import { enter } from '../state/transitions.ts'
@@ -130,7 +132,7 @@ export function reportOf(
  */
 export async function startOfChild(
   stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
-  parent: StoredRun,
+  parent: StoredRun & { readonly isSealed: boolean },
   entry: ChildEntry,
   asNew?: { readonly claim: ClaimRun | undefined },
 ): Promise<RunChange> {
@@ -152,6 +154,7 @@ export async function startOfChild(
   const spec = {
     ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs),
     parent: link,
+    lineage: lineageBelow(parent),
     ...(isOfHandler && { isOfHandler }),
   }
   const claim: Claim = { key }
@@ -161,6 +164,7 @@ export async function startOfChild(
     const first = firstRow(withInstance(spec, claim))
     // Newer code may no longer have the function that a pinned parent calls.
     const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
+    if (parent.isSealed) return together(check, startBelowSeal(key, row))
     const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
     return together(check, startOf(key, claimed ?? row))
   }
@@ -179,6 +183,14 @@ export async function startOfChild(
   if (child.row.parent?.awaits === true) return unchanged(child)
   // Rewriting the row fences an owner, so the child must be claimed again.
   return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
+}
+
+function startBelowSeal(key: string, row: RunRow): RunChange {
+  if (row.parent?.awaits === true) return together(startOf(key, row), sealOf(key, runIdOf(row)))
+  return startOf(key, {
+    ...row,
+    state: enter.ended('reserve', row.startedAtMs, outcomeOfCancellation(key, 'cancelled')),
+  })
 }
 
 /** Whether the call starts a new run in the place of the one that has its key. */
