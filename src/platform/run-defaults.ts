@@ -16,6 +16,10 @@ export interface RunDefaults
   readonly queue?: string | undefined
   readonly deadlineMs?: number | undefined
   readonly retentionMs?: number | RetentionByOutcome | undefined
+}
+
+/** All that a work declares for the runs of one function. */
+export interface RunDeclaration extends RunDefaults {
   /** The function that handles its failures. It is looked up when a run fails, so a start cannot give it. */
   readonly onFailure?: string | undefined
 }
@@ -29,11 +33,11 @@ export interface StepDefaults {
 
 /** What holds for one function. A part is unset if nothing is declared for it. */
 export interface Defaults {
-  readonly run?: RunDefaults | undefined
+  readonly run?: RunDeclaration | undefined
   readonly steps?: StepDefaults | undefined
 }
 
-export const runDefaultNames: readonly Exclude<keyof RunDefaults, 'onFailure'>[] = [
+export const runDefaultNames: readonly (keyof RunDefaults)[] = [
   'queue',
   'priority',
   'attempts',

@@ -1,7 +1,7 @@
 /** The code with which this member executes a run, and how it relates to the code that has executed the run so far. */
 import type { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Execute, RunHistory } from '../../../../platform/journal.ts'
-import type { RunDefaults } from '../../../../platform/run-defaults.ts'
+import type { RunDeclaration } from '../../../../platform/run-defaults.ts'
 import type { ExpectedVersion } from '../../../compute/client.ts'
 import type { FailedRun, WorkRun } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
@@ -25,7 +25,7 @@ export interface LocalWork extends Executable {
   /** Resolves to whether the limits of the queue have changed. */
   reviewLimits(path: string, review: LimitsReview): Promise<boolean>
   /** Undefined if the work has no such function. */
-  defaultsOf(functionName: string): RunDefaults | undefined
+  defaultsOf(functionName: string): RunDeclaration | undefined
   /** Returns a copy whose hooks run in the context of its execution. Unset if no wrapper gives one. */
   readonly forOneExecution?: (() => LocalWork) | undefined
   /** These hooks never throw. */

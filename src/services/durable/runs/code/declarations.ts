@@ -12,7 +12,7 @@ import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
-import { declaredNames, type RunDefaults } from '../../../../platform/run-defaults.ts'
+import { declaredNames, type RunDeclaration } from '../../../../platform/run-defaults.ts'
 import type { QueueLimits } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
@@ -29,7 +29,7 @@ const worksKeptMax = 1_024
 export interface Declaration {
   /** A hash of the module and of the other fields. */
   readonly id: string
-  readonly functions: readonly (readonly [name: string, defaults: RunDefaults])[]
+  readonly functions: readonly (readonly [name: string, defaults: RunDeclaration])[]
   readonly limits: readonly (readonly [path: string, limits: QueueLimits])[]
 }
 
@@ -79,7 +79,7 @@ export interface StoredDeclaration {
 
 export interface KnownDeclaration {
   /** Empty if no declaration counts. */
-  readonly functions: ReadonlyMap<string, RunDefaults>
+  readonly functions: ReadonlyMap<string, RunDeclaration>
   /** Holds for as long as `functions` is right. */
   readonly condition: Condition
   readonly trustedUntilMs: number
@@ -171,7 +171,7 @@ export class KnownDeclarations {
       })
     const condition = { kind: 'present', key: keys.is } as const
     if (row === undefined) return { functions: new Map(), condition, trustedUntilMs: Infinity }
-    const functions = (await this.#isCurrent(module, row)) ? functionsOf(row) : new Map<string, RunDefaults>()
+    const functions = (await this.#isCurrent(module, row)) ? functionsOf(row) : new Map<string, RunDeclaration>()
     return { functions, condition, trustedUntilMs: clock.now() + unattendedMs }
   }
 
@@ -185,7 +185,7 @@ export class KnownDeclarations {
 }
 
 /** A function with a default that only a later release of Cardumen knows is left to its worker. */
-function functionsOf({ declaration }: DeclarationRow): ReadonlyMap<string, RunDefaults> {
+function functionsOf({ declaration }: DeclarationRow): ReadonlyMap<string, RunDeclaration> {
   const isKnown = (name: string): boolean => declaredNames.includes(name)
   return new Map(declaration.functions.filter(([, defaults]) => Object.keys(defaults).every(isKnown)))
 }
