@@ -247,6 +247,7 @@ export async function subjectsOf(
     'FileEdit.delete': [0, 1],
     'Files.transaction': [nothing],
     Queue: ['key'],
+    'Runs.cancel': [{ tag: 'unused' }],
     'Runs.delete': [{ tag: 'unused' }],
     Served: ['member'],
     'TupleSpace.cancel': ['all'],

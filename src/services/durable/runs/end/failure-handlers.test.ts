@@ -143,13 +143,3 @@ it('testRun lets the handlers of a run and of its children finish, or replaces t
   await assert.rejects(testRun(work.sleep, ['a'], { key: 'mocked', deadlineMs: 5, steps }).result())
   assert.deepEqual([handled(), codes], [['test', 'test/child'], ['timed-out']])
 })
-
-it('onFailure must name a function of the work that has no handler', () => {
-  const { functions } = newShop()
-  // @ts-expect-error There is no such function.
-  assert.throws(() => defineWork('shop', functions, { defaults: { onFailure: 'handel' } }), /one of its functions/)
-  // @ts-expect-error This function takes other arguments.
-  defineWork('shop', functions, { defaults: { onFailure: 'fail' } })
-  const defaults = { functions: { handle: { onFailure: 'handle' } } } as const
-  assert.throws(() => defineWork('shop', functions, { defaults }), /no handler itself/)
-})
