@@ -16,6 +16,8 @@ import { skipped, startServer } from './server.ts'
 const EARLIER = '0.4.0'
 const WORKERS = 4
 const JOBS_PER_SECOND = 400
+/** At this pace, even a slow machine leaves the lock free at times. */
+const CALM_JOBS_PER_SECOND = 100
 /** The first key of the advisory lock, which releases share. */
 const LINES_LOCK = 1_128_354_378
 
@@ -35,7 +37,10 @@ const SAMPLER_SQL = `
   end $$`
 
 /** Both figures are for one job. */
-type Sampler = (durationMs: number) => Promise<{ readonly heldMs: number; readonly cpuMs: number }>
+type Sampler = (
+  durationMs: number,
+  jobsPerSecond: number,
+) => Promise<{ readonly heldMs: number; readonly cpuMs: number }>
 
 export async function measureLock(context: Context): Promise<SuiteResult> {
   const { effort, progress, folder } = context
@@ -47,12 +52,14 @@ export async function measureLock(context: Context): Promise<SuiteResult> {
     const server = stack.use(await startServer(context))
     if (server === undefined) return skipped
     const sample = await startFleet(stack, server, tree, folder)
-    await sample(6 * effort.warmUpMs)
+    await sample(12 * effort.warmUpMs, JOBS_PER_SECOND)
     samplers.set(name, sample)
   }
-  const rounds = await interleave([...samplers.keys()], effort.rounds, progress, (name) =>
-    (samplers.get(name) as Sampler)(4 * effort.throughputMs),
-  )
+  const rounds = await interleave([...samplers.keys()], effort.rounds, progress, async (name) => {
+    const sample = samplers.get(name) as Sampler
+    const calm = await sample(4 * effort.throughputMs, CALM_JOBS_PER_SECOND)
+    return { ...(await sample(4 * effort.throughputMs, JOBS_PER_SECOND)), calmHeldMs: calm.heldMs }
+  })
   const rows = [
     figure(rounds, 'Cardumen', {
       what: `the lock's hold for a job, at ${JOBS_PER_SECOND} jobs a second`,
@@ -64,6 +71,12 @@ export async function measureLock(context: Context): Promise<SuiteResult> {
       what: "the server's CPU time for a job",
       unit: 'ms',
       value: ({ cpuMs }) => cpuMs,
+      peers: [EARLIER],
+    }),
+    figure(rounds, 'Cardumen', {
+      what: `the lock's hold for a job, at ${CALM_JOBS_PER_SECOND} jobs a second`,
+      unit: 'ms',
+      value: ({ calmHeldMs }) => calmHeldMs,
       peers: [EARLIER],
     }),
   ]
@@ -84,8 +97,8 @@ async function startFleet(
   const clients = spawn()
   await clients.request('connect', null)
   await server.sql(SAMPLER_SQL)
-  return async (durationMs) => {
-    const jobs = (JOBS_PER_SECOND * durationMs) / 1_000
+  return async (durationMs, jobsPerSecond) => {
+    const jobs = (jobsPerSecond * durationMs) / 1_000
     const startCpuMs = treeCpuMs(server.pid as number)
     const [[sampled]] = await Promise.all([
       server.sql<{ share: number }>(`select held_share(${durationMs}) as share`),
