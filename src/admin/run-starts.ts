@@ -3,7 +3,7 @@ import { CardumenError } from '../base/cardumen-error.ts'
 import { abridged } from '../base/text.ts'
 import { workName as programsWork } from '../node/detached/interface.ts'
 import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
-import { existingRun, releasedModules, wholeValueOf } from '../services/durable/runs/read/inspect.ts'
+import { existingRun, readDeclaration, releasedModules, wholeValueOf } from '../services/durable/runs/read/inspect.ts'
 import type { StartedRun, StartOptions } from '../services/durable/types.ts'
 import type { System } from '../services/system.ts'
 import { checkText } from '../store/request.ts'
@@ -28,6 +28,12 @@ async function startableModules({ internals }: System): Promise<string[]> {
 
 export async function startableNames(system: System): Promise<string[]> {
   return (await startableModules(system)).map((module) => workNameOf(module) ?? module)
+}
+
+/** The functions that a worker has last declared. Empty for a module, and for a work that only 0.4.0 has served. */
+export async function declaredFunctions({ internals }: System, work: string): Promise<string[]> {
+  const { row } = await readDeclaration(internals.member.engine, workModuleOf(workNameOf(work) ?? work))
+  return (row?.declaration.functions ?? []).map(([name]) => name).sort()
 }
 
 /** @throws CardumenError `name-unknown`, and what a start throws. */

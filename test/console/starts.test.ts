@@ -149,6 +149,12 @@ describe('a start by hand', slow, () => {
     await ask('workRerun', { key: 'job', newKey: 'job-2' })
     await system.runs.get('job-2').result()
     assert.deepEqual(seen, ['acme', 'acme'])
+    await work('start tenants job --key shown --carried {"tenant":"acme","password":"swordfish"}')
+    const answers = [ask('workRun', { key: 'shown' }), ask('workRunValue', { key: 'shown', part: 'carried' })]
+    for (const answer of await Promise.all([...answers, work('runs shown')])) {
+      assert.match(JSON.stringify(answer), /acme/)
+      assert.doesNotMatch(JSON.stringify(answer), /swordfish/)
+    }
   })
 
   it('cannot give a detached program a command line', async () => {
@@ -204,7 +210,13 @@ describe('a start by hand', slow, () => {
     }
     await page.getByRole('button', { name: 'Start a run' }).click()
     await dialog.getByLabel('Work or module').fill('shop')
+    const offered = `[...document.querySelectorAll('dialog datalist')[1].options].map(({ value }) => value).join()`
+    await until(
+      async () => (await page.evaluate(offered)) === Object.keys(shop).sort().join(),
+      'its functions are offered',
+    )
     await dialog.getByLabel('Function').fill('echo')
+    await dialog.getByLabel('Value for the middleware').fill('{"tenant":"bodega","iban":"PE34"}')
     await dialog.getByLabel('Queue').fill('/queues/shop')
     await args.fill('7')
     await dialog.locator('.main').click()
@@ -212,6 +224,7 @@ describe('a start by hand', slow, () => {
     await assertUsable(page)
     await args.fill('[7]')
     assert.deepEqual(await submitAs('new'), [7])
+    assert.match(await page.locator('.work-run').innerText(), /Work\s+shop.*Carried value.*bodega(?!.*PE34)/s)
 
     await page.getByRole('link', { name: longKey, exact: true }).click()
     await page.getByRole('button', { name: `Edit and start again: ${longKey}` }).click()

@@ -446,6 +446,7 @@ async function show(
     ended: timeText(run.endedAtMs),
     'pinned to': run.pinnedTo,
     versions: run.versions.join(', '),
+    carried: valueText(run.carried),
     ...valueTexts(run),
   })
   for (const { name, value } of run.messages) facts.push(['unread', `${name} ${valueText(value)}`])

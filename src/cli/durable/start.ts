@@ -63,9 +63,13 @@ export const startCommand = defineCommand({
     const args = (await givenArguments(options, values)) ?? []
     const { key, queue, attempts, delay: delayMs, tag: tags } = options
     const carried = await jsonOperand('--carried', options.carried, contentBytesMax)
-    const { startRun } = await import('../../admin/run-starts.ts')
+    const { declaredFunctions, startRun } = await import('../../admin/run-starts.ts')
     await using system = await joinExisting(options)
     const run = await startRun(system, { work, functionName, args }, { key, queue, attempts, delayMs, tags, carried })
+    // A release that has the function may be about to be deployed, so this is no reason to refuse.
+    const known = await declaredFunctions(system, work)
+    if (known.length > 0 && !known.includes(functionName))
+      note(oneLine(`The work ${work} has not declared ${functionName}. Its functions are: ${known.join(', ')}`))
     return await report(run, options)
   },
 })

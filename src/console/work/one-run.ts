@@ -5,6 +5,7 @@ import { recoverWith } from '../../base/cardumen-error.ts'
 import { linesBetween, weightOf } from '../../base/counted-lines.ts'
 import { finiteNumber, objectOf, oneOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
+import { workNameOf } from '../../platform/work-targets.ts'
 import {
   existingRun,
   isDelayed,
@@ -43,7 +44,7 @@ const runInput = objectOf({
 
 const valueInput = objectOf({
   key: idText,
-  part: oneOf('input', 'continued', 'progress', 'result', 'error', 'messages'),
+  part: oneOf('input', 'carried', 'continued', 'progress', 'result', 'error', 'messages'),
   step: optional(objectOf({ name: idText, occurrence: wholeNumber(), atMs: optional(finiteNumber()) })),
 })
 
@@ -59,7 +60,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
       about(key, async (handle) => {
         const [run, timeline] = await timelines.read(handle.key, { ...choice, page, limit: rowsPerPage }, signal)
         const outline = await outlineOf(member.engine, run, (row) => runs.problemOf(row), timeline.problem)
-        const { input, progress, result, error, messages, problem, continued, ...rest } = outline
+        const { input, carried, progress, result, error, messages, problem, continued, ...rest } = outline
         const { steps, start, total, counts, orders, last } = timeline
         const { state, failures, hasOutput = false } = run.row
         return {
@@ -71,7 +72,9 @@ export function oneRunOperations({ system }: ConsoleContext) {
           owingChild: (await owingChildOf(member.engine, run.key, steps))?.key,
           problem: problemText(problem),
           canRunNow: isDelayed(run.row) || (state.kind === 'waiting' && rest.retrying !== undefined),
+          work: workNameOf(run.row.module),
           input: longText(input),
+          carried: longText(carried),
           progress: longText(progress),
           result: longText(result),
           error: longText(error),

@@ -1,6 +1,6 @@
 /** Starts a run from the view Work, or an earlier one again. The arguments are in `json`, which the audit leaves out. */
 import { argumentsText } from '../../admin/edited-arguments.ts'
-import { argumentsOf, startableNames, startAgain, startRun } from '../../admin/run-starts.ts'
+import { argumentsOf, declaredFunctions, startableNames, startAgain, startRun } from '../../admin/run-starts.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { objectOf, optional } from '../../kernel/schemas.ts'
 import { change, type ConsoleContext, query } from '../operation.ts'
@@ -17,6 +17,8 @@ export function startOperations({ system }: ConsoleContext, resources: ResourceF
   }
   return {
     workStartable: query(objectOf({}), () => startableNames(system)),
+
+    workFunctions: query(objectOf({ work: idText }), ({ work }) => declaredFunctions(system, work)),
 
     workArguments: query(objectOf({ key: idText }), async ({ key }) => argumentsText(await argumentsOf(system, key))),
 

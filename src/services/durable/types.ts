@@ -453,6 +453,8 @@ export interface RunDescription extends RunSummary {
   readonly owingChild?: string
   /** The list of arguments. */
   readonly input: unknown
+  /** The value for the middleware of its work. */
+  readonly carried?: unknown
   /** Set if its key may be used more than once. Its offsets count from this number instead of 0. */
   readonly instance?: number
   /** How often the run has called `step.continueAs`, and the latest such call. `steps` lists only the steps since. */

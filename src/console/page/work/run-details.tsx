@@ -37,7 +37,9 @@ const t = {
       group: 'Group',
       ended: 'Ended',
       deadline: 'Deadline',
+      work: 'Work',
       input: 'Input',
+      carried: 'Carried value',
       progress: 'Progress',
       result: 'Result',
       error: 'Error',
@@ -65,7 +67,9 @@ const t = {
       group: 'Grupo',
       ended: 'Fin',
       deadline: 'Plazo',
+      work: 'Trabajo',
       input: 'Entrada',
+      carried: 'Valor propagado',
       progress: 'Progreso',
       result: 'Resultado',
       error: 'Error',
@@ -141,7 +145,7 @@ function RunFacts({ run }: { readonly run: Run }): JSX.Element {
     <Facts
       of={[
         [terms.function, <Link to={tabAt('runs', { id: '', function: functionName })}>{functionName}</Link>],
-        [terms.module, run.module],
+        run.work === undefined ? [terms.module, run.module] : [t.work, run.work],
         [t.continued, continued && `${continued.functionName} (${number(continued.count)})`],
         [t.parent, linkTo(run.parent)],
         [t.forkedFrom, linkTo(run.forkedFrom)],
@@ -168,6 +172,7 @@ function RunValues({ run }: { readonly run: Run }): JSX.Element {
   if (messageCount > messages.length) unread.push(`… [+${number(messageCount - messages.length)}]`)
   const values = [
     [t.input, run.input, 'input'],
+    [t.carried, run.carried, 'carried'],
     [t.continuedInput, run.continued?.input, 'continued'],
     [t.progress, run.progress, 'progress'],
     [t.result, run.result, 'result'],

@@ -1,6 +1,6 @@
 /** The buttons that start a new run, and an earlier one again with edited arguments. */
 import type { JSX } from 'preact'
-import { useId } from 'preact/hooks'
+import { useId, useState } from 'preact/hooks'
 import { go } from '../address.ts'
 import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
@@ -46,7 +46,7 @@ const t = words(
   },
 )
 
-/** @param functionNames - suggestions, since only a worker knows the functions of a work. */
+/** @param functionNames - the suggestions for a module, whose functions are not declared. */
 export function StartButton({ functionNames }: { readonly functionNames: readonly string[] }): JSX.Element {
   const draft: Draft = {}
   const run = async (): Promise<string> => {
@@ -81,11 +81,19 @@ function open({ key, isNew }: ResultOf<'workStart'>): string {
 function StartFields(props: { readonly draft: Draft; readonly functionNames: readonly string[] }): JSX.Element {
   const { draft } = props
   const { result: works = [] } = useQuery('workStartable', {}, Infinity)
+  const [work, setWork] = useState(draft.work ?? '')
+  const isKnown = works.includes(work)
+  const { result: declared = [] } = useQuery('workFunctions', isKnown ? { work } : undefined, Infinity)
   return (
     <div class="work-fields">
       <p>{t.startSays}</p>
-      <Field draft={draft} name="work" title={t.work} choices={works} />
-      <Field draft={draft} name="functionName" title={terms.function} choices={props.functionNames} />
+      <Field draft={draft} name="work" title={t.work} choices={works} onInput={setWork} />
+      <Field
+        draft={draft}
+        name="functionName"
+        title={terms.function}
+        choices={isKnown && declared.length > 0 ? declared : props.functionNames}
+      />
       <ArgumentsField draft={draft} text="[]" rows={4} />
       <Field draft={draft} name="key" title={t.key} />
       <Field draft={draft} name="queue" title={t.queue} />
@@ -129,6 +137,7 @@ function Field(props: {
   readonly name: keyof Draft
   readonly title: string
   readonly choices?: readonly string[]
+  readonly onInput?: (text: string) => void
 }): JSX.Element {
   const { draft, name, choices } = props
   const id = useId()
@@ -139,7 +148,11 @@ function Field(props: {
         list={id}
         defaultValue={draft[name] ?? ''}
         spellcheck={false}
-        onInput={({ currentTarget }) => (draft[name] = currentTarget.value.trim())}
+        onInput={({ currentTarget }) => {
+          const text = currentTarget.value.trim()
+          draft[name] = text
+          props.onInput?.(text)
+        }}
       />
       <datalist id={id}>
         {[...new Set(choices)].map((choice) => (

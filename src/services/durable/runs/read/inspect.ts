@@ -48,6 +48,7 @@ export { newestPages, type PageReader, pageOfRuns, pagesOfRuns, readerOf } from 
 export { isCountable, selectorOf } from './run-filter.ts'
 export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
+export { readDeclaration } from '../code/declarations.ts'
 export { Versions } from '../code/versions.ts'
 export { decideChild, reportOf, retentionOfChild } from '../wait/children.ts'
 export { handlerInputOf, handlerKeyOf } from '../end/failure-handlers.ts'
@@ -147,13 +148,14 @@ export async function outlineOf(
     run.row.hasOutput && readHead(engine, run.key).catch(unlessUnreadable),
   ])
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
-  const { input, state, versions, failures, continuation, instance } = run.row
+  const { input, state, versions, failures, continuation, instance, carried } = run.row
   const leftovers = hasEnded(state) ? leftoversOf(run.row, inbox.items) : ''
   const doubt = state.kind === 'waiting' ? state.doubt : undefined
   return {
     ...summaryOf(run, stuck.problem ?? journalProblem ?? inbox.problem ?? (leftovers || doubt)),
     ...(await queueFieldOf(engine, run.row)),
     input: shown(input),
+    ...(carried !== undefined && { carried: shown(carried) }),
     ...(instance !== undefined && { instance }),
     ...(continuation !== undefined && {
       continued: {

@@ -10,7 +10,7 @@ import { shown } from './step-pages.ts'
 
 interface ValueChoice {
   readonly key: string
-  readonly part: 'input' | 'continued' | 'progress' | 'result' | 'error' | 'messages'
+  readonly part: 'input' | 'carried' | 'continued' | 'progress' | 'result' | 'error' | 'messages'
   /** `occurrence` counts from 1. `atMs` is the end of the attempt whose error is wanted. */
   readonly step?: { readonly name: string; readonly occurrence: number; readonly atMs?: number | undefined } | undefined
 }
@@ -28,6 +28,8 @@ export async function wholeValueOf(
   switch (choice.part) {
     case 'input':
       return await load(input)
+    case 'carried':
+      return await load(run.row.carried)
     case 'continued':
       return await load(continuation?.input)
     case 'progress':
