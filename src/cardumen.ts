@@ -66,6 +66,7 @@ export {
   type WorkOptions,
 } from './services/durable/work/interface.ts'
 export type { FailureHandlerName, FunctionDefaults, WorkDefaults } from './services/durable/work/defaults.ts'
+export type { ArgumentField, ArgumentPath, ArgumentPatterns, FromArguments } from './platform/argument-paths.ts'
 export type { RunDefaults, StepDefaults } from './platform/run-defaults.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export type {

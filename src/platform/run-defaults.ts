@@ -5,8 +5,11 @@
  * with the stored declaration before its start is committed, or else by its first owner.
  */
 import { invalidOption } from '../base/cardumen-error.ts'
+import { decode } from '../base/codec/codec.ts'
 import { checkDuration, type Refusal } from '../base/options.ts'
+import { filledPattern, type FromArguments } from './argument-paths.ts'
 import { type Backoff, backoffOf, type JobOptions, type JobSettings, jobSettingsOf, priorityOf } from './job-options.ts'
+import { keyOfText } from './run-keys.ts'
 import { checkedRetention, type Retention, type RetentionByOutcome } from './run-retention.ts'
 
 /** The options of a start that a work may declare. */
@@ -20,6 +23,7 @@ export interface RunDefaults
 
 /** All that a work declares for the runs of one function. */
 export interface RunDeclaration extends RunDefaults {
+  readonly fromArguments?: FromArguments | undefined
   /** The function that handles its failures. It is looked up when a run fails, so a start cannot give it. */
   readonly onFailure?: string | undefined
 }
@@ -49,7 +53,7 @@ export const runDefaultNames: readonly (keyof RunDefaults)[] = [
   'tags',
 ]
 
-export const declaredNames: readonly string[] = [...runDefaultNames, 'onFailure']
+export const declaredNames: readonly string[] = [...runDefaultNames, 'fromArguments', 'onFailure']
 
 /** Each option replaces its default as a whole, unless it is undefined. */
 export function withDefaults<Options extends object>(
@@ -67,7 +71,16 @@ interface RunOptions<Queue> extends JobOptions, Pick<RunDefaults, 'deadlineMs' |
   readonly queue?: Queue | undefined
 }
 
+interface RunCall {
+  /** The encoded arguments. Every route reads them in this form, so all find the same values. */
+  readonly input: Uint8Array
+  /** False if the caller or the route has chosen the key. */
+  readonly takesKey: boolean
+}
+
 export interface ResolvedRun<Queue> {
+  /** Set if the arguments give the key. */
+  readonly key?: string | undefined
   readonly settings: JobSettings<Queue | string>
   /** Undefined if it is neither given nor declared. A child then takes that of its parent. */
   readonly retention: Retention | undefined
@@ -81,18 +94,38 @@ export interface ResolvedRun<Queue> {
  */
 export function resolveRun<Queue = string>(
   given: RunOptions<Queue>,
-  defaults: RunDefaults | 'unknown' | undefined,
+  defaults: RunDeclaration | 'unknown' | undefined,
+  call: RunCall,
   invalid: Refusal,
 ): ResolvedRun<Queue> {
   const isOpen = defaults === 'unknown'
-  const options = isOpen ? given : withDefaults<RunOptions<Queue | string>>(defaults, given)
+  const merged = isOpen ? given : withDefaults<RunOptions<Queue | string>>(defaults, given)
+  const patterns = isOpen ? undefined : defaults?.fromArguments
+  const taken = patterns && takenFromArguments(merged, patterns, call, invalid)
+  const options = taken === undefined ? merged : { ...merged, ...taken }
   const { deadlineMs = Infinity, retentionMs } = options
   checkDuration('deadlineMs', deadlineMs, invalid)
   const retention = retentionMs === undefined ? undefined : checkedRetention(retentionMs, invalid)
   const settings = jobSettingsOf<Queue | string>(options, invalid, isOpen)
-  if (!isOpen) return { settings, retention, deadlineMs }
+  if (!isOpen) return { settings, retention, deadlineMs, key: taken?.key }
   const names = runDefaultNames.filter((name) => given[name] !== undefined)
   return { settings: { ...settings, given: names }, retention, deadlineMs }
+}
+
+function takenFromArguments(
+  { group, tags = [] }: JobOptions,
+  patterns: FromArguments,
+  { input, takesKey }: RunCall,
+  invalid: Refusal,
+): Pick<JobOptions, 'group' | 'tags'> & { readonly key: string | undefined } {
+  const args = decode(input)
+  const added = (patterns.tags ?? []).map((tag) => filledPattern('tags', tag, args, invalid))
+  return {
+    group: group === undefined ? patterns.group && filledPattern('group', patterns.group, args, invalid) : group,
+    // Tags that are not a list are refused with the other options.
+    tags: Array.isArray(tags) ? [...new Set<string>([...tags, ...added])] : tags,
+    key: takesKey ? patterns.key && keyOfText(filledPattern('key', patterns.key, args, invalid)) : undefined,
+  }
 }
 
 interface StoredStart extends JobSettings, Retention {
@@ -104,14 +137,18 @@ interface StoredStart extends JobSettings, Retention {
  * Resolves a start whose defaults were unknown. A queue that it has given stays an id, and a declared one is a path.
  * @throws CardumenError `option-invalid`.
  */
-export function resolveStored<Start extends StoredStart>(start: Start, defaults: RunDefaults): Start {
+export function resolveStored<Start extends StoredStart>(
+  start: Start,
+  defaults: RunDeclaration,
+  call: RunCall,
+): { readonly resolved: Start; readonly key: string | undefined } {
   const invalid: Refusal = (option, value, expected) =>
     invalidOption(`${option} of ${start.functionName}`, value, expected)
-  const { settings, retention = start, deadlineMs } = resolveRun(optionsIn(start), defaults, invalid)
+  const { settings, retention = start, deadlineMs, key } = resolveRun(optionsIn(start), defaults, call, invalid)
   const { job, retries, attemptTimeoutMs, crashes, tags } = settings
   const { retentionMs, retentionByOutcome } = retention
   const resolved = { job, retries, attemptTimeoutMs, crashes, tags, deadlineMs, retentionMs, retentionByOutcome }
-  return { ...start, ...resolved, given: undefined, place: undefined }
+  return { resolved: { ...start, ...resolved, given: undefined, place: undefined }, key }
 }
 
 /** The options that the caller has given, as far as defaults concern them. */

@@ -559,12 +559,18 @@ export class MemoryRun {
     if (this.#family.runs.has(key)) return
     const mock = this.#family.mocks.find(name)
     if (mock === undefined) this.#family.mocks.onUnmocked(name)
-    const { settings, deadlineMs } = resolveRun({}, workTargetOf(real)?.defaults?.run, invalidOption)
+    const input = handlerInputOf(error, workRunOf({ ...this.saved(), functionName, input: this.#start.input }))
+    const { settings, deadlineMs } = resolveRun(
+      {},
+      workTargetOf(real)?.defaults?.run,
+      { input, takesKey: false },
+      invalidOption,
+    )
     this.handler = new MemoryRun(this.#family, {
       key,
       target: mock ?? real,
       isMock: mock !== undefined,
-      input: handlerInputOf(error, workRunOf({ ...this.saved(), functionName, input: this.#start.input })),
+      input,
       settings: { ...settings, carried: this.carried },
       isOfHandler: true,
     })

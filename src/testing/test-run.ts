@@ -1,10 +1,10 @@
 /** Runs one durable function and its children under a test, on a simulated clock. */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
-import { checkDuration, checkNumber, checkOptionNames } from '../base/options.ts'
+import { checkNumber, checkOptionNames } from '../base/options.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { type JobOptions, jobSettingsOf } from '../platform/job-options.ts'
-import { withDefaults } from '../platform/run-defaults.ts'
+import type { JobOptions } from '../platform/job-options.ts'
+import { resolveRun } from '../platform/run-defaults.ts'
 import { keyOfText } from '../platform/run-keys.ts'
 import { workTargetOf } from '../platform/work-targets.ts'
 import { graceMs } from '../services/durable/replay/cleanup.ts'
@@ -44,7 +44,7 @@ export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'attemptTi
   readonly steps?: Readonly<Record<string, Replacement>> | undefined
   /** What steps get as `system`: a real one, or an object with the methods that they use. By default, using it throws. */
   readonly system?: object | undefined
-  /** The key of the run. Default "test". */
+  /** The key of the run. Default: the one from its arguments, or else "test". */
   readonly key?: string | undefined
   readonly deadlineMs?: number | undefined
 }
@@ -123,26 +123,20 @@ export class FamilyRun implements TestRun {
       )
     if (!Array.isArray(args)) throw invalidOption('The second argument', args, "a list of the function's arguments")
     const work = workTargetOf(target)?.work?.() as Work | undefined
-    const settled = withDefaults(workTargetOf(target)?.defaults?.run, options)
-    const {
-      steps,
-      system = noSystem,
-      key = 'test',
-      deadlineMs = Infinity,
-      attempts,
-      attemptTimeoutMs,
-      backoff,
-      carried = work?.[workKey].middleware?.carry?.(),
-    } = settled
-    checkDuration('deadlineMs', deadlineMs)
+    const { steps, system = noSystem, carried = work?.[workKey].middleware?.carry?.() } = options
+    const input = encodeAs('args', args)
+    const call = { input, takesKey: options.key === undefined }
+    const resolved = resolveRun({ ...options, carried }, workTargetOf(target)?.defaults?.run, call, invalidOption)
+    const { settings, retention, deadlineMs } = resolved
+    const { key = resolved.key ?? 'test' } = options
     this.#startedAtMs = hooks.time?.nowMs ?? now()
     const time = new TestTime(this.#startedAtMs)
     this.#family = { mocks: new Mocks(steps), time, system: system as System, runs: new Map(), ...hooks }
-    const settings = jobSettingsOf<string>({ attempts, attemptTimeoutMs, backoff, carried }, invalidOption)
     this.root = new MemoryRun(this.#family, {
       key: keyOfText(key),
       target: target as Target,
-      input: encodeAs('args', args),
+      input,
+      ...(retention && { retention }),
       settings,
     })
     this.root.setDeadline(deadlineMs)

@@ -1,104 +1,139 @@
 /** The rule: a run has each option of its start, else that of its function, else that of its work, on every route. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { defineWork, type RunDefaults, step, type System, type Work } from '../../src/cardumen.ts'
-import { existingRun } from '../../src/services/durable/runs/state/rows.ts'
-import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
+import pg from 'pg'
+import { defineWork, join, step } from '../../src/cardumen.ts'
+import { connect } from '../../src/client.ts'
+import { sleep } from '../../src/kernel/sleep.ts'
 import { hang, testRun } from '../../src/testing.ts'
-import { isThorough } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { fc } from '../support/seeded-properties.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { assertSameRun, type Call, calls, fullCall, type Route, routes, simulated } from './fixtures/start-routes.ts'
 
-const hourMs = 3_600_000
 const nothing = (): void => undefined
 
-function simulated(test: (system: System) => Promise<void>): Promise<void> {
-  return playOnHosts((world) => world.on('m1', test), { members: 1, hosts: 1, sites: 1 })
-}
-
-/** Each has Cardumen's own default among its values, which must override a declared one too. */
-const settings: fc.Arbitrary<RunDefaults> = fc
-  .tuple(
-    fc.constantFrom({}, { queue: '/a' }, { queue: '/a', priority: 1 }, { queue: '/b', priority: 20 }),
-    fc.constantFrom({}, { attempts: 1 }, { attempts: 3 }, { attempts: 5, backoff: { initialMs: 7 } }),
-    fc.record(
-      {
-        attemptTimeoutMs: fc.constantFrom(Infinity, hourMs),
-        deadlineMs: fc.constantFrom(Infinity, hourMs),
-        crashes: fc.constantFrom(5, 9),
-        retentionMs: fc.constantFrom(168 * hourMs, { done: hourMs }),
-        tags: fc.constantFrom([], ['red']),
-      },
-      { requiredKeys: [] },
-    ),
-  )
-  .map(([queue, retries, others]) => ({ ...queue, ...retries, ...others }))
-
-type Jobs = Work<{ job(item?: unknown): void }>
-type Route = (system: System, work: Jobs, options: RunDefaults, id: string) => Promise<unknown>
-
-const asChild =
-  (type: 'call' | 'start'): Route =>
-  async (system, work, options, id) => {
-    const parents = defineWork(id, {
-      parent: () =>
-        type === 'call' ? step.with(options).call('child', work.job) : step.with(options).start('child', work.job),
-    })
-    await system.serve(parents)
-    await system.open(parents).parent()
-  }
-
-const routes: Readonly<Record<string, Route>> = {
-  start: (system, work, options) => system.open(work).job.with(options).start(),
-  startMany: (system, work, options) => system.open(work).job.startMany([1], () => options),
-  debounce: (system, work, options, key) =>
-    system
-      .open(work)
-      .job.with({ ...options, debounce: { key, periodMs: 10 } })
-      .start(),
-  schedule: (system, work, options, id) =>
-    system.schedule(`/${id}`, { every: 1_000 }, system.open(work).job.with(options), { runsMax: 1 }),
-  'step.call': asChild('call'),
-  'step.start': asChild('start'),
+function forCalls(check: (call: Call) => Promise<void>, count = 2): Promise<void> {
+  return fc.assert(fc.asyncProperty(calls, check), {
+    examples: [[fullCall]],
+    numRuns: isThorough ? 6 * count : count,
+    endOnFailure: true,
+  })
 }
 
 describe('the defaults give a run what the same options would, also if its work is only named:', () => {
+  // The others add fields of their own, such as a parent.
+  const likeStart = ['startMany', 'object', 'console and command']
   for (const [name, route] of Object.entries(routes))
-    it(name, async () => {
-      const property = fc.asyncProperty(settings, settings, settings, (ofWork, ofJob, given) =>
-        simulated(async (system) => {
-          let begun = Promise.withResolvers<string>()
-          const functions = { job: () => begun.resolve(step.run.key) }
-          const plain = defineWork('plain', functions)
-          const declared = defineWork('declared', functions, { defaults: { ...ofWork, functions: { job: ofJob } } })
-          const storedBy = async (work: Jobs, options: RunDefaults, id: string) => {
-            begun = Promise.withResolvers()
-            await route(system, work, options, id)
-            // The timer of a schedule does not keep a simulation alive.
-            const key = await begun.promise.finally(system.clock.after(60_000, nothing))
-            await system.runs.get(key).result()
-            const { row } = await existingRun(system.internals.member.engine, key)
-            const { queue, priority } = row.job ?? row.formerJob ?? {}
-            const deadlineMs = row.deadlineAtMs && Math.round(row.deadlineAtMs - row.startedAtMs)
-            return [
-              queue,
-              priority,
-              deadlineMs,
-              row.retries,
-              row.attemptTimeoutMs,
-              row.crashes,
-              row.retentionMs,
-              row.tags,
-            ]
-          }
-          await Promise.all([system.serve(plain), system.serve(declared)])
-          const expected = await storedBy(plain, { ...ofWork, ...ofJob, ...given }, 'first')
-          assert.deepEqual(await storedBy(declared, given, 'second'), expected)
-          assert.deepEqual(await storedBy(defineWork<typeof functions>('declared'), given, 'third'), expected)
-        }),
-      )
-      await fc.assert(property, { numRuns: isThorough ? 20 : 2 })
-    })
+    it(name, name === 'start' ? {} : slow, () =>
+      forCalls((call) =>
+        simulated((system) => assertSameRun(system, route, call, likeStart.includes(name) ? routes.start : route)),
+      ),
+    )
+
+  it('thin client and transaction', needsPostgres, async () => {
+    await using stack = new AsyncDisposableStack()
+    const server = stack.adopt(await TestPostgres.start(), (each) => each.close())
+    const engine = server.newSystem()
+    const system = stack.use(await join({ engine, home: temporaryFolder().path }))
+    const client = stack.use(connect({ engine }))
+    const transaction = stack.adopt(new pg.Client(server.url), (each) => each.end())
+    await transaction.connect()
+    const thin: Route = { start: (_, work, options, item) => client.open(work).job.with(options).start(item) }
+    const staged: Route = {
+      async start(_, work, options, item) {
+        await transaction.query('begin')
+        const run = await system
+          .open(work)
+          .job.with({ ...options, transaction })
+          .start(item)
+        await transaction.query('commit')
+        await run.describe()
+      },
+    }
+    for (const route of [thin, staged]) await forCalls((call) => assertSameRun(system, route, call, routes.start), 1)
+  })
 })
+
+it('a start by name is in its queue at once, and then costs the requests of an imported one', slow, () =>
+  simulated(async (system) => {
+    const functions = { send: (_: number): void => undefined }
+    const work = defineWork('mails', functions, {
+      defaults: { queue: '/mails', functions: { send: { fromArguments: { key: '{0}' } } } },
+    })
+    await system.serve(work, { queues: ['/others'] })
+    const { engine } = system.internals.member
+    let requests: string[] = []
+    for (const method of ['get', 'list', 'transact'] as const) {
+      const ask = engine[method].bind(engine) as (...given: unknown[]) => unknown
+      Reflect.set(engine, method, (...given: unknown[]) => {
+        requests.push(method)
+        return ask(...given)
+      })
+    }
+    const requestsOf = async (each: typeof work, id: number): Promise<string[]> => {
+      const { send } = system.open(each)
+      assert.equal((await (await send.start(id)).describe()).queue, '/mails')
+      await sleep(system.clock, 200, undefined)
+      requests = []
+      await send.start(id + 1)
+      return [...requests]
+    }
+    const imported = await requestsOf(work, 10)
+    assert.ok(imported.includes('transact'))
+    assert.deepEqual(await requestsOf(defineWork<typeof functions>('mails'), 20), imported)
+  }),
+)
+
+it('starts that are not awaited keep their order, whether the declaration is unread, known or stale', slow, () =>
+  simulated(async (system) => {
+    const sent: number[] = []
+    const functions = { send: (index: number) => void sent.push(index) }
+    const { send } = system.open(defineWork<typeof functions>('mails'))
+    // Reads overtake each other, as in a pool of connections.
+    const { engine, random } = system.internals.member
+    const read = engine.runs.read.bind(engine.runs)
+    engine.runs.read = (...given) => sleep(system.clock, random.below(50), undefined).then(() => read(...given))
+    for (const attempts of [1, 1, 2, 3]) {
+      const defaults = { queue: '/mails', limits: { concurrency: 1 }, attempts }
+      await using _served = await system.serve(defineWork('mails', functions, { defaults }))
+      const results: Promise<void>[] = []
+      for (let index = 0; index < 24; index++) {
+        results.push(send(index))
+        if (index % 4 === 3) await sleep(system.clock, attempts, undefined)
+      }
+      await Promise.all(results)
+      assert.deepEqual(sent.splice(0), [...results.keys()])
+    }
+  }),
+)
+
+it('a run that has begun keeps its step keys when a short retention and a key are declared', slow, () =>
+  simulated(async (system) => {
+    const keys: string[] = []
+    const begun = Promise.withResolvers<void>()
+    const functions = {
+      pay: (_: string) =>
+        step('charge', async ({ key }) => {
+          if (keys.push(key) === 2) begun.resolve()
+          if (keys.length <= 2) await new Promise(nothing)
+        }),
+    }
+    const { pay } = system.open(defineWork<typeof functions>('shop'))
+    const runs = [await pay.with({ key: 'given' }).start('a'), await pay.start('b')]
+    const earlier = await system.serve(defineWork('shop', functions))
+    await begun.promise
+    await earlier.close({ timeoutMs: 0 })
+    await system.serve(
+      defineWork('shop', functions, {
+        defaults: { retentionMs: 60_000, functions: { pay: { fromArguments: { key: '{0}' } } } },
+      }),
+    )
+    for (const run of runs) await run.result()
+    assert.deepEqual(keys.slice(2).sort(), keys.slice(0, 2).sort())
+  }),
+)
 
 it('the limits and the order hold for jobs that were added by name before the work was served', () =>
   simulated(async (system) => {

@@ -650,6 +650,8 @@ export class LiveSteps {
     const { type, module, functionName, value, settings, retention, deadlineMs } = request
     const key = step.latest?.kind === 'child' ? step.latest.key : (request.key ?? this.keyOf(step))
     if (step.latest === undefined || this.#hasFailedBeforeRetry(step)) {
+      // A child that is called again keeps its step keys, even if its function has declared a key since.
+      const isKeyChosen = step.latest?.kind === 'child' ? step.latest.isKeyChosen : request.key !== undefined
       const traceContext = this.#context.traceContext()
       this.#record(step, {
         kind: 'child',
@@ -660,7 +662,7 @@ export class LiveSteps {
         ...(module !== undefined && { module }),
         ...(settings && { settings }),
         ...(retention && { retention }),
-        ...(request.key !== undefined && { isKeyChosen: true }),
+        ...(isKeyChosen === true && { isKeyChosen }),
         ...(deadlineMs !== undefined && { deadlineMs }),
         ...(traceContext !== undefined && { traceContext }),
       })

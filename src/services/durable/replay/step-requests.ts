@@ -485,11 +485,11 @@ function withSettings(
   const isOnlyNamed = defaults === undefined && request.module !== undefined
   if ((options ?? defaults?.run) === undefined && !isOnlyNamed) return request
   const declared = isOnlyNamed ? 'unknown' : defaults?.run
-  return { ...request, ...settingsOf(request.type, name, options ?? {}, declared, own?.defaults?.steps ?? {}) }
+  return { ...request, ...settingsOf(request, name, options ?? {}, declared, own?.defaults?.steps ?? {}) }
 }
 
 function settingsOf(
-  type: ChildRequest['type'],
+  { type, value: input }: ChildRequest,
   name: string,
   options: ChildOptions & UndoOption,
   defaults: RunDefaults | 'unknown' | undefined,
@@ -498,8 +498,9 @@ function settingsOf(
   const invalid = refusalOf(name)
   const undoNames = type === 'call' ? ['undo', 'undoOptions'] : []
   checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'deadlineMs', ...undoNames], invalid)
-  const { queue, key } = options
-  const { settings, retention, deadlineMs } = resolveRun(options, defaults, invalid)
+  const { queue } = options
+  const call = { input, takesKey: options.key === undefined }
+  const { settings, retention, deadlineMs, key = options.key } = resolveRun(options, defaults, call, invalid)
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   if (key !== undefined && options.undo !== undefined)
     throw invalid('key', key, 'left out if the call has an undo, since other calls with that key share the result')

@@ -195,6 +195,8 @@ export class DurableClient implements Runs {
   readonly #endings: Endings
   /** By key, the latest message or trigger being sent. The next write for that key waits for it, to keep the order. */
   readonly #sending = new Map<string, Promise<unknown>>()
+  /** Settles when the latest start with a message has its key. */
+  #keying: Promise<unknown> | undefined
   /** Set once this process has staged a write. */
   #staged: StagedWrites | undefined
 
@@ -211,7 +213,7 @@ export class DurableClient implements Runs {
   }
 
   async #start(target: RemoteTarget, args: readonly unknown[], span?: Span): Promise<StartedRun> {
-    const plan = this.starts.planOf(target, args)
+    let plan = this.starts.planOf(target, args)
     const options: StartOptions & RunCallOptions = target.options
     const trigger = triggerOf(options)
     const hasUnkeyedMessage = options.message !== undefined && options.message?.key === undefined
@@ -221,12 +223,30 @@ export class DurableClient implements Runs {
     span?.set('cardumen.run.key', plan.key)
     const { transaction } = options
     const message = options.message === undefined ? undefined : this.#firstMessageOf(plan, options.message)
+    // A message that is sent again must go to the same run.
+    if (message !== undefined && plan.openKey !== undefined && transaction === undefined)
+      plan = { ...plan, ...(await this.#gate.call(plan, (rest) => this.#latest.#fixKey(rest), 'always')) }
     // Repeating the call after a rejoin is safe: the new member recognises this start by the plan's key and id.
-    return await this.#gate.call(
+    const run = await this.#gate.call(
       plan,
       (rest) => this.#latest.#store(rest, message, transaction),
       transaction === undefined ? 'always' : 'never',
     )
+    if (plan.openKey !== undefined) span?.set('cardumen.run.key', run.key)
+    return run
+  }
+
+  /** The calls resolve in their order, so that their messages keep it. */
+  async #fixKey(plan: PlannedStart): Promise<Pick<PlannedStart, 'key' | 'isKeyDrawn' | 'startId'>> {
+    const fixing = request(
+      this.#parts.member,
+      about('start', plan.key, plan),
+      async () => await this.starts.withFixedKey(plan, await this.starts.templateOf(plan)),
+    )
+    this.#keying = Promise.allSettled([this.#keying, fixing]).then(() => undefined)
+    await this.#keying
+    const { key, isKeyDrawn, startId } = await fixing
+    return { key, isKeyDrawn, startId }
   }
 
   /** Starts a run for a tool, which names the module by its identifier and never executes it. */
@@ -250,7 +270,7 @@ export class DurableClient implements Runs {
     const starting =
       message === undefined ? this.#starter.start(plan, about('start', plan.key, plan)) : this.#startWith(plan, message)
     const { isNew, runId } = await starting
-    return startedRun(this.#handleOf(plan.key, runId), isNew)
+    return startedRun(this.#handleOf(plan.openKey?.tried ?? plan.key, runId), isNew)
   }
 
   async #trigger(plan: PlannedStart, trigger: Trigger, span: Span | undefined): Promise<StartedRun> {
@@ -267,7 +287,7 @@ export class DurableClient implements Runs {
   #firstMessageOf(plan: PlannedStart, given: StartMessage): Message {
     if (Object(given) !== given) throw invalidOption('message', given, '{ name, value }')
     checkOptionNames('message', given, ['name', 'value', 'key'])
-    if (plan.isKeyDrawn || plan.replace?.includes('pending') === true)
+    if (plan.replace?.includes('pending') === true)
       throw new CardumenError(
         'option-invalid',
         'The option "message" needs the option "key", and replaces only a run that has ended.',
@@ -284,7 +304,7 @@ export class DurableClient implements Runs {
   async #stageStart(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
     const [staged, { stageStart }] = await this.#loadStaging()
     const start = await stageStart(this.#parts, staged, transaction, plan, message, about('start', plan.key, plan))
-    return startedRun(this.#handleOf(plan.key, plan.startId, start), start.isNew)
+    return startedRun(this.#handleOf(start.plan.key, start.plan.startId, start), start.isNew)
   }
 
   get<Result = unknown>(key: string): RunHandle<Result> {
@@ -580,9 +600,11 @@ export class DurableClient implements Runs {
       const told = await this.#ownOutcome(key, runId)
       const onGivenUp = told === undefined ? this.#parts.warnings?.onAwaited(key) : undefined
       const wait = (stored: string): Promise<FinalState> => this.#endings.wait(stored, guard.signal, runId)
-      const end =
+      let end =
         told ??
         (await (start === undefined ? this.#withRun(key, wait) : wait(key).catch(asRolledBack)).finally(onGivenUp))
+      if (end.kind === 'cancelled' && end.successor !== undefined)
+        end = await this.#endings.wait(end.successor.key, guard.signal, end.successor.runId)
       if (end.kind !== 'stopped') return { kind: end.kind, bytes: await contents.load(end.value) }
       throw stoppedRun(end.message)
     }).finally(() => this.awaitedKeys.add(key, -1))

@@ -1,6 +1,7 @@
 /** Checks the option `defaults` of a work, and works out what holds for each function. */
 import { type CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import type { Refusal } from '../../../base/options.ts'
+import { checkPatterns } from '../../../platform/argument-paths.ts'
 import { checkDelay, checkOptions, jobSettingsOf, retriesOf } from '../../../platform/job-options.ts'
 import {
   declaredNames,
@@ -14,7 +15,9 @@ import type { FailedRun } from '../replay/step.ts'
 import type { QueueOptions } from '../types.ts'
 
 /** The settings of a function. The options of a start or of a step override them. */
-export interface FunctionDefaults<Handler extends string = never> extends RunDefaults {
+export interface FunctionDefaults<Handler extends string = never, Patterns = never> extends RunDefaults {
+  /** Takes the group, the key or tags from the arguments, as in `{ key: 'order-{0.id}' }`. Only for a single function. */
+  readonly fromArguments?: Patterns | undefined
   /** The name of a function of the work. Each final failure starts it as a run, with the error and the `FailedRun`. */
   readonly onFailure?: Handler | undefined
   /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` replaces them. */
@@ -23,10 +26,13 @@ export interface FunctionDefaults<Handler extends string = never> extends RunDef
 }
 
 /** The settings of all functions of a work. */
-export interface WorkDefaults<Name extends PropertyKey = string, Handler extends string = never>
-  extends FunctionDefaults<Handler> {
+export interface WorkDefaults<
+  Name extends PropertyKey = string,
+  Handler extends string = never,
+  Patterns extends Record<Name, unknown> = never,
+> extends FunctionDefaults<Handler> {
   /** What differs for single functions. */
-  readonly functions?: Readonly<Partial<Record<Name, FunctionDefaults<Handler>>>> | undefined
+  readonly functions?: { readonly [Each in Name]?: FunctionDefaults<Handler, Patterns[Each]> } | undefined
 }
 
 /** The names of the functions that `onFailure` may name. They may state the types of `args` and `carried`. */
@@ -52,6 +58,8 @@ export function defaultsByFunction(
   const { functions = {}, ...shared } = declared
   checkObject('functions', functions, names, invalid)
   checkLevel(shared, invalid)
+  if (shared.fromArguments !== undefined)
+    throw invalid('fromArguments', 'given for the whole work', 'given for one of its "functions"')
   const own = new Map(Object.entries(functions))
   const handlers = handlersIn(declared, names, invalid)
   // A handler would miss the work's deadline for the same reason as the run that it handles.
@@ -62,6 +70,9 @@ export function defaultsByFunction(
       merged(handlers.has(name) ? ofHandlers : shared, own.get(name), refusalIn(`${work}.${name}`)),
     ]),
   )
+  for (const name of handlers)
+    if (byName.get(name)?.run?.fromArguments?.key !== undefined)
+      throw invalid(`fromArguments.key of ${name}`, 'given', 'left out, since each failure has its own run')
   const paths = limitedQueuesOf(declared).map(([path]) => path)
   const repeated = paths.find((path, index) => paths.indexOf(path) < index)
   if (repeated !== undefined)
@@ -103,6 +114,7 @@ function merged(shared: FunctionDefaults, own: FunctionDefaults = {}, invalid: R
   const { deadlineMs = Infinity } = run
   const { timeoutMs = Infinity } = steps
   jobSettingsOf(run, invalid)
+  if (run.fromArguments !== undefined) checkPatterns(run.fromArguments, run.queue !== undefined, invalid)
   checkedRetention(run.retentionMs, invalid)
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   retriesOf(steps, (option, value, expected) => invalid(`steps.${option}`, value, expected))

@@ -9,6 +9,7 @@ import { functionsByName } from '../../../base/logged.ts'
 import { checkName } from '../../../base/name.ts'
 import { checkOneOf, checkOptionNames } from '../../../base/options.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
+import type { ArgumentPatterns } from '../../../platform/argument-paths.ts'
 import {
   notStartable,
   type WorkTarget,
@@ -50,11 +51,16 @@ export interface WorkDefinition extends WorkOptions {
 }
 
 /** The options of `defineWork`. */
-export interface WorkOptions<Name extends PropertyKey = string, Carried = unknown, Handler extends string = never> {
+export interface WorkOptions<
+  Name extends PropertyKey = string,
+  Carried = unknown,
+  Handler extends string = never,
+  Patterns extends Record<Name, unknown> = never,
+> {
   /** Carries values from a start to its run, and wraps executions and steps. */
   readonly middleware?: Middleware<Carried> | undefined
   /** The attempts, time limits and queues of its functions and their steps. They hold for every start, and `with` overrides them. */
-  readonly defaults?: WorkDefaults<Name, Handler> | undefined
+  readonly defaults?: WorkDefaults<Name, Handler, Patterns> | undefined
   /** The classes of errors that its functions recognise with `instanceof`. Their keys are stored with the errors. */
   readonly errors?: Readonly<Record<string, abstract new (...args: never[]) => unknown>> | undefined
   /**
@@ -149,7 +155,12 @@ export interface ServedWork extends AsyncDisposable {
 export function defineWork<Functions extends object, Carried = unknown>(
   name: string,
   functions?: Functions,
-  options: WorkOptions<NoInfer<keyof Functions>, Carried, NoInfer<FailureHandlerName<Functions>>> = {},
+  options: WorkOptions<
+    NoInfer<keyof Functions>,
+    Carried,
+    NoInfer<FailureHandlerName<Functions>>,
+    NoInfer<ArgumentPatterns<Functions>>
+  > = {},
 ): Work<Functions> {
   if (typeof name !== 'string') throw invalidOption('The type of the name of a work', typeof name, 'string')
   checkName(name)

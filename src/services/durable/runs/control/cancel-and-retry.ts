@@ -81,6 +81,8 @@ export async function cancelRun(
     const run = await existingRun(engine, key)
     if (runId !== undefined && runId !== runIdOf(run.row)) return false
     const { state } = run.row
+    if ('successor' in state)
+      return await cancelRun(parts, state.successor.key, isForced, guard).catch(recoverWith(false, 'run-unknown'))
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.
     if (state.kind === 'cancelled')
       for await (const child of awaitedChildren(engine, run))

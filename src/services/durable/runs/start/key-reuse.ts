@@ -73,17 +73,26 @@ export function withInstance(spec: RunSpec, claim: Claim): RunSpec {
 }
 
 /** @throws CardumenError `option-invalid`. */
-export function replaceablesOf({ replace, key, transaction }: StartOptions): readonly Replaceable[] | undefined {
+export function replaceablesOf({ replace, transaction }: StartOptions): readonly Replaceable[] | undefined {
   if (replace === undefined) return undefined
   const kinds = [replace].flat()
   if (!kinds.every((kind) => replaceables.includes(kind)))
     throw invalidOption('replace', replace, `one of ${replaceables.join(', ')}, or a list of them`)
   if (kinds.includes('any') && transaction !== undefined) throw cannotCancel('A transaction')
-  if (key !== undefined) return kinds.includes('any') ? replaceables : kinds
-  throw new CardumenError(
-    'option-invalid',
-    'The option "replace" needs the option "key", which names the run to replace.',
-  )
+  return kinds.includes('any') ? replaceables : kinds
+}
+
+/** The first of the options that mean nothing without a key. */
+export function optionNeedingKey({ replace, onConflict, message }: StartOptions): string | undefined {
+  if (onConflict !== undefined) return 'onConflict'
+  if (replace !== undefined) return 'replace'
+  return message === undefined ? undefined : 'message'
+}
+
+export function missingKey(option: string): CardumenError {
+  return new CardumenError('option-invalid', `The option "${option}" needs the option "key", which names the run.`, {
+    hint: 'A key from "fromArguments" also counts, if the caller imports the work or a worker has declared it.',
+  })
 }
 
 /** The cancellation would stay if the start were rolled back. */

@@ -50,28 +50,37 @@ export async function stageStart(
   plan: PlannedStart,
   message: Message | undefined,
   asked: Request,
-): Promise<Staged & { readonly isNew: boolean }> {
+): Promise<Staged & { readonly isNew: boolean; readonly plan: PlannedStart }> {
   const { member, starts } = parts
-  const { key, isKeyDrawn, startId, replace, onConflict } = plan
-  const lane = runLaneOf(key)
+  let keyed = plan
   let isNew = true
   checkValueSize(plan.input)
   if (message !== undefined) checkValueSize(message.bytes)
   const row = await staged.stage(transaction, () =>
     request(member, asked, async () => {
       // A thin client's time is current only inside a request.
-      const claim = { key, isKeyDrawn, startId, replace, onConflict, startedAtMs: member.clock.wallMs() }
+      const startedAtMs = member.clock.wallMs()
       const whole = await starts.templateOf(plan)
-      // This only checks the options. The run gets the defaults that are current when the write is applied.
-      await starts.declared(whole, true)
+      // The run gets its other defaults when the write is applied.
+      keyed = await starts.withFixedKey(plan, whole)
+      const { key, isKeyDrawn, startId, replace, onConflict } = keyed
+      const claim = { key, isKeyDrawn, startId, replace, onConflict, startedAtMs }
+      const lane = runLaneOf(key)
       // An earlier staged write may still change the run.
       if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)
       const { input: bytes, ...template } = whole
-      const write: StagedStart = { kind: 'start', subject: asked.subject, bytes, claim, template, message }
+      const write: StagedStart = {
+        kind: 'start',
+        subject: `start run ${JSON.stringify(key)}`,
+        bytes,
+        claim,
+        template,
+        message,
+      }
       return [lane, write] as const
     }),
   )
-  return { ...row, isNew }
+  return { ...row, isNew, plan: keyed }
 }
 
 export async function stageMessage(
@@ -96,6 +105,7 @@ export async function stageMessage(
     if (!staged.isPending(lane) && !(await isOpen(await readRun(engine, run)))) {
       await staged.catchUp(lane)
       const { state } = (await existingRun(engine, run)).row
+      if ('successor' in state) return await writeTo(state.successor.key)
       if (hasEnded(state) && !(await wasSent(engine, run, message))) throw endedRun(state)
     }
     const subject = `send ${JSON.stringify(message.name)} to run ${JSON.stringify(run)}`

@@ -5,6 +5,7 @@
  */
 import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { TransactionResult } from '../../../../platform/engine.ts'
+import type { RunDeclaration } from '../../../../platform/run-defaults.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { type Request, request, type WriteGuard } from '../../../../store/request.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
@@ -14,6 +15,7 @@ import { cancellingRun, retryWhileCancelling } from '../control/cancelling.ts'
 import { noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
 import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
+import { ResendOrder, type Turn } from './resend-order.ts'
 import { StartOrder, type Ticket } from './start-order.ts'
 import {
   creationOf,
@@ -31,9 +33,10 @@ type Parts = StartParts & { readonly starts: Starts }
 
 /** One attempt to store a start. */
 interface Attempt {
-  readonly plan: PlannedStart
+  readonly original: PlannedStart
   readonly template: RunTemplate
-  /** Replaced if the declaration turns out to have changed. */
+  /** These two are replaced if the declaration turns out to have changed. */
+  plan: PlannedStart
   declared: Declared
   readonly startedAtMs: number
   readonly guard: WriteGuard
@@ -43,6 +46,7 @@ interface Attempt {
 export class Starter {
   readonly #parts: Parts
   readonly #order = new StartOrder()
+  readonly #resends = new ResendOrder()
   /** By key, the latest start that waits for the end of a cancelled run. */
   readonly #successors = new Map<string, Promise<unknown>>()
   /** The starts of one turn of the event loop share their check of module and queue. */
@@ -52,6 +56,7 @@ export class Starter {
     this.#parts = parts
   }
 
+  /** If the key was open, `plan.openKey.tried` has it afterwards. */
   async start(plan: PlannedStart, asked: Request): Promise<Started> {
     const ticket = this.#order.enter(this.#lineOf(plan), plan.input.length)
     try {
@@ -64,31 +69,45 @@ export class Starter {
   }
 
   /** Starts without a queue need an order only if they have the same key. Those whose queue is not known yet keep it too. */
-  #lineOf({ url, functionName, key, settings: { job, given } }: PlannedStart): unknown {
+  #lineOf({ url, functionName, key, openKey, settings: { job, given } }: PlannedStart): unknown {
     if (job !== undefined || given === undefined) return job?.queue ?? key
     const known = this.#parts.starts.declarations.cached(url)
     if (known === undefined || this.#order.hasUnsent(url)) return url
-    return known.functions.get(functionName)?.queue === undefined ? key : url
+    const { queue, fromArguments }: RunDeclaration = known.functions.get(functionName) ?? {}
+    return (queue ?? (openKey && fromArguments?.key)) === undefined ? key : url
   }
 
-  async #attempt(plan: PlannedStart, ticket: Ticket, guard: WriteGuard): Promise<Started> {
-    const template = templateFor(plan, await this.#destinationOf(plan))
-    const declared =
-      template.given === undefined ? { template, check: noChange } : await this.#parts.starts.declared(template, true)
+  async #attempt(original: PlannedStart, ticket: Ticket, guard: WriteGuard): Promise<Started> {
+    const template = templateFor(original, await this.#destinationOf(original))
+    const { plan, declared } =
+      template.given === undefined
+        ? { plan: original, declared: { template, check: noChange } }
+        : await this.#parts.starts.keyed(original, template)
     if (ticket.earlier !== undefined) await ticket.earlier
     if (ticket.admitted !== undefined) await ticket.admitted
     const { engine } = this.#parts.member
     // The wait for admission may have been long.
     if (engine.time?.isStale === true) await engine.measureTime?.()
-    const attempt = { plan, template, declared, startedAtMs: this.#parts.member.clock.wallMs(), guard, ticket }
+    const attempt = {
+      original,
+      plan,
+      template,
+      declared,
+      startedAtMs: this.#parts.member.clock.wallMs(),
+      guard,
+      ticket,
+    }
+    const turn = template.given === undefined ? undefined : this.#resends.enter(template.module)
     try {
-      if (plan.replace === undefined || !this.#successors.has(plan.key)) return await this.#store(attempt)
+      if (plan.replace === undefined || !this.#successors.has(plan.key)) return await this.#store(attempt, turn)
     } catch (error) {
       if (!isCardumenError(error, 'run-cancelling')) throw error
+    } finally {
+      if (turn !== undefined) this.#resends.leave(turn)
     }
     // Later jobs of the queue need not wait for this cleanup.
     this.#order.onSent(ticket)
-    return await this.#afterCleanup(plan.key, guard, () => this.#store(attempt))
+    return await this.#afterCleanup(attempt.plan.key, guard, () => this.#store(attempt))
   }
 
   /** The starts that wait for one key keep their order. */
@@ -105,14 +124,16 @@ export class Starter {
   }
 
   /** The first write expects the key to be free, which saves a read. */
-  async #store(attempt: Attempt): Promise<Started> {
+  async #store(attempt: Attempt, turn?: Turn): Promise<Started> {
     const { member, contents, starts } = this.#parts
-    const { plan, template, startedAtMs, guard } = attempt
-    const { key, startId, input } = plan
+    const { original, template, startedAtMs, guard } = attempt
     let existing: StoredRun | undefined
     for (;;) {
+      const { plan, declared } = attempt
+      const { key, startId, input } = plan
+      if (turn !== undefined) await this.#resends.untilDue(turn, declared.check.conditions[0]?.key)
       const stored = input.length <= inlineBytesMax ? input : await contents.store(input, rowNameOf(key))
-      const spec = starts.specOf(attempt.declared.template, stored, startedAtMs, startId)
+      const spec = starts.specOf(declared.template, stored, startedAtMs, startId)
       const decision = existing === undefined ? creationOf(spec, plan) : await starts.decide(existing, spec, plan)
       if (decision.kind === 'existing') return decision
       existing = undefined
@@ -122,9 +143,12 @@ export class Starter {
         decision.kind === 'create' ? this.#create(attempt, decision.row) : this.#send(attempt, decision.change)
       if ((await committed).succeeded) return { isNew: true, runId: startId }
       existing = await readRun(member.engine, key)
-      if (existing !== undefined && decision.kind === 'create') continue
-      starts.declarations.distrust(attempt.declared.check.conditions)
-      attempt.declared = await starts.declared(template, true)
+      const isTaken = existing !== undefined && decision.kind === 'create'
+      // Under a key from an outdated declaration, the start would return or replace an unrelated run.
+      if (isTaken && (declared.key === undefined || (await starts.isCurrent(declared)))) continue
+      starts.declarations.distrust(declared.check.conditions)
+      Object.assign(attempt, await starts.keyed(original, template))
+      if (attempt.plan.key !== key) existing = undefined
     }
   }
 

@@ -12,7 +12,7 @@ import { checkOneOf, warnOnce } from '../../../../base/options.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { isTemporaryFor } from '../../../../base/temporary-errors.ts'
 import { carrying, delayMsOf, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
-import { resolveRun, resolveStored } from '../../../../platform/run-defaults.ts'
+import { type RunDeclaration, resolveRun, resolveStored } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { type Retention, retentionMsDefault } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
@@ -37,6 +37,8 @@ import {
   isFree,
   isFreedByCancellation,
   isPending,
+  missingKey,
+  optionNeedingKey,
   replaceablesOf,
   replacementOf,
   vacate,
@@ -75,7 +77,24 @@ export interface PlannedStart extends Call, Claim, RunCallOptions {
   readonly isIdentified?: true
   readonly isKeyDrawn: boolean
   readonly settings: JobSettings<QueueTarget>
+  /** Its imported defaults have `fromArguments`. */
+  readonly followsArguments: boolean
+  /** Set if a stored declaration may still give the key. All attempts of the start share it. */
+  readonly openKey: OpenKey | undefined
 }
+
+interface OpenKey {
+  /** The option for which the start is refused if it gets no key. */
+  readonly neededBy: string | undefined
+  /** The key of the latest attempt. */
+  tried?: string
+}
+
+/**
+ * `own`: the caller or the route has chosen the key. `open`: the start can take one from its arguments. `provisional`: the
+ * caller has been told a generated key, so a run that needs another is left to its first owner (`../execute/late-key.ts`).
+ */
+type Keying = 'own' | 'open' | 'provisional'
 
 /** The run that a start has created or found. */
 export interface Started {
@@ -105,6 +124,15 @@ export interface Declared {
   readonly template: RunTemplate
   /** Commit this with the start. If that fails, give its conditions to `declarations.distrust`, and begin again. */
   readonly check: RunChange
+  /** Set if the arguments give the key. */
+  readonly key?: string | undefined
+  /** The stored defaults have `fromArguments`. */
+  readonly followsArguments?: boolean
+}
+
+export interface Keyed {
+  readonly plan: PlannedStart
+  readonly declared: Declared
 }
 
 /** What plans with the same module and queue have in common. */
@@ -116,6 +144,8 @@ export interface Destination {
 interface CheckedOptions extends Pick<PlannedStart, 'settings' | 'replace' | 'deadlineMs'> {
   readonly target: RemoteTarget
   readonly retention: Retention
+  /** Set if the arguments give the key. */
+  readonly key: string | undefined
 }
 
 type DraftSpec = { -readonly [Field in keyof RunSpec]: RunSpec[Field] }
@@ -155,12 +185,13 @@ export class Starts {
 
   /**
    * @param target - a function from `system.open` or `system.import`, with the options that `with` gave it.
+   * @param ofSchedule - set by a schedule, whose runs take no key from their arguments.
    * @throws CardumenError `option-invalid`, `name-invalid`, `cannot-travel`.
    */
   plan(
     target: unknown,
     args: readonly unknown[],
-    overrides?: Pick<RemoteTarget, 'middleware' | 'defaults'>,
+    ofSchedule?: Pick<RemoteTarget, 'middleware' | 'defaults'>,
   ): PlannedStart {
     const remote = (target as { readonly [targetKey]?: () => RemoteTarget } | undefined)?.[targetKey]
     if (remote === undefined) throw notStartable(target)
@@ -171,20 +202,27 @@ export class Starts {
         'option-invalid',
         `A schedule or an object cannot start a run with the option "${unfit}".`,
       )
-    const plan = this.planOf(overrides === undefined ? found : { ...found, ...overrides }, args)
+    const plan =
+      ofSchedule === undefined ? this.planOf(found, args) : this.planOf({ ...found, ...ofSchedule }, args, true)
+    if (plan.openKey?.neededBy !== undefined) throw missingKey(plan.openKey.neededBy)
     if (plan.replace?.includes('any') === true) throw cannotCancel('A schedule or an object')
     return plan
   }
 
-  planOf(target: RemoteTarget, args: readonly unknown[]): PlannedStart {
-    const { settings, replace, retention, deadlineMs } =
-      this.#checked?.target === target ? this.#checked : this.#check(target)
+  planOf(target: RemoteTarget, args: readonly unknown[], isScheduled = false): PlannedStart {
     const { url, functionName } = target
     const options: StartOptions & RunCallOptions = target.options
     const { onConflict, signal, timeoutMs } = options
-    const isKeyDrawn = options.key === undefined
-    const key = options.key === undefined ? this.drawKey() : keyOfText(options.key)
     const input = encodeAs(`${functionName}: args`, args)
+    const takesKey = !isScheduled && (options.key ?? options.debounce ?? options.throttle) === undefined
+    const checked = this.#checked?.target === target ? this.#checked : this.#check(target, input, takesKey)
+    const { settings, replace, retention, deadlineMs } = checked
+    const chosen = options.key === undefined ? checked.key : keyOfText(options.key)
+    const isKeyDrawn = chosen === undefined
+    const neededBy = isKeyDrawn ? optionNeedingKey(options) : undefined
+    const openKey = takesKey && settings.given !== undefined ? { neededBy } : undefined
+    if (neededBy !== undefined && openKey === undefined) throw missingKey(neededBy)
+    const key = chosen ?? this.drawKey()
     const traceContext = this.#parts.member.tracer?.activeContext()
     return {
       url,
@@ -192,6 +230,8 @@ export class Starts {
       input,
       key,
       isKeyDrawn,
+      openKey,
+      followsArguments: target.defaults?.run?.fromArguments !== undefined,
       startId: isKeyDrawn ? undefined : this.#drawStartId(),
       replace,
       onConflict,
@@ -205,19 +245,25 @@ export class Starts {
     }
   }
 
-  #check(target: RemoteTarget): CheckedOptions {
+  #check(target: RemoteTarget, input: Uint8Array, takesKey: boolean): CheckedOptions {
     checkOptionNames(target)
     const options: StartOptions & RunCallOptions = target.options
-    checkOnConflict(options)
+    if (options.onConflict !== undefined) checkOneOf('onConflict', options.onConflict, ['fail', 'use-existing'])
     const isOnlyNamed = target.defaults === undefined && workNameOf(target.url) !== undefined
-    const resolved = resolveRun(options, isOnlyNamed ? 'unknown' : target.defaults?.run, invalidOption)
-    const { settings, deadlineMs, retention = { retentionMs: retentionMsDefault } } = resolved
-    const checked = { target, retention, deadlineMs, settings, replace: replaceablesOf(options) }
+    const resolved = resolveRun(
+      options,
+      isOnlyNamed ? 'unknown' : target.defaults?.run,
+      { input, takesKey },
+      invalidOption,
+    )
+    const { settings, deadlineMs, key, retention = { retentionMs: retentionMsDefault } } = resolved
+    const checked = { target, key, retention, deadlineMs, settings, replace: replaceablesOf(options) }
     warnOfTimeout(target.functionName, target.options)
     // Options with a list or an object are not cached, since the program may mutate them between two starts.
     const isFixed =
       (options.tags ?? options.backoff ?? options.replace ?? options.runAt ?? options.carried) === undefined &&
-      typeof options.retentionMs !== 'object'
+      typeof options.retentionMs !== 'object' &&
+      target.defaults?.run?.fromArguments === undefined
     this.#checked = isFixed ? checked : undefined
     return checked
   }
@@ -245,29 +291,73 @@ export class Starts {
    * @param hasCaller - a mistake in the options is thrown. Otherwise the run fails with it at its first claim.
    * @throws CardumenError `option-invalid`, and what the engine throws.
    */
-  async declared(template: RunTemplate, hasCaller = false): Promise<Declared> {
+  async declared(template: RunTemplate, hasCaller = false, keying: Keying = 'own'): Promise<Declared> {
     if (template.given === undefined) return { template, check: noChange }
     const wasCached = this.declarations.cached(template.module) !== undefined
     const { functions, condition } = await this.declarations.of(template.module)
     const check = { conditions: [condition], then: [] }
-    const defaults = functions.get(template.functionName)
+    const defaults: RunDeclaration | undefined = functions.get(template.functionName)
     if (defaults === undefined) {
       if (hasCaller && template.place !== undefined) await this.#checkWorkersKeepPlace(template)
       return { template, check }
     }
+    if (keying === 'provisional' && defaults.fromArguments?.key !== undefined) return { template, check }
+    let key: string | undefined
     try {
-      const resolved = resolveStored(template, defaults)
+      const found = resolveStored(template, defaults, { input: template.input, takesKey: keying === 'open' })
+      key = found.key
+      let { resolved } = found
       const { job } = resolved
-      if (job === undefined || template.job !== undefined) return { template: resolved, check }
-      return { template: { ...resolved, job: { ...job, queue: await this.#lookUp(job.queue) } }, check }
+      if (job !== undefined && template.job === undefined)
+        resolved = { ...resolved, job: { ...job, queue: await this.#lookUp(job.queue) } }
+      return { template: resolved, check, key, followsArguments: defaults.fromArguments !== undefined }
     } catch (error) {
       if (!isCardumenError(error) || isTemporaryFor('request', error)) throw error
       // A worker may have the right to a queue that this process lacks.
-      if (!hasCaller || error.code !== 'option-invalid') return { template, check }
+      if (!hasCaller || error.code !== 'option-invalid') return { template, check, key }
       if (!wasCached) throw error
       this.declarations.distrust([condition])
-      return await this.declared(template, hasCaller)
+      return await this.declared(template, hasCaller, keying)
     }
+  }
+
+  /**
+   * Like `declared`, for a caller that has not been told a key yet. The resulting plan has the key to use.
+   * @throws CardumenError `option-invalid`, and what the engine throws.
+   */
+  async keyed(plan: PlannedStart, template: RunTemplate): Promise<Keyed> {
+    const { openKey, key: drawn } = plan
+    const declared = await this.declared(template, true, openKey === undefined ? 'own' : 'open')
+    if (openKey === undefined) return { plan, declared }
+    let key = declared.key ?? drawn
+    const { tried = key, neededBy } = openKey
+    if (tried !== key) {
+      // An attempt under the earlier declaration may have succeeded, and lost its reply.
+      const run = await readRun(this.#parts.member.engine, tried)
+      if (run !== undefined && (tried === drawn || run.row.startId === drawn)) key = tried
+    }
+    if (key === drawn && neededBy !== undefined) {
+      if (await this.isCurrent(declared)) throw missingKey(neededBy)
+      return await this.keyed(plan, template)
+    }
+    openKey.tried = key
+    return { plan: key === drawn ? plan : { ...plan, key, isKeyDrawn: false, startId: drawn }, declared }
+  }
+
+  /** Fixes the key of a start whose commit cannot check it. A key from a stored declaration costs a read. */
+  async withFixedKey(plan: PlannedStart, template: RunTemplate): Promise<PlannedStart> {
+    for (;;) {
+      const keyed = await this.keyed(plan, template)
+      if (keyed.declared.key === undefined || (await this.isCurrent(keyed.declared))) return keyed.plan
+    }
+  }
+
+  /** Asks the engine. After false, the next start reads the declaration again. */
+  async isCurrent({ check: { conditions } }: Declared): Promise<boolean> {
+    const [condition] = conditions
+    if (condition === undefined || (await this.#parts.member.engine.get(condition.key)) !== undefined) return true
+    this.declarations.distrust(conditions)
+    return false
   }
 
   #lookUp(path: string): Promise<string> {
@@ -297,16 +387,17 @@ export class Starts {
   }
 
   /**
-   * The change is `noChange` if the key has a run of the
-   * same call. If a condition fails, call `declarations.distrust`, and then this again. One transaction
-   * must not have two changes for one key. The run is not read if the key was generated.
+   * The change is `noChange` if the key has a run of the same call. If a condition fails, call `declarations.distrust`,
+   * and then this again. One transaction must not have two changes for one key. The run is not read if the key was generated.
    * @param defersDefaults - leaves the defaults of a work that is only named to the run's first owner.
    * @throws CardumenError `run-exists`, `run-cancelling`, and what the engine throws.
    */
   async changeFor(given: RunTemplate, claim: Claim, defersDefaults = false): Promise<RunChange> {
     const { member, contents } = this.#parts
-    const { template, check } = defersDefaults ? { template: given, check: noChange } : await this.declared(given)
     const { key, startId, startedAtMs, isKeyDrawn = false } = claim
+    const { template, check } = defersDefaults
+      ? { template: given, check: noChange }
+      : await this.declared(given, false, isKeyDrawn ? 'provisional' : 'own')
     const spec = this.specOf(template, await contents.store(template.input, rowNameOf(key)), startedAtMs, startId)
     const decision = await this.decide(isKeyDrawn ? undefined : await readRun(member.engine, key), spec, claim)
     if (decision.kind === 'existing') return noChange
@@ -417,6 +508,11 @@ export class Starts {
   }
 }
 
+/** Whether the key has the form of `drawKey`. Those of children and scheduled runs never have it. */
+export function isDrawnKey(key: string): boolean {
+  return /^[\da-z]{13,}-[\da-z]{5,}$/.test(key)
+}
+
 /** The decision for a key that no run has. */
 export function creationOf(spec: RunSpec, claim: Claim): StartDecision {
   return { kind: 'create', row: firstRow(withInstance(spec, claim)) }
@@ -477,12 +573,6 @@ function checkOptionNames({ functionName, options }: RemoteTarget): void {
       'option-invalid',
       `${functionName}: a durable run is bound neither to one member nor to its caller; leave out the option "${unfit}".`,
     )
-}
-
-function checkOnConflict({ onConflict, key }: StartOptions): void {
-  if (onConflict === undefined) return
-  checkOneOf('onConflict', onConflict, ['fail', 'use-existing'])
-  if (key === undefined) throw new CardumenError('option-invalid', 'The option "onConflict" needs the option "key".')
 }
 
 /** The mistake is easy to make: in the options of a step, `timeoutMs` does limit each attempt. */

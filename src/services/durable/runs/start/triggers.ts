@@ -96,7 +96,14 @@ export async function startTriggered(
     const change =
       pending === undefined
         ? startOf(run, firstRow(firstSpec(starts.specOf(declared.template, input, nowMs), trigger, rowKey, dueAtMs)))
-        : mergeInto(pending, input, dueAtMs, nowMs, declared.template)
+        : mergeInto(
+            pending,
+            input,
+            dueAtMs,
+            nowMs,
+            declared.template,
+            declared.followsArguments ?? plan.followsArguments,
+          )
     const value = encodeRow({ run, dueAtMs, start: plan.key } satisfies TriggerRow)
     const own: RunChange = { conditions: [asRead(rowKey, entry)], then: [{ kind: 'put', key: rowKey, value }] }
     if ((await guard.transact(together(declared.check, change, own))).succeeded) return run
@@ -135,21 +142,28 @@ function firstSpec(spec: RunSpec, { kind, periodMs }: Trigger, rowKey: string, d
   }
 }
 
-/** Gives the run the arguments, carried value and deadline of the latest start. A run that stays due keeps its position in its queue. */
+/**
+ * Gives the run the arguments, carried value and deadline of the latest start. A run that stays due keeps its position in its queue.
+ * @param followsArguments - it also gets the group and the tags, which would otherwise describe other arguments.
+ */
 function mergeInto(
   run: StoredRun,
   input: RunSpec['input'],
   dueAtMs: number,
   nowMs: number,
-  { deadlineMs, carried }: RunTemplate,
+  { deadlineMs, carried, job, tags }: RunTemplate,
+  followsArguments: boolean,
 ): RunChange {
   const deadlineAtMs = deadlineMs === Infinity ? undefined : nowMs + deadlineMs
   const later = dueAtMs > nowMs && {
     delayMs: dueAtMs - run.row.startedAtMs,
     state: delayedState({ deadlineAtMs }, dueAtMs),
   }
+  const isResolved = run.row.given === undefined
+  const taken = followsArguments &&
+    isResolved && { tags, job: run.row.job && { ...run.row.job, group: job?.group ?? '' } }
   const held = { conditions: heldConditions(input, rowNameOf(run.key)), then: [] }
-  return together(updateOf(run, { input, carried, deadlineAtMs, ...later }), held)
+  return together(updateOf(run, { input, carried, deadlineAtMs, ...later, ...taken }), held)
 }
 
 /** A row that cannot be read is written again by the next trigger. */

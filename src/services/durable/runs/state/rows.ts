@@ -57,6 +57,8 @@ export interface EndedState {
   readonly retryObstacle?: RetryObstacle
   readonly hasOpenUndos?: true
   readonly keepsResults?: true
+  /** The run has not begun, and continues as this one (`../execute/late-key.ts`). */
+  readonly successor?: { readonly key: string; readonly runId: string }
 }
 
 export type StoredState =

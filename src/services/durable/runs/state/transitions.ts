@@ -71,6 +71,7 @@ export const enter = {
     if (end.retryObstacle !== undefined) state.retryObstacle = end.retryObstacle
     if (end.hasOpenUndos === true) state.hasOpenUndos = true
     if (end.keepsResults === true) state.keepsResults = true
+    if (end.successor !== undefined) state.successor = end.successor
     return built(by, state)
   },
 }

@@ -149,7 +149,7 @@ export async function startOfChild(
   }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
   const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
-  const { template, check } = await stores.starts.declared(given)
+  const { template, check } = await stores.starts.declared(given, false, isKeyChosen ? 'own' : 'provisional')
   const { retentionMs, retentionByOutcome } = retentionOfChild(parent.row, { type, retention: template })
   const spec = {
     ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs),

@@ -148,6 +148,8 @@ export async function storeMessage(
     const [run, found] = await Promise.all([existingRun(engine, key), engine.runs.parts(key, { names })])
     const [counter, receipt, cancellation] = names.map((name) => found.find((part) => part.name === name))
     if (receipt !== undefined) return
+    if ('successor' in run.row.state && admit === undefined)
+      return await storeMessage(parts, run.row.state.successor.key, message, progress, { heldUntilMs })
     const sent = counter === undefined ? 0 : (decodeRow(rowOfPart(key, counter)) as { readonly sent: number }).sent
     const also = admit === undefined ? noChange : await admit(run)
     const needsLiveRun = mayBeHeld(parts.member, run, message.name, heldUntilMs)

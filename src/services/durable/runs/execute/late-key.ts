@@ -1,0 +1,99 @@
+/**
+ * Starts a run again under the key that its arguments give, if its caller could not know that key.
+ *
+ * One commit creates the successor, unless that exists, and ends the provisional run with a reference to it. Results,
+ * messages and cancellations follow the reference. A run that already has messages passes them on before it ends.
+ */
+import { CardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
+import { encode } from '../../../../base/codec/codec.ts'
+import { rowNameOf } from '../../../../platform/run-store.ts'
+import { WriteGuard } from '../../../../store/request.ts'
+import { type Claim, isOver, vacate, withInstance } from '../start/key-reuse.ts'
+import { checkSameCall, isDrawnKey } from '../start/starts.ts'
+import { changeOfRun, firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
+import { bellPart, inboxPrefix } from '../state/parts.ts'
+import { readRun, runIdOf, type RunSpec, type StoredRun } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+import { storeMessage } from '../wait/messages.ts'
+import type { RunRecord } from './run-record.ts'
+
+/** Whether the run has its key only because its start gave none. */
+export function hasProvisionalKey({ key, row }: Pick<StoredRun, 'key' | 'row'>): boolean {
+  if (row.parent !== undefined) return row.parent.isKeyChosen !== true
+  return (row.startId ?? row.trigger) === undefined && isDrawnKey(key)
+}
+
+/**
+ * If the run is still running afterwards, call this again.
+ * @param settings - the fields that the defaults decide.
+ * @throws CardumenError `run-exists`; `option-invalid` if a parent awaits the run, since its journal has the other key.
+ */
+export async function passToKey(record: RunRecord, key: string, settings: Partial<RunSpec>): Promise<void> {
+  const { parent, functionName } = record.row
+  if (parent?.awaits === true)
+    throw new CardumenError(
+      'option-invalid',
+      `${functionName} takes its key from its arguments, which step.call cannot know of a work that is only named. Import the work's definition, or give the key with step.with({ key }).`,
+    )
+  const { start, runId } = await record.context.retry(() => successorOf(record, key, settings))
+  if (record.inbox.size > 0 && start !== noChange) return await record.update({}, start)
+  await passMessages(record, key)
+  const message = `The run continues as ${JSON.stringify(key)}, the key that its arguments give.`
+  const value = encode(new CardumenError('cancelled', message))
+  const state = enter.ended('end', record.nowMs, { kind: 'cancelled', value, successor: { key, runId } })
+  const noNews = changeOfRun({ key: record.key, ifParts: [{ name: bellPart, version: 0 }] })
+  await record.update({ state, hasSteps: undefined }, together(start, noNews))
+  if (record.row.state.kind === 'running') await record.refreshInbox()
+}
+
+async function successorOf(
+  { key: formerKey, row, context, nowMs }: RunRecord,
+  key: string,
+  settings: Partial<RunSpec>,
+): Promise<{ readonly start: RunChange; readonly runId: string }> {
+  const { engine, contents } = context
+  const parent = row.parent && ({ ...row.parent, isKeyChosen: true } as const)
+  const startId = parent === undefined ? formerKey : undefined
+  const claim: Claim = { key, startId }
+  for (;;) {
+    const existing = await readRun(engine, key)
+    if (existing === undefined) break
+    const isOwn = runIdOf(existing.row) === runIdOf({ ...row, startId })
+    if (isOwn || !isOver(existing.row, nowMs)) {
+      checkSameCall(existing.row, row, claim, false)
+      return { start: noChange, runId: runIdOf(existing.row) }
+    }
+    await vacate(context, existing, claim, nowMs)
+  }
+  const input = await contents.store(await contents.load(row.input), rowNameOf(key))
+  // The run has not begun, so only these fields differ from those of a start.
+  const { state: _state, ...started } = row
+  const fresh = {
+    ...started,
+    versions: [],
+    hasSteps: undefined,
+    instance: undefined,
+    given: undefined,
+    place: undefined,
+  }
+  const spec = withInstance({ ...fresh, ...settings, input, parent, startId }, claim)
+  return { start: startOf(key, firstRow(spec)), runId: runIdOf(spec) }
+}
+
+/** Messages for a successor that has ended stay here, where they show as unread. */
+async function passMessages(record: RunRecord, key: string): Promise<void> {
+  const { member, contents, engine, retry } = record.context
+  for (const item of record.inbox.values()) {
+    if (item.kind !== 'message') continue
+    const message = {
+      key: `${runIdOf(record.row)} ${record.key.slice(-200)} ${item.id}`,
+      name: item.name,
+      bytes: item.value,
+    }
+    const send = (): Promise<void> =>
+      storeMessage({ member, contents }, key, message, new WriteGuard(engine), { heldUntilMs: -Infinity })
+    if ((await retry(send).catch(recoverWith('ended', 'run-ended'))) === 'ended') return
+    await record.update({}, changeOfRun({ key: record.key, parts: [{ name: inboxPrefix + item.id }] }))
+    record.inbox.delete(item.id)
+  }
+}
