@@ -6,8 +6,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'schedule-advances-before-run',
     breaks: 'The next instant is committed before the run, which a failure then loses.',
     file: 'src/services/durable/schedules/server.ts',
-    find: '(await engine.transact(together(advance, runs)))',
-    replace: '(await engine.transact(advance)).succeeded && (await engine.transact(runs))',
+    find: 'await engine.transact(together(check, advance, runs))',
+    replace: '(await engine.transact(together(check, advance))).succeeded && (await engine.transact(runs))',
   },
   {
     name: 'schedule-unfenced',
