@@ -312,6 +312,24 @@ translates(
   },
 )
 
+const byUser = { remind: optionsOf('inngest', 'cancelOn'), sync: optionsOf('inngest', 'a key such as') }
+translates('the data of an event selects the runs to cancel, and finds a duplicate', {}, async ({ system }) => {
+  const job = ({ userId }: { userId: string; page: number }) => step.sleep('wait', 1_000).then(() => userId)
+  const work = defineWork('w', { remind: job, sync: job }, { cleanups: 'declared', defaults: { functions: byUser } })
+  await system.serve(work)
+  const { remind, sync } = system.open(work)
+  const events = ['ana', 'ana', 'bob'].map((userId, page) => ({ userId, page }))
+  const runs = await Promise.all(events.map((event) => remind.start(event)))
+  await system.sleep(200)
+  await system.runs.cancel({ tag: 'user:ana' })
+  await system.sleep(2_000)
+  const states = await Promise.all(runs.map(async (run) => (await run.describe()).state))
+  assert.deepEqual(states, ['cancelled', 'cancelled', 'done'])
+  const areNew: unknown[] = []
+  for (const event of events) areNew.push((await sync.with({ onConflict: 'use-existing' }).start(event)).isNew)
+  assert.deepEqual(areNew, [true, false, true])
+})
+
 const changes = [optionsOf('bullmq', 'changeDelay'), optionsOf('dbos', 'changing the delay')]
 translates('a job that has not begun gets another delay and other data', {}, async ({ add, begun }) => {
   for (const [index, options] of changes.entries()) {
@@ -600,7 +618,6 @@ translates(
   'a cancelled run cleans up unless it is forced, and a race cancels its loser',
   {
     dbos: ['cancelWorkflow'],
-    inngest: ['cancelOn'],
     pg: ['`cancel`'],
     temporal: ['terminate', 'Scope.cancellable', 'nonCancellable'],
   },
