@@ -79,9 +79,9 @@ function neighbourComplaint(layer: Layer, path: string, target: string): string 
 
 /** These connect the services of a member, and export them. */
 const connectsServices = /^src\/(?:services\/)?[^/]+$/
-/** What the services of a family share, the replayer, which has no rows, and the files through which a service is used or started. */
+/** What the services of a family share, the journal and the replayer, which have no rows, and the files through which a service is used or started. */
 const isOpen =
-  /^src\/services\/(?:(?:members|naming|durable|durable\/replay)\/)?[^/]+$|\/(?:interface|client|inspect|(?:keeper|network|user-processes|work)\/server)\.ts$/
+  /^src\/services\/(?:(?:members|naming|durable|durable\/journal|durable\/replay)\/)?[^/]+$|\/(?:interface|client|inspect|(?:keeper|network|user-processes|work)\/server)\.ts$/
 
 /** Only a service knows its keys and rows. */
 function serviceComplaint(path: string, target: string): string | undefined {

@@ -26,7 +26,7 @@ export const folders: readonly string[] = [
   ...inside('services/coordination', ['locks', 'signalling', 'leaders', 'topics', 'groups', 'tuples']),
   'services/compute/bundles',
   ...inside('services/compute', ['faults', 'keeper', 'user-processes']),
-  ...inside('services/durable', ['replay', 'runs', 'queues', 'schedules', 'objects', 'work']),
+  ...inside('services/durable', ['journal', 'replay', 'runs', 'queues', 'schedules', 'objects', 'work']),
   ...['services/files', 'services/memory', 'services', 'simulator', 'scenarios', 'lab'],
   ...[
     'os',

@@ -10,6 +10,7 @@ import { rewriteCommands } from './commands.ts'
 import { rewriteErrors } from './errors.ts'
 import { lessons, rewriteLesson } from './lessons.ts'
 import { rewriteLimits } from './limits.ts'
+import { rewriteRetryRules } from './retry-rules.ts'
 import { textbookTexts } from './textbook-texts.ts'
 
 /** Each page, with the function that brings its text up to date. */
@@ -17,6 +18,7 @@ export const generatedPages = {
   'docs/reference/command-line.md': rewriteCommands,
   'docs/reference/errors.md': rewriteErrors,
   'docs/reference/limits.md': rewriteLimits,
+  'docs/guides/durable/retry.md': rewriteRetryRules,
   'src/lab/course/textbook-texts.ts': textbookTexts,
   ...Object.fromEntries(lessons.map((path) => [path, rewriteLesson])),
 }

@@ -9,7 +9,7 @@ export const undoMutants: readonly TestedMutant[] = [
   {
     name: 'undo-unknown-forgotten-by-success',
     breaks: 'A run that succeeds does not report a step that may have taken effect.',
-    file: 'src/services/durable/replay/undo-ledger.ts',
+    file: 'src/services/durable/journal/undo-ledger.ts',
     find: " || reason === 'unknown' || isDue",
     replace: ' || isDue',
     test: replay,
@@ -33,7 +33,7 @@ export const undoMutants: readonly TestedMutant[] = [
   {
     name: 'undo-overdue-settled',
     breaks: 'An undo settles a step whose body may still take effect.',
-    file: 'src/services/durable/replay/undo-ledger.ts',
+    file: 'src/services/durable/journal/undo-ledger.ts',
     find: "if (entry.kind === 'done' && this.overdue.has(id) && entry.isRequested !== true) return",
     replace: '',
     test: replay,
@@ -41,7 +41,7 @@ export const undoMutants: readonly TestedMutant[] = [
   {
     name: 'undo-winner-retried',
     breaks: 'A retry repeats the undone winner of a race, against the records of the losers.',
-    file: 'src/services/durable/replay/undos.ts',
+    file: 'src/services/durable/journal/judge.ts',
     find: "if (isFixed === true) return { reason: 'fixed', step: name }",
     replace: '',
     test: sagas,

@@ -1,8 +1,9 @@
 /** Tracks what a function does after it has been cancelled. */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
+import { hasEffect } from '../journal/entries.ts'
 import type { Located } from './step-locations.ts'
-import { hasEffect, labelOf, listOf } from './step-requests.ts'
+import { labelOf, listOf } from './step-requests.ts'
 
 /**
  * The time that aborted code gets to end. After that, a cancelled run reports the code as a problem, or ends without

@@ -1,6 +1,6 @@
 /**
  * Decides how an execution ends once its function can go no further: which undo comes next, what the run still owes, and
- * whether a retry would be sound. The replayer runs the undos and reports the end. `run-ends.ts` has the wording.
+ * what the judge says of a retry. The replayer runs the undos and reports the end. `run-ends.ts` has the wording.
  */
 import type { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -10,23 +10,26 @@ import type {
   AttemptLimit,
   CancelReason,
   ReplayEnd,
-  RetryObstacle,
   RetryVerdict,
   RunHistory,
   StepIdentity,
 } from '../../../platform/journal.ts'
+import type { Dependencies, Failure } from '../journal/dependencies.ts'
+import { identityOf, idOf } from '../journal/entries.ts'
+import { judgeCancellation, judgeFailure, judgeUndos } from '../journal/judge.ts'
+import { isCoveredByRetry, sinceRetry } from '../journal/records.ts'
+import { rulingOn, verdictOf } from '../journal/rules.ts'
+import type { OpenUndo } from '../journal/undo-ledger.ts'
 import type { Cleanup } from './cleanup.ts'
-import type { NextAttempt } from './failed-steps.ts'
 import type { FunctionCall, Returned } from './function-call.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { isOnce } from './live-steps.ts'
-import { identityOf, idOf, isCoveredByRetry, type RecordedSteps } from './recorded-steps.ts'
+import type { RecordedSteps } from './recorded-steps.ts'
 import type { Rehearsals, StandIns } from './rehearsal.ts'
 import { missingUndoText, type RequestedUndos } from './requested-undos.ts'
 import { cleanupFailureOf, divergenceOf, failureOf, staleStepError, unstoredJobEndOf } from './run-ends.ts'
 import type { StepErrors } from './step-errors.ts'
-import { hasEffect, listOf } from './step-requests.ts'
-import type { OpenUndo } from './undo-ledger.ts'
+import { listOf } from './step-requests.ts'
 
 /** How a function has failed its attempt, for a middleware that may replace the error. */
 export interface Thrown {
@@ -101,15 +104,16 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   const atMs = thread.clock.wallMs()
   const cause = errors.stepThatCaused(error)
   const step = cause ?? call.failed.latest
-  const next = nextAttemptOf(situation, step)
-  if (next === 'needs replay') return { kind: 'again', entries: writer.takeUnsent() }
-  if (next === undefined) return undefined
-  const retry = call.undos?.retry(next.from, call.isLeft ? call.live.latestUnread : undefined)
-  const retryObstacle = retry?.obstacle ?? next.obstacle
-  const kind = retryObstacle === undefined ? next.kind : 'unsound'
-  const isRetried = isOnlyReplayed && cause !== undefined && kind !== 'unsound' && isCoveredByRetry(journal, cause)
+  const facts = failureIn(situation, step)
+  if (facts === 'needs replay') return { kind: 'again', entries: writer.takeUnsent() }
+  if (facts === undefined) return undefined
+  const next = judgeFailure(facts)
+  const afterUndos = judgeUndos(dependenciesIn(situation, call.isLeft), next.from)
+  const objection = afterUndos.objection ?? next.objection
+  const needsForce = rulingOn('retry', objection) === 'refuse'
+  const isRetried = isOnlyReplayed && cause !== undefined && !needsForce && isCoveredByRetry(journal, cause)
   const thrown = { error, step, record: errors.recordOf(error) }
-  const failure = failureOf(key, thrown, kind, call.live.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
+  const failure = failureOf(key, thrown, objection, call.live.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
   if (isFailureFinal) failure.mayRepeat = false
   const hasAttemptLeft = attempt < attempts || failure.isPostponed === true
   const isLast = failure.mayRepeat !== true || !hasAttemptLeft || cancelReason !== undefined
@@ -119,7 +123,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
     call.noteLeftChildren()
     if (undoNext(situation)) return undefined
   }
-  noteVoided(situation, retry?.voided ?? [])
+  noteVoided(situation, afterUndos.voided)
   for (const each of next.repeated) writer.append({ kind: 'threw', ...each, atMs })
   if (isRetried) {
     writer.append({ kind: 'retried', atMs })
@@ -135,32 +139,39 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   thread.onThrown?.({
     error,
     step,
-    isRepeatable: kind === 'sound' && !call.isLeft && !isFailureFinal,
+    isRepeatable: rulingOn('attempt', objection) === 'accept' && !call.isLeft && !isFailureFinal,
     hasUndosLeft: !isLast && (owesUndos || writer.ledger !== undefined || call.hasLeftChildren),
   })
   return {
     kind: 'failed',
     entries: writer.takeUnsent(),
     ...failure,
-    ...keptBefore(situation, next.from, kind === 'unsound'),
-    ...(retryObstacle && { retryObstacle }),
+    ...keptBefore(situation, next.from, needsForce),
     ...(lacksUndo && { lacksUndo }),
     ...(owesUndos && { owesUndos }),
   }
 }
 
 /** Undefined while a rehearsal finds out which steps depend on the failures. */
-function nextAttemptOf(
-  situation: Situation,
-  cause: StepIdentity | undefined,
-): NextAttempt | 'needs replay' | undefined {
+function failureIn(situation: Situation, cause: StepIdentity | undefined): Failure | 'needs replay' | undefined {
   const { failed, askedAtReturn, live } = situation.call
   const doubted = situation.thread.standIns === undefined ? failed.inDoubt(cause, askedAtReturn) : []
   const rehearsals = situation.isOnlyReplayed ? situation.rehearsals : undefined
   if (doubted.length > 0 && rehearsals === undefined) return 'needs replay'
   const isIndependent = doubted.length > 0 && rehearsals?.isIndependentOf(doubted)
   if (isIndependent === undefined) return undefined
-  return failed.nextAttempt(cause, askedAtReturn, isIndependent, live.areCleanupsDeclared)
+  const { areCleanupsDeclared } = live
+  return { ...failed.outcomes, cause, askedCount: askedAtReturn, isIndependent, areCleanupsDeclared }
+}
+
+/** @param isOver - false while the function may get another attempt, which would read its messages. */
+function dependenciesIn({ call, writer }: Situation, isOver = true): Dependencies {
+  return {
+    undos: call.undos,
+    ledger: writer.ledger,
+    unread: isOver ? call.live.latestUnread : undefined,
+    keepsEffectBefore: (position) => call.keepsEffectBefore(position),
+  }
 }
 
 /** The cancelled function has ended or was left, and its bodies and children have stopped. */
@@ -201,7 +212,7 @@ export function afterRequestedUndos(situation: Situation, requested: RequestedUn
 
 /** A step whose undo another release has begun. This code lacks that undo, and cannot tell what has built on the step. */
 function undoneElsewhere({ history: { journal }, call }: Situation): StepIdentity | undefined {
-  for (const entry of journal.slice(journal.findLastIndex(({ kind }) => kind === 'retried') + 1)) {
+  for (const entry of sinceRetry(journal)) {
     const id = entry.kind === 'undo' ? entry.note === 'undoing' && idOf(entry) : 'undoes' in entry && entry.undoes
     if (typeof id === 'string' && call.undos?.offered.has(id) !== true) return identityOf(id)
   }
@@ -211,27 +222,27 @@ function undoneElsewhere({ history: { journal }, call }: Situation): StepIdentit
 /** Undefined while a rehearsal is under way. */
 function verdictAfterUndos(situation: Situation): RetryVerdict | undefined {
   const { call, errors, recorded, cleanup } = situation
-  const { returned, failed, live } = call
+  const { returned, failed } = call
   const unasked = recorded.records.find(
     ({ entry, isTaken, isOptional }) => !isTaken && !isOptional && 'name' in entry && entry.undoes === undefined,
   )
-  if (unasked !== undefined) return refusalOf({ reason: 'unasked', step: unasked.name })
+  if (unasked !== undefined) return verdictOf({ reason: 'unasked', step: unasked.name })
   const undoneStep = undoneElsewhere(situation)
-  if (undoneStep !== undefined) return refusalOf({ reason: 'unasked', step: `${undoneStep.name}.undo` })
+  if (undoneStep !== undefined) return verdictOf({ reason: 'unasked', step: `${undoneStep.name}.undo` })
   if (cleanup !== undefined) return verdictOfCancellation(situation)
   let from = call.askedCount
   if (returned !== undefined && 'error' in returned) {
-    const next = nextAttemptOf(situation, errors.stepThatCaused(returned.error) ?? failed.latest)
-    if (next === undefined) return undefined
-    if (next === 'needs replay') return { mayBeUndone: true, needsForce: true }
-    if (next.obstacle !== undefined) return refusalOf(next.obstacle)
+    const facts = failureIn(situation, errors.stepThatCaused(returned.error) ?? failed.latest)
+    if (facts === undefined) return undefined
+    if (facts === 'needs replay') return { mayBeUndone: true, needsForce: true }
+    const next = judgeFailure(facts)
+    if (rulingOn('retry', next.objection) === 'refuse') return verdictOf(next.objection)
     from = next.from
   }
-  const { obstacle, voided = [], undone = [] } = call.undos?.retry(from, live.latestUnread) ?? {}
-  if (obstacle !== undefined) return refusalOf(obstacle)
+  const { objection, voided, undone } = judgeUndos(dependenciesIn(situation), from)
   // After a forced end the journal does not say where the run has failed, nor which undos have followed that.
   noteVoided(situation, [...undone, ...voided])
-  return {}
+  return verdictOf(objection)
 }
 
 export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd {
@@ -247,27 +258,22 @@ export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd
   }
 }
 
-/**
- * Also notes the steps that a retry begins again. As after a failure, a `step.cleanup` may have undone any earlier effect.
- * If a retry keeps none, the cleanup may run again.
- */
+/** Also notes the steps that a retry begins again. */
 function verdictOfCancellation(situation: Situation): RetryVerdict {
   const { call, writer, thread, cleanup, cancelReason, exceeded } = situation
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
-  const until = call.hasSwallowed ? call.askedCount : from
-  const { obstacle, voided = [], stale = [] } = call.undos?.retry(from, call.live.latestUnread, until) ?? {}
-  if (obstacle !== undefined) return refusalOf(obstacle)
-  const marked = steps.find(({ identity }) => hasEffect(identity))
-  if (marked !== undefined && call.keepsEffectBefore({ number: from, branch: undefined }))
-    return refusalOf({ reason: 'cleanup', step: marked.identity.name })
-  noteVoided(situation, [...voided, ...steps.filter((step) => !isOnce(step)).map(({ identity }) => identity)])
+  const cancellation = {
+    from,
+    until: call.hasSwallowed ? call.askedCount : from,
+    cleanups: steps.map((step) => ({ identity: step.identity, isOnce: isOnce(step) })),
+    firstEffect,
+    unresumableChild: call.live.unresumableChild,
+    isDeadline: cancelReason === 'timed-out' && exceeded === undefined,
+  }
+  const { objection, voided, stale } = judgeCancellation(cancellation, dependenciesIn(situation))
+  noteVoided(situation, voided)
   for (const step of stale) writer.note(step, 'stale', thread.clock.wallMs())
-  const isRetriedByCall = cancelReason !== 'timed-out' || exceeded !== undefined
-  if (!isRetriedByCall) return {}
-  if (firstEffect !== undefined)
-    return { mayBeUndone: true, retryObstacle: { reason: 'cleanup', step: firstEffect.name } }
-  const child = call.live.unresumableChild
-  return child === undefined ? {} : { mayBeUndone: true, retryObstacle: { reason: 'child', step: child } }
+  return verdictOf(objection)
 }
 
 /** The run fails although its function has not thrown. */
@@ -282,13 +288,9 @@ export function staleEndOf(situation: Situation, step: StepIdentity): ReplayEnd 
     kind: 'failed',
     entries: situation.writer.takeUnsent(),
     value: encode(staleStepError(situation.history.key, step)),
-    ...refusalOf({ reason: 'stale', step: step.name }),
+    ...verdictOf({ reason: 'stale', step: step.name }),
     ...keptBefore(situation, 0, true),
   }
-}
-
-function refusalOf(retryObstacle: RetryObstacle): RetryVerdict {
-  return { mayBeUndone: true, needsForce: true, retryObstacle }
 }
 
 function noteVoided({ writer, thread }: Situation, steps: readonly StepIdentity[]): void {

@@ -7,9 +7,11 @@ import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { type AwaitedBodies, entriesMax, type RunHistory, type StepIdentity } from '../../../platform/journal.ts'
 import type { WorkTarget } from '../../../platform/work-targets.ts'
+import { precedes, type StepPosition } from '../journal/dependencies.ts'
+import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
 import { graceMs } from './cleanup.ts'
-import { cancellationId, idOf, type RecordedSteps } from './recorded-steps.ts'
+import type { RecordedSteps } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
 import {
   type Branch,
@@ -31,10 +33,10 @@ import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
 import type { KnownClasses } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
-import { type Call, hasEffect, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
+import { type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
 import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
-import { type StepPosition, precedes, type Undoable, undoDepth, undoNameOf, Undos } from './undos.ts'
+import { type Undoable, undoDepth, undoNameOf, Undos } from './undos.ts'
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
 export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
@@ -98,7 +100,7 @@ export class FunctionCall {
   /** The number of the first step that has taken effect. */
   #firstEffect = Infinity
   /** By branch, the number of the first effect that no undo takes back. Cleanups are left out. */
-  readonly #firstLasting = new Map<Branch | undefined, number>()
+  readonly #firstLasting = new Map<StepPosition['branch'], number>()
   /** The number of the first step with an effect or a message that no undo takes back. */
   firstKept = Infinity
   /** The steps whose results a scope wants delivered in a replay. The replayer resets it in each turn. */

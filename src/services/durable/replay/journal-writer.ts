@@ -3,7 +3,7 @@
  */
 import type { Entry, Patch, StepIdentity, UndoNote } from '../../../platform/journal.ts'
 import type { FromReplayer } from '../../../platform/execution-messages.ts'
-import { concernsUndo, UndoLedger } from './undo-ledger.ts'
+import { concernsUndo, UndoLedger } from '../journal/undo-ledger.ts'
 
 const entryBytes = 200
 

@@ -8,6 +8,7 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
+import { hasEffect, idOf } from '../journal/entries.ts'
 import { graceMs } from './cleanup.ts'
 import {
   hasUndo,
@@ -18,8 +19,7 @@ import {
   type StepCancellation,
 } from './live-steps.ts'
 import { type AllInput, hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
-import { idOf } from './recorded-steps.ts'
-import { hasEffect, labelOf } from './step-requests.ts'
+import { labelOf } from './step-requests.ts'
 
 type Group = readonly { readonly identity: StepIdentity }[]
 

@@ -12,7 +12,9 @@
  * The function may have seen a wrong record by the time of a verdict. That is harmless, because verdicts come before it acts.
  */
 import type { CodeRelation, StepEntry, StepIdentity } from '../../../platform/journal.ts'
-import { type RecordedSteps, cancellationId, idOf, type Recorded } from './recorded-steps.ts'
+import { cancellationId, idOf } from '../journal/entries.ts'
+import type { Recorded } from '../journal/records.ts'
+import type { RecordedSteps } from './recorded-steps.ts'
 import type { PendingStep } from './live-steps.ts'
 import type { Patches } from './patches.ts'
 import { hashOfCall, type StepLocations } from './step-locations.ts'

@@ -9,7 +9,7 @@ import { decode } from '../../../base/codec/codec.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { Entry, ReplayEnd, RunHistory, StepIdentity } from '../../../platform/journal.ts'
-import { idOf } from './recorded-steps.ts'
+import { idOf } from '../journal/entries.ts'
 import type { Outcome, PendingStep } from './live-steps.ts'
 import { labelOf } from './step-requests.ts'
 

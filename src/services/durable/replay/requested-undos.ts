@@ -1,9 +1,10 @@
 /** An execution of an ended run that only runs the undos that an operator has asked for. */
 import type { Entry, RunHistory, StepEntry } from '../../../platform/journal.ts'
+import { idOf } from '../journal/entries.ts'
+import { recordsInForce, sinceRetry } from '../journal/records.ts'
+import type { UndoLedger } from '../journal/undo-ledger.ts'
 import type { FunctionCall } from './function-call.ts'
-import { idOf, recordsInForce } from './recorded-steps.ts'
 import { labelOf, listOf } from './step-requests.ts'
-import type { UndoLedger } from './undo-ledger.ts'
 import { undoNameOf } from './undos.ts'
 
 export class RequestedUndos {
@@ -24,7 +25,7 @@ export class RequestedUndos {
     this.#ledger = ledger
     this.#left = ledger.open.map(({ id }) => id).filter((id) => ledger.requested.has(id))
     for (const { entry } of recordsInForce(journal)) this.#read(entry)
-    for (const entry of journal.slice(journal.findLastIndex(({ kind }) => kind === 'retried') + 1)) this.#read(entry)
+    for (const entry of sinceRetry(journal)) this.#read(entry)
   }
 
   #read(entry: Entry): void {

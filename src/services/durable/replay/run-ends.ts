@@ -2,8 +2,8 @@
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { messageOf, withoutStack } from '../../../base/thrown.ts'
-import type { CancelReason, CodeRelation, Outcome, StepIdentity } from '../../../platform/journal.ts'
-import type { NextAttempt } from './failed-steps.ts'
+import type { CancelReason, CodeRelation, Outcome, RetryVerdict, StepIdentity } from '../../../platform/journal.ts'
+import { type Objection, rulingOn, verdictOf } from '../journal/rules.ts'
 import type { FunctionCall } from './function-call.ts'
 import { subjectOf } from './plain-awaits.ts'
 import { hasLost, mayHaveLost } from './races.ts'
@@ -106,25 +106,26 @@ export function unstoredJobEndOf({ code, message }: CardumenError): Outcome {
 export function failureOf(
   key: string,
   { error, record, step }: { readonly error: unknown; readonly record: Error; readonly step: StepIdentity | undefined },
-  kind: NextAttempt['kind'],
+  objection: Objection | undefined,
   areCleanupsDeclared: boolean,
   nowMs: number,
-): { value: Uint8Array; mayRepeat?: boolean; pauseMs?: number; isPostponed?: true; mayBeUndone?: true } {
+): { value: Uint8Array; mayRepeat?: boolean; pauseMs?: number; isPostponed?: true } & RetryVerdict {
   const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
   const cure = areCleanupsDeclared
     ? 'To keep its attempts, give them to its steps, or replace step.cleanup by the option undo of a step.'
     : "If those steps undo nothing, give its work the option cleanups: 'declared'."
   const hint = `It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force. ${cure}`
-  const details = { executed: 'yes', cause: record, ...(kind === 'unsound' && { hint }) } as const
+  const needsForce = rulingOn('retry', objection) === 'refuse'
+  const details = { executed: 'yes', cause: record, ...(needsForce && { hint }) } as const
   // The frames below the function are the same for all runs, and would be most of the row.
   if (typeof record.stack === 'string')
     record.stack = record.stack.replace(/\n +at callDurableFunction .*(?:\n +at .*)*/g, '')
   const value = encode(withoutStack(() => new CardumenError('handler-failed', message, details)))
-  if (kind === 'unsound') return { value, mayBeUndone: true }
+  if (needsForce) return { value, ...verdictOf(objection, true) }
   const advice = retryAdviceOf(error, nowMs)
   return {
     value,
-    mayRepeat: kind === 'sound' && advice !== 'never',
+    mayRepeat: rulingOn('attempt', objection) === 'accept' && advice !== 'never',
     ...(advice !== 'never' && advice),
   }
 }

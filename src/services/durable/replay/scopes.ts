@@ -6,11 +6,12 @@
  * (`plain-awaits.ts`). Both happen at the start of a turn, so a replay repeats them at the same points. The scope itself has
  * no record: a step that it cancels is recorded as failed.
  */
+import { hasEffect } from '../journal/entries.ts'
 import { markCancelled } from './cancellable.ts'
 import type { Branch, PendingStep } from './live-steps.ts'
 import { isCleanup, type PendingSteps } from './pending-steps.ts'
 import { hasLost } from './races.ts'
-import { hasEffect, type ScopeRequest } from './step-requests.ts'
+import type { ScopeRequest } from './step-requests.ts'
 
 interface Scope extends Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'> {
   readonly request: ScopeRequest

@@ -262,10 +262,6 @@ export function keyBelow(runKey: string, generation: number, step: string): stri
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`
 }
 
-export function hasEffect({ type }: StepIdentity): boolean {
-  return type !== 'sleep' && type !== 'receive'
-}
-
 /** Names a step in a message. */
 export function labelOf({ type, name, occurrence }: StepIdentity): string {
   return `${type === 'step' ? type : `step.${type}`} "${name}"${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}`

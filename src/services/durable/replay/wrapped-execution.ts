@@ -227,7 +227,7 @@ class WrappedExecution implements Executing {
 
   #failureOf(error: unknown): ReturnType<typeof failureOf> {
     const thrown = { error, record: new StepErrors(this.#thread).recordOf(error), step: this.#thrown?.step }
-    return failureOf(this.#history.key, thrown, 'sound', true, this.#nowMs)
+    return failureOf(this.#history.key, thrown, undefined, true, this.#nowMs)
   }
 
   get #nowMs(): number {

@@ -62,7 +62,6 @@ import {
   cancelRun,
   endsAsBefore,
   failsAgain,
-  mayBeUndone,
   retryRun,
   runNow,
   unpinRun,
@@ -87,7 +86,7 @@ import { Starter } from './start/starter.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
 import { retryWhileCancelling } from './control/cancelling.ts'
-import { judgeRetry } from './undos/kept-by-retry.ts'
+import { refusalOfRetry } from './undos/kept-by-retry.ts'
 import { heldUntilMsOf, type Message, storeMessage } from './wait/messages.ts'
 import {
   existingRun,
@@ -704,10 +703,9 @@ export class DurableClient implements Runs {
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return 'under-way'
       const exclusion = await exclusionOf(member.engine, run, options.unless ?? [])
       if (exclusion !== undefined) return exclusion
-      const { judged, undoneChild } = await judgeRetry(member.engine, run)
-      const hasUndoneChild = undoneChild !== undefined
-      const needsForce = hasUndoneChild || (await mayBeUndone(member.engine, judged))
-      if (needsForce && options.force !== true) return refusedRetry(key, judged, undoneChild)
+      const refusal = await refusalOfRetry(member.engine, run)
+      const hasUndoneChild = refusal !== undefined && refusal.key !== run.key
+      if (refusal !== undefined && options.force !== true) return refusedRetry(key, refusal, hasUndoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))
       const mode = {
         skipsUnasked: options.skipUnasked === true,

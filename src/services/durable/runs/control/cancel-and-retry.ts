@@ -6,6 +6,9 @@ import { sleep } from '../../../../kernel/sleep.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
+import { isOfFunction } from '../../journal/entries.ts'
+import { judgeEnd } from '../../journal/judge.ts'
+import { JournalView } from '../../journal/view.ts'
 import { isDelayed, openAttemptsOf } from '../read/backoffs.ts'
 import type { Endings } from '../end/endings.ts'
 import { cancellingRun } from './cancelling.ts'
@@ -34,7 +37,6 @@ import {
   hasEnded,
   hasRecords,
   isJob,
-  isOfFunction,
   isUntouched,
   journalEndOf,
   notificationPrefixOf,
@@ -52,10 +54,9 @@ import {
   mayOwe,
   notesOf,
   notesOfChildren,
-  obstacleIn,
   owedIn,
   unreadChildrenOf,
-  withObstacle,
+  withObjection,
 } from '../undos/owed-undos.ts'
 import { passingOf } from '../undos/shared-steps.ts'
 
@@ -117,7 +118,7 @@ async function endAtOnce({ member, contents, reports }: Parts, run: StoredRun, g
   const passing = await passingOf(engine, run, owedIds)
   const notes = [...notesOf(passing.ids, 'passed', atMs), ...notesOfChildren(recorded, children, atMs)]
   const journal = [...recorded, ...notes]
-  const state = enter.ended('abort', atMs, withObstacle(end, obstacleIn(journal, true)))
+  const state = enter.ended('abort', atMs, withObjection(end, judgeEnd(new JournalView(journal), true)))
   const { row, parts } = withNotes({ ...run.row, state, endedAs: undefined }, notes)
   row.owedUndos = listOfOwed(journal, row)
   const report = endedAs === undefined ? await reportToParent({ engine, contents }, key, row, state) : noChange
@@ -151,13 +152,6 @@ async function readUndoableChildren(
 /** Reads the run after newly deployed code has tried it. A retry during that attempt would find nothing to do. */
 export function afterTrial(member: Participant, key: string): Promise<StoredRun> {
   return whileUnderWay(member, key, trialMsMax, ({ misfits }) => misfits !== undefined)
-}
-
-/** Whether a retry could build on steps that were taken back. Undeclared cleanups count only after a failure. */
-export async function mayBeUndone(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
-  if (!hasEnded(row.state) || row.state.mayBeUndone !== true) return false
-  if (row.state.kind === 'failed' || row.state.needsForce === true) return true
-  return (await readJournal(engine, key, row)).some((entry) => 'undoes' in entry)
 }
 
 /** A retry with no failed step to repeat only replays the run. Resolves to whether the run soon ends the same way. */

@@ -9,6 +9,7 @@ import { chunksOf } from '../../../../base/chunks.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import type { RunSelector } from '../../../../platform/run-store.ts'
 import { request, type WriteGuard } from '../../../../store/request.ts'
+import { JournalView } from '../../journal/view.ts'
 import type { RunCancellation, RunCancellationOptions, RunFilter } from '../../types.ts'
 import { pagesOfRuns } from '../read/listing.ts'
 import { criteriaOf, liveStates, readVerdict } from '../read/run-filter.ts'
@@ -26,7 +27,6 @@ import {
   type StoredRun,
 } from '../state/rows.ts'
 import { sealedChainsPrefix, sealOf, sealOfChains } from '../state/seals.ts'
-import { awaitedKeysIn } from '../wait/children.ts'
 import { cancelRun } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
 import { onlyTagOf } from './strict-filter.ts'
@@ -192,7 +192,7 @@ class Cancellation {
     if (keys.size === 0) return targets
     const parents = (await readableRunsAt(engine, [...keys])).filter(({ row }) => !hasEnded(row.state))
     const journals = await Promise.all(parents.map((parent) => readableJournal(engine, parent)))
-    const awaited = new Set(journals.flatMap((journal) => awaitedKeysIn(journal, 'all')))
+    const awaited = new Set(journals.flatMap((journal) => new JournalView(journal).awaitedKeys))
     return targets.filter(({ key }) => !awaited.has(key))
   }
 

@@ -2,14 +2,14 @@
 import { invalidOption } from '../../../../base/cardumen-error.ts'
 import { checkOneOf } from '../../../../base/options.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import type { RetryObstacle } from '../../../../platform/journal.ts'
+import { obstacleText } from '../../journal/rules.ts'
 import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from '../../types.ts'
-import type { UndoneChild } from '../undos/kept-by-retry.ts'
+import type { RetryRefusal } from '../undos/kept-by-retry.ts'
 import { childrenToRetry } from '../wait/children.ts'
 import { wasForked } from '../state/fork-notes.ts'
 import { movedParentOf } from '../state/moved-runs.ts'
 import { isCancelAsked } from '../state/parts.ts'
-import { endOf, readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
+import { readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 
 export type Reason = UnchangedRun['reason']
 
@@ -32,37 +32,17 @@ export function unchangedRun(key: string, reason: Reason): UnchangedRun {
   return { key, reason, message: messages[reason], canForce: reason === 'cleaned-up' || reason === 'child-cleaned-up' }
 }
 
-/** A retry that needs `force` because of the run itself, or of this descendant. */
-export function refusedRetry(key: string, run: StoredRun, child: UndoneChild | undefined): UnchangedRun {
-  const refusal = unchangedRun(key, child === undefined ? 'cleaned-up' : 'child-cleaned-up')
-  const { row } = child ?? run
-  if (row === undefined) {
-    const message = `Its child ${JSON.stringify(child?.key)} has been removed, so steps that it has undone would run again under their old keys. Fork the run, or start a new one.`
+/** @param isOfChild - a descendant of the run is the cause. */
+export function refusedRetry(key: string, cause: RetryRefusal, isOfChild: boolean): UnchangedRun {
+  const refusal = unchangedRun(key, isOfChild ? 'child-cleaned-up' : 'cleaned-up')
+  if (cause.run === undefined) {
+    const message = `Its child ${JSON.stringify(cause.key)} has been removed, so steps that it has undone would run again under their old keys. Fork the run, or start a new one.`
     return { ...refusal, message }
   }
-  const obstacle = endOf(row)?.retryObstacle
   const sentences = [refusal.message]
-  if (child !== undefined) sentences.push(`The child is ${JSON.stringify(child.key)}.`)
-  if (obstacle !== undefined) sentences.push(obstacleText(obstacle))
+  if (isOfChild) sentences.push(`The child is ${JSON.stringify(cause.key)}.`)
+  if (cause.obstacle !== undefined) sentences.push(obstacleText(cause.obstacle))
   return { ...refusal, message: sentences.join(' ') }
-}
-
-function obstacleText({ reason, step, undone }: RetryObstacle): string {
-  const name = JSON.stringify(step)
-  const earlier = `the undone step ${JSON.stringify(undone)}`
-  return {
-    kept: `A retry would keep step ${name}, which followed ${earlier}.`,
-    stale: `A retry would keep step ${name}, which followed an undone step.`,
-    unknown: `The step ${name} followed ${earlier}, and may have taken effect.`,
-    unread: `The unread message ${name} may be the answer to ${earlier}.`,
-    cleanup: `Its cleanup includes step ${name}.`,
-    child: `Its cancelled child ${name} cannot continue.`,
-    undoing: `Its undos have failed or were interrupted at step ${name}.`,
-    overdue: `The step ${name} ignored its signal, and may have taken effect after its undo.`,
-    fixed: `The undone step ${name} cannot run again, since it has won a race.`,
-    'given-up': `The undo of step ${name} was waived, or has passed to another run.`,
-    unasked: `The code that ran its undos did not ask for its step ${name}.`,
-  }[reason]
 }
 
 export function checkChangeOptions({ onUnchanged, unless = [] }: RetryOptions): void {

@@ -8,8 +8,9 @@ import type { AttemptLimit, Entry, Outcome, Suspension } from '../../../../platf
 import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
+import { isOfFunction } from '../../journal/entries.ts'
+import { concernsUndo } from '../../journal/undo-ledger.ts'
 import { awakeMsMax } from '../../replay/activities.ts'
-import { concernsUndo } from '../../replay/undo-ledger.ts'
 import { delayedState, interruptedState } from '../state/changes.ts'
 import { crashesDefault, crashesLeftOf, crashesOf, isSuspect, memberLossesOf } from '../claim/crashes.ts'
 import { failureTextOf } from './failure-text.ts'
@@ -19,7 +20,6 @@ import {
   type DraftRow,
   hasRecords,
   type InboxItem,
-  isOfFunction,
   isRecord,
   outcomeIdOf,
   runIdOf,

@@ -12,11 +12,10 @@ import type {
   Suspension,
 } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
-import { idOf } from '../../replay/recorded-steps.ts'
+import { idOf, isNote } from '../../journal/entries.ts'
 import type { Code } from '../code/code.ts'
 import { awaitsAny } from '../end/decisions.ts'
 import { isUntouched } from '../state/rows.ts'
-import { isNote } from '../undos/owed-undos.ts'
 import type { RunRecord } from './run-record.ts'
 import type { Trial } from '../claim/trial.ts'
 import { type JobFailure } from '../../../../platform/workers.ts'

@@ -332,11 +332,6 @@ export function endOf({ state, endedAs }: RunRow): EndedState | undefined {
   return hasEnded(state) ? state : endedAs
 }
 
-/** Whether the entry is neither a note about an undo, nor that of an undo which an operator has asked for. */
-export function isOfFunction(entry: StoredEntry): boolean {
-  return entry.kind !== 'undo' && !('isRequested' in entry)
-}
-
 /** Whether the run has a queue, a delay, further attempts or a time limit for them. */
 export function isJob({ job, delayMs, retries, attemptTimeoutMs }: JobSettings<unknown>): boolean {
   return (job ?? delayMs ?? retries ?? attemptTimeoutMs) !== undefined

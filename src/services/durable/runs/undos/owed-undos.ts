@@ -3,10 +3,11 @@
  * first few, which gives the run the flag `owing` and keeps it from being removed.
  */
 import type { Engine } from '../../../../platform/engine.ts'
-import type { RetryObstacle, RetryVerdict, UndoNote } from '../../../../platform/journal.ts'
+import type { RetryVerdict, UndoNote } from '../../../../platform/journal.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
-import { identityOf, idOf } from '../../replay/recorded-steps.ts'
-import { type OpenUndo, UndoLedger } from '../../replay/undo-ledger.ts'
+import { identityOf, idOf } from '../../journal/entries.ts'
+import { type Objection, verdictOf } from '../../journal/rules.ts'
+import { type OpenUndo, UndoLedger } from '../../journal/undo-ledger.ts'
 import type { OwedUndo, RunSummary } from '../../types.ts'
 import { failureTextOf } from '../end/failure-text.ts'
 import { readJournal } from '../state/parts.ts'
@@ -112,10 +113,6 @@ export function notesOfChildren(journal: Journal, keys: readonly string[], atMs:
   return notesOf(ids, 'child', atMs)
 }
 
-export function isNote(entry: StoredEntry, note: UndoNote): entry is Extract<StoredEntry, { kind: 'undo' }> {
-  return entry.kind === 'undo' && entry.note === note
-}
-
 export function isFailedUndo(entry: StoredEntry): boolean {
   return entry.kind === 'failed' && entry.undoes !== undefined
 }
@@ -126,9 +123,9 @@ export function newlyOwed({ owedUndos = [], endedAs }: RunRow, before: RunRow | 
   return owedUndos.filter(({ message }) => !known.some((undo) => undo.message === message))
 }
 
-/** With an obstacle, the end of a run whose steps may no longer be in force. */
-export function withObstacle(end: EndedState, retryObstacle: RetryObstacle | undefined): EndedState {
-  return retryObstacle === undefined ? end : withVerdict(end, { mayBeUndone: true, needsForce: true, retryObstacle })
+/** With an objection, the end of a run whose steps may no longer be in force. */
+export function withObjection(end: EndedState, objection: Objection | undefined): EndedState {
+  return objection === undefined ? end : withVerdict(end, verdictOf(objection))
 }
 
 /** Replaces what the end says about a retry. No later verdict can tell what has become of a step that was given up. */
@@ -144,14 +141,4 @@ export function withVerdict(end: EndedState, { mayBeUndone, needsForce, retryObs
     ...(needsForce && { needsForce }),
     ...(retryObstacle && { retryObstacle }),
   }
-}
-
-/** An obstacle that no replay has judged: a step was given up, or the run was ended in the middle of its undos. */
-export function obstacleIn(journal: Journal, isEndedWithoutCode: boolean): RetryObstacle | undefined {
-  const { givenUp } = new UndoLedger<StoredValue>(journal)
-  if (givenUp !== undefined) return { reason: 'given-up', step: givenUp.name }
-  const last = journal.findLast((entry) => entry.kind !== 'undo' || entry.note === 'undoing')
-  if (!isEndedWithoutCode || last === undefined) return undefined
-  if (last.kind === 'undo') return { reason: 'undoing', step: last.name }
-  return 'undoes' in last ? { reason: 'undoing', step: identityOf(last.undoes).name } : undefined
 }

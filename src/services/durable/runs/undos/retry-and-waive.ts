@@ -3,7 +3,9 @@ import { warnOnce } from '../../../../base/options.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
-import { identityOf, idOf } from '../../replay/recorded-steps.ts'
+import { identityOf, idOf } from '../../journal/entries.ts'
+import { judgeEnd } from '../../journal/judge.ts'
+import { JournalView } from '../../journal/view.ts'
 import type { OwedUndoOptions } from '../../types.ts'
 import { changeOfRun, outOfQueue, type RunChange, together, updateOf } from '../state/changes.ts'
 import { withNotes } from '../end/decisions.ts'
@@ -16,11 +18,10 @@ import {
   listOfOwed,
   notesOf,
   notesPerCommit,
-  obstacleIn,
   openUndosOf,
   owedIn,
   type StoredUndo,
-  withObstacle,
+  withObjection,
 } from './owed-undos.ts'
 
 type Choice = Pick<OwedUndoOptions, 'step' | 'occurrence'>
@@ -43,7 +44,7 @@ export async function waiveUndos(
     const left = listed(earlierUndos.filter((undo) => !hasEnded(state) || !isChosen(undo, choice)))
     // A step from before `step.continueAs`, or in a damaged journal, gets no note.
     const first = owedUndos.find((undo) => isChosen(undo, choice))
-    const end = first && hasEnded(state) && { state: withObstacle(state, { reason: 'given-up', step: first.step }) }
+    const end = first && hasEnded(state) && { state: withObjection(state, { reason: 'given-up', step: first.step }) }
     const { succeeded } = await guard.transact(changeWithNotes(run, journal, notes, { earlierUndos: left, ...end }))
     if (succeeded && ids.length <= notesPerCommit) return true
   }
@@ -79,7 +80,7 @@ export async function retryUndos(
     const change = changeWithNotes(run, journal, notesOf(ids.slice(-notesPerCommit), 'requested', nowMs), {
       ...outOfQueue(run.row),
       state: enter.ready('undo', nowMs),
-      endedAs: withObstacle(state, { reason: 'undoing', step: identityOf(ids.at(-1) as string).name }),
+      endedAs: withObjection(state, { reason: 'undoing', step: identityOf(ids.at(-1) as string).name }),
       seeksUndo: true,
       keepsSlot: false,
       losses: 0,
@@ -133,7 +134,7 @@ async function handoverToChild(
 /** Appends notes to the journal of a run without an owner, and brings what it owes up to date. */
 export function changeWithNotes(run: StoredRun, journal: Journal, notes: Journal, fields?: Partial<RunRow>): RunChange {
   const { row, parts } = withNotes(run.row, notes)
-  const state = hasEnded(row.state) ? withObstacle(row.state, obstacleIn(notes, false)) : row.state
+  const state = hasEnded(row.state) ? withObjection(row.state, judgeEnd(new JournalView(notes), false)) : row.state
   const owedUndos = listOfOwed([...journal, ...notes], { ...row, ...fields, state })
   const update = updateOf(run, { ...row, state, owedUndos, unfinished: undefined, ...fields })
   return together(update, changeOfRun({ key: run.key, parts }))

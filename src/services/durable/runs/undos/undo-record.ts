@@ -2,6 +2,8 @@
 import { encode } from '../../../../base/codec/codec.ts'
 import type { Arrival, Entry, Outcome } from '../../../../platform/journal.ts'
 import type { Retry } from '../../../../store/retry.ts'
+import { judgeEnd } from '../../journal/judge.ts'
+import { JournalView } from '../../journal/view.ts'
 import type { Code } from '../code/code.ts'
 import { changeOfRun, noChange, type RunChange, together } from '../state/changes.ts'
 import { arrivalOf, type ReleaseFields, withNotes } from '../end/decisions.ts'
@@ -15,10 +17,9 @@ import {
   listOfOwed,
   notesOf,
   notesOfChildren,
-  obstacleIn,
   owedIn,
   unreadChildrenOf,
-  withObstacle,
+  withObjection,
 } from './owed-undos.ts'
 import { passingOf } from './shared-steps.ts'
 import type { FailureReports } from '../end/failure-reports.ts'
@@ -74,7 +75,7 @@ export async function withOwedUndos(
   const { earlierUndos } = withNotes(record.row, entries).row
   const owedUndos = listOfOwed(journal, { state, earlierUndos })
   if (!hasEnded(state)) return { ...fields, owedUndos }
-  const end = withObstacle(state, obstacleIn(journal, isWithoutCode))
+  const end = withObjection(state, judgeEnd(new JournalView(journal), isWithoutCode))
   const carried = end.kind === 'done' && earlierUndos !== undefined && ({ hasOpenUndos: true } as const)
   return { ...fields, owedUndos, state: enter.ended('end', end.atMs, { ...end, ...carried }) }
 }

@@ -13,11 +13,12 @@ import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { idOf } from '../../replay/recorded-steps.ts'
+import { idOf } from '../../journal/entries.ts'
+import { JournalView } from '../../journal/view.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from '../start/starts.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
-import { listOfOwed, notesOf, isNote, owingText } from '../undos/owed-undos.ts'
+import { listOfOwed, notesOf, owingText } from '../undos/owed-undos.ts'
 import { isOverdue } from '../control/cancelling.ts'
 import {
   changeOfRun,
@@ -45,14 +46,12 @@ import {
   endOf,
   hasEnded,
   type InboxItem,
-  isOfFunction,
   isUntouched,
   outcomeIdOf,
   readableRunOf,
   readRun,
   runIdOf,
   type RunRow,
-  type StoredEntry,
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
@@ -303,28 +302,13 @@ export async function* awaitedChildren(
   parent: Pick<StoredRun, 'key' | 'row'>,
   which: 'all' | 'needed' = 'all',
 ): AsyncGenerator<StoredRun> {
-  for (const key of awaitedKeysIn(await readableJournal(engine, parent), which)) {
+  const view = new JournalView(await readableJournal(engine, parent))
+  const keys =
+    which === 'all' ? view.awaitedKeys : view.children.flatMap(({ key, role }) => (role === 'needed' ? key : []))
+  for (const key of keys) {
     const child = await readRun(engine, key).catch(unlessUnreadable)
     if (child !== undefined && isChildOf(child.row, parent)) yield child
   }
-}
-
-export function awaitedKeysIn(journal: readonly StoredEntry[], which: 'all' | 'needed'): string[] {
-  const keys = new Map<string, string>()
-  for (const entry of which === 'all' ? journal : asRetried(journal)) {
-    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
-    else if (entry.kind === 'done' || entry.kind === 'failed' || (which === 'needed' && 'cancels' in entry))
-      keys.delete(idOf(entry))
-  }
-  return [...keys.values()]
-}
-
-/** The function's entries, without the starts of children that an undo has voided. A retry makes those calls again. */
-export function asRetried(journal: readonly StoredEntry[]): StoredEntry[] {
-  const voidedAt = new Map(journal.flatMap((entry, index) => (isNote(entry, 'voided') ? [[idOf(entry), index]] : [])))
-  return journal.filter((entry, index) =>
-    entry.kind === 'child' ? index > (voidedAt.get(idOf(entry)) ?? -1) : isOfFunction(entry),
-  )
 }
 
 /**
@@ -333,21 +317,15 @@ export function asRetried(journal: readonly StoredEntry[]): StoredEntry[] {
  */
 export async function* childrenToRetry(engine: Engine, parent: StoredRun): AsyncGenerator<StoredRun> {
   if (parent.row.state.kind !== 'failed') return
-  const journal = asRetried(await readableJournal(engine, parent))
-  if (journal.findLast(({ kind }) => kind === 'cancelled' || kind === 'retried')?.kind === 'cancelled') return
+  const view = new JournalView(await readableJournal(engine, parent))
+  if (view.sinceCancellation.length > 0) return
   // A run that misses its deadline without its code cancels its children, but has no entry that says so.
-  if (journal.at(-1)?.kind !== 'threw' && isOverdue(parent.row, parent.row.state.atMs)) return
-  for await (const child of awaitedChildren(engine, parent, 'needed')) if (child.row.state.kind !== 'done') yield child
-  const keys = new Map<string, string>()
-  for (const entry of journal) {
-    if (entry.kind === 'child' && entry.type === 'call') keys.set(idOf(entry), entry.key)
-    else if ('cancels' in entry) keys.delete(idOf(entry))
-  }
-  for (const entry of journal.toReversed()) {
-    if (entry.kind !== 'threw') return
-    const key = keys.get(idOf(entry))
-    const child = key === undefined ? undefined : await readRun(engine, key).catch(unlessUnreadable)
-    if (child !== undefined && isChildOf(child.row, parent)) yield child
+  if (view.thrownIds.length === 0 && isOverdue(parent.row, parent.row.state.atMs)) return
+  for (const { key, role, isCancelled } of view.children) {
+    if (role === 'dropped' || isCancelled === true) continue
+    const child = await readRun(engine, key).catch(unlessUnreadable)
+    if (child === undefined || !isChildOf(child.row, parent)) continue
+    if (role === 'thrown' || child.row.state.kind !== 'done') yield child
   }
 }
 

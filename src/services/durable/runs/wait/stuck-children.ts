@@ -6,7 +6,7 @@
  */
 import type { Engine } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
-import { idOf } from '../../replay/recorded-steps.ts'
+import { idOf } from '../../journal/entries.ts'
 import { journalPageOf, pagePartOf, rowOfPart } from '../state/parts.ts'
 import { isChildOf } from '../state/moved-runs.ts'
 import {

@@ -1,11 +1,7 @@
 /** Tells from a journal alone, without the run's code, which steps have an undo that has not been done. */
 import type { Entry, StepIdentity, UndoNote } from '../../../platform/journal.ts'
-import { identityOf, idOf, recordsInForce } from './recorded-steps.ts'
-
-/** An entry whose value may be stored elsewhere. */
-type EntryWith<Value, Each = Entry> = Each extends { value: Uint8Array }
-  ? Omit<Each, 'value'> & { readonly value: Value }
-  : Each
+import { type EntryWith, identityOf, idOf } from './entries.ts'
+import { recordsInForce, sinceRetry } from './records.ts'
 
 export interface OpenUndo<Value = Uint8Array> {
   readonly id: string
@@ -52,11 +48,8 @@ export class UndoLedger<Value = Uint8Array> {
     for (const entry of journal) this.add(entry)
     if (this.#errors.size === 0) return
     // A forced retry drops the record of a failed undo, and goes on with its step.
-    const retriedAt = journal.findLastIndex(({ kind }) => kind === 'retried')
     const inForce = recordsInForce(journal as readonly Entry[]).map(({ entry }) => entry)
-    const failed = new Set(
-      [...inForce, ...journal.slice(retriedAt + 1)].map((entry) => entry.kind === 'failed' && entry.undoes),
-    )
+    const failed = new Set([...inForce, ...sinceRetry(journal)].map((entry) => entry.kind === 'failed' && entry.undoes))
     for (const id of this.#errors.keys()) if (!failed.has(id)) this.#errors.delete(id)
   }
 
@@ -125,11 +118,6 @@ export class UndoLedger<Value = Uint8Array> {
 
   #onNote(id: string, note: UndoNote): void {
     const undo = this.#open.get(id)
-    if (note === 'due' && undo?.isDue !== true) this.skipped.add(id)
-    if (note === 'undoing') {
-      if (this.#undoing.has(id)) this.restarted.add(id)
-      this.#undoing.add(id)
-    }
     switch (note) {
       case 'begun':
         this.released.delete(id)
@@ -153,9 +141,12 @@ export class UndoLedger<Value = Uint8Array> {
       case 'child':
         return this.#set(id, note)
       case 'undoing':
+        if (this.#undoing.has(id)) this.restarted.add(id)
+        this.#undoing.add(id)
+        return this.#setDue(undo)
       case 'due':
-        if (undo !== undefined) this.#open.set(id, { ...undo, isDue: true })
-        return
+        if (undo?.isDue !== true) this.skipped.add(id)
+        return this.#setDue(undo)
       case 'requested':
         if (undo !== undefined) this.requested.add(id)
         return
@@ -174,6 +165,10 @@ export class UndoLedger<Value = Uint8Array> {
     if (!this.released.has(id)) this.#open.set(id, { id, step: identityOf(id), reason })
   }
 
+  #setDue(undo: OpenUndo<Value> | undefined): void {
+    if (undo !== undefined) this.#open.set(undo.id, { ...undo, isDue: true })
+  }
+
   #close(id: string): void {
     this.#open.delete(id)
     this.#errors.delete(id)
@@ -183,6 +178,6 @@ export class UndoLedger<Value = Uint8Array> {
 }
 
 /** The ledger of a journal without such an entry is empty. */
-export function concernsUndo(entry: EntryWith<unknown>): boolean {
+export function concernsUndo(entry: EntryWith): boolean {
   return entry.kind === 'undo' || 'hasUndo' in entry || 'hasOpenUndos' in entry || 'undoes' in entry
 }

@@ -1,0 +1,34 @@
+/** Questions about single entries of a journal, and the ids that connect the entries of one step. */
+import type { Entry, StepIdentity, UndoNote } from '../../../platform/journal.ts'
+
+/** An entry whose value may be stored elsewhere. */
+export type EntryWith<Value = unknown, Each = Entry> = Each extends { value: Uint8Array }
+  ? Omit<Each, 'value'> & { readonly value: Value }
+  : Each
+
+export const cancellationId = 'cancelled'
+
+export function idOf({ type, name, occurrence }: StepIdentity): string {
+  return `${type} ${occurrence} ${name}`
+}
+
+export function identityOf(id: string): StepIdentity {
+  const [type, occurrence, ...words] = id.split(' ')
+  return { type: type as StepIdentity['type'], name: words.join(' '), occurrence: Number(occurrence) }
+}
+
+export function hasEffect({ type }: StepIdentity): boolean {
+  return type !== 'sleep' && type !== 'receive'
+}
+
+export function isNote<Note extends UndoNote>(
+  entry: EntryWith,
+  note: Note,
+): entry is Extract<Entry, { kind: 'undo' }> & { readonly note: Note } {
+  return entry.kind === 'undo' && entry.note === note
+}
+
+/** False for notes, and for the undos that an operator has asked for. Both may follow the end of the function. */
+export function isOfFunction(entry: EntryWith): boolean {
+  return entry.kind !== 'undo' && !('isRequested' in entry)
+}
