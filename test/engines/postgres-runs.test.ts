@@ -411,6 +411,17 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     )
   })
 
+  it('a worker is no longer woken for a scope that it has given up, and keeps its others', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await listen(t, [bed.other])
+    await bed.claim({ queues: { only: ['other'] } })
+    for (const routes of [{ except: [] }, { only: ['old'] }, { except: ['new'] }, { except: [] }, { only: ['old'] }]) {
+      await bed.claim({ queues: { except: ['other'] }, routes })
+      assert.equal(await bed.countOf('@.idle_offers where is_idle'), 2)
+    }
+    assert.equal(await bed.countOf('@.idle_offers where (scope).has_only_routes'), 1)
+  })
+
   it('a claim is unlimited only if notifications arrive and its queues have no limits', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await listen(t, [bed.other])

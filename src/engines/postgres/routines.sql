@@ -3196,6 +3196,24 @@ begin
   update @.idle_offers set is_idle = has_room where ctid = (select ctid from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1);
   if has_room then
     if not found then
+      -- The scopes of a worker do not overlap, so it has given these up. A run that woke one would wait for a poll.
+      delete from @.idle_offers
+      where work_mark = offer.work_mark
+        and present_key = offer.present_key
+        and (scope).module = (offer.scope).module
+        and scope is distinct from offer.scope
+        and case
+          when (scope).has_only_queues and (offer.scope).has_only_queues then (scope).queues && (offer.scope).queues
+          when (scope).has_only_queues then not (scope).queues <@ (offer.scope).queues
+          when (offer.scope).has_only_queues then not (offer.scope).queues <@ (scope).queues
+          else true
+        end
+        and case
+          when (scope).has_only_routes and (offer.scope).has_only_routes then (scope).routes && (offer.scope).routes
+          when (scope).has_only_routes then not (scope).routes <@ (offer.scope).routes
+          when (offer.scope).has_only_routes then not (offer.scope).routes <@ (scope).routes
+          else true
+        end;
       insert into @.idle_offers values (offer.id, offer.listener, offer.work_mark, true, offer.present_key, offer.scope);
     end if;
     return effects;

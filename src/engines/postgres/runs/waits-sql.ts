@@ -99,6 +99,17 @@ export const notifyListeners: string = `
     ${wakeWorkers}
   end if;`
 
+/** Whether the scopes of a row and of `offer` have a queue or a route in common. */
+function overlapsSql(list: 'queues' | 'routes'): string {
+  const [earlier, later] = [`(scope).${list}`, `(offer.scope).${list}`]
+  return `case
+    when (scope).has_only_${list} and (offer.scope).has_only_${list} then ${earlier} && ${later}
+    when (scope).has_only_${list} then not ${earlier} <@ ${later}
+    when (offer.scope).has_only_${list} then not ${later} <@ ${earlier}
+    else true
+  end`
+}
+
 export const waitRoutines: string = `
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it
 -- wakes another.
@@ -108,6 +119,14 @@ begin
   update @.idle_offers set is_idle = has_room where ctid = ${ofOfferSql('ctid')};
   if has_room then
     if not found then
+      -- The scopes of a worker do not overlap, so it has given these up. A run that woke one would wait for a poll.
+      delete from @.idle_offers
+      where work_mark = offer.work_mark
+        and present_key = offer.present_key
+        and (scope).module = (offer.scope).module
+        and scope is distinct from offer.scope
+        and ${overlapsSql('queues')}
+        and ${overlapsSql('routes')};
       insert into @.idle_offers values (offer.id, offer.listener, offer.work_mark, true, offer.present_key, offer.scope);
     end if;
     return effects;
