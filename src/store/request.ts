@@ -38,6 +38,8 @@ export interface Request extends RequestOptions {
   /** Begins the message of every error. */
   readonly subject: string
   readonly executedIfGivenUp?: Executed
+  /** For a request of many pieces: its time begins again if this count has grown when the time is up. */
+  readonly piecesDone?: (() => number) | undefined
 }
 
 /** Keeps a request from writing after its caller has given up, and knows whether it may have written before. */
@@ -97,7 +99,7 @@ export class WriteGuard {
  */
 export async function request<Answer>(
   member: Pick<Participant, 'engine' | 'clock' | 'endError'>,
-  { subject, signal, timeoutMs = timeoutMsDefault, executedIfGivenUp = 'no' }: Request,
+  { subject, signal, timeoutMs = timeoutMsDefault, executedIfGivenUp = 'no', piecesDone }: Request,
   attempt: (progress: WriteGuard) => Promise<Answer>,
 ): Promise<Answer> {
   checkWait({ signal, timeoutMs })
@@ -113,11 +115,14 @@ export async function request<Answer>(
     if (signal?.aborted === true) throw givenUp(signal, timeoutMs)
     const answer = retryCall(
       { clock, hasLeft: () => progress.isGivenUp || member.endError !== undefined },
-      { mayRunTwice: true, timeoutMs, signal, isWorthAnother },
+      { mayRunTwice: true, timeoutMs: piecesDone === undefined ? timeoutMs : Infinity, signal, isWorthAnother },
       () => (engine.time?.isStale === true ? afterMeasuring(engine, () => attempt(progress)) : attempt(progress)),
     )
-    const isInTime = await settlesWithin(clock, timeoutMs, answer, signal)
-    if (isInTime) return await answer
+    let doneBefore: number | undefined
+    do {
+      doneBefore = piecesDone?.()
+      if (await settlesWithin(clock, timeoutMs, answer, signal)) return await answer
+    } while (piecesDone?.() !== doneBefore && !signal?.aborted)
     return progress.giveUp(withLastError(givenUp(signal, timeoutMs, progress.obstacle), engine.lastError ?? lastError))
   } catch (thrown) {
     if (!isCardumenError(thrown)) throw thrown

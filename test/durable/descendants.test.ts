@@ -6,6 +6,7 @@ import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { openConsole } from '../console/fixtures/open-console.ts'
 import { slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
+import { simulated } from './fixtures/start-routes.ts'
 
 it('a program, the command and the console cancel the descendants of a run that has ended', slow, async () => {
   await using box = new Sandbox()
@@ -38,3 +39,20 @@ it('a program, the command and the console cancel the descendants of a run that 
     await until(hasEnded, `the chain "${key}" has ended`)
   }
 })
+
+it('by default, the cancellation of a backlog times out only if it stalls', slow, () =>
+  simulated(async (system) => {
+    const job = system.open(defineWork<{ job(): void }>('backlog')).job.with({ tags: ['all'] })
+    const { engine } = system.internals.member
+    const read = engine.runs.read.bind(engine.runs)
+    await Promise.all(Array.from({ length: 200 }, () => job.start()))
+    let delayMs = 40_000
+    engine.runs.read = async (...args) => {
+      await system.sleep(delayMs)
+      return await read(...args)
+    }
+    await assert.rejects(system.runs.cancel({ tag: 'all' }), { code: 'timed-out' })
+    delayMs = 6_000
+    assert.equal((await system.runs.cancel({ tag: 'all' })).cancelled.length, 200)
+  }),
+)

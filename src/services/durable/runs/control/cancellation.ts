@@ -56,7 +56,8 @@ export function cancelRuns(
   const { signal = filter.signal, timeoutMs = filter.timeoutMs } = options
   let cancellation: Cancellation | undefined
   let selected: readonly Target[] | undefined
-  return request(parts.member, { subject: 'cancel runs', signal, timeoutMs }, async (guard) => {
+  const piecesDone = timeoutMs === undefined ? (): number => cancellation?.firstRoundCount ?? 0 : undefined
+  return request(parts.member, { subject: 'cancel runs', signal, timeoutMs, piecesDone }, async (guard) => {
     cancellation ??= new Cancellation(parts, options, guard, onlyTagOf(filter))
     // A repeated attempt keeps the selection, since a cancelled run may no longer match.
     selected ??= await ('keys' in runs ? cancellation.selectKeys(runs.keys) : cancellation.selectMatching(filter))
@@ -65,6 +66,8 @@ export function cancelRuns(
 }
 
 class Cancellation {
+  /** The runs cancelled so far. Later rounds do not count, since a chain on a worker of 0.4.0 could outrun them indefinitely. */
+  firstRoundCount = 0
   readonly #parts: Parts
   readonly #guard: WriteGuard
   readonly #isForced: boolean
@@ -90,7 +93,9 @@ class Cancellation {
   async selectKeys(texts: readonly string[]): Promise<Target[]> {
     const selectKey = async (key: string): Promise<Target[]> => {
       try {
-        return this.#select(await this.#parts.find(key))
+        const run = await this.#parts.find(key)
+        const { state } = run.row
+        return 'successor' in state ? await selectKey(state.successor.key) : this.#select(run)
       } catch (error) {
         this.#skip(key, error)
         this.#descendants?.selectRemoved(key)
@@ -205,6 +210,7 @@ class Cancellation {
       }
     }
     await Promise.all(targets.map(cancelOne))
+    if (this.#isFirstRound) this.firstRoundCount = this.#cancelled.size
   }
 
   #skip(key: string, error: unknown): void {
