@@ -48,6 +48,7 @@ import { measurerOf } from './members/status/measurer.ts'
 import { Presence, serveMember, type ServeMemberOptions } from './members/status/server.ts'
 import { waitHandlers } from './members/waits/server.ts'
 import type { Directory } from './naming/directory/client.ts'
+import { ownRootOf } from './naming/directory/root.ts'
 import { DurableClient } from './durable/runs/client.ts'
 import { KnownWorkers } from './durable/runs/code/workers.ts'
 import { DurableServer } from './durable/runs/claim/server.ts'
@@ -273,6 +274,7 @@ export class Wiring {
       member,
       ...durable,
       beforeStart: (module, url) => this.durableServer.offer.beforeStart(module, url),
+      root: ownRootOf(root),
       queueIdOf: (queue, options) => this.queues.idOf(queue, options),
       staged: () => this.staged(),
       latest: () => system.internals.runs,
@@ -465,6 +467,7 @@ export class Wiring {
         serving,
         onServing: (closed) => this.#offerSampling(closed),
         release: this.versions.release,
+        root: ownRootOf(this.#root),
         queueIdOf: (path) => queues.idOf(path),
         reviewLimits: (path, review) => queues.reviewLimits(path, review),
       },

@@ -1,8 +1,10 @@
 /**
  * The duties of the oldest worker (`code/duties.ts`): it releases the runs of lost owners, acts on deadlines, and
  * removes what has expired. All writes are conditional, so two members with one duty cost only some failed writes.
- * The oldest worker of a work with failure handlers also looks for failures that lack theirs.
+ * The oldest worker of a work with failure handlers also looks for failures that lack theirs. A worker that serves
+ * a work several times moves its backlog to the declared queues.
  */
+import { reportAs } from '../../../base/background-errors.ts'
 import { coalesced } from '../../../base/coalesced.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
@@ -23,6 +25,7 @@ import { notificationPrefix, type RunRow, type StoredRun } from './state/rows.ts
 import { readableOrSetAside, restoreSetAside } from './state/set-aside.ts'
 import { enter } from './state/transitions.ts'
 import { takeOwedNotices } from './undos/notices.ts'
+import { moveToQueues } from './execute/late-defaults.ts'
 import type { RunContext } from './execute/run-record.ts'
 
 const runsAtOnce = 256
@@ -33,6 +36,10 @@ export class RunUpkeep {
   /** Set while this member is the oldest worker. */
   #asOldest: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
   readonly #setHandledWorks = dutySetter((module, signal) => void handleFailuresOf(this.#context, module, signal))
+  readonly #setDividedWorks = dutySetter((module, signal) => {
+    const { member, retry } = this.#context
+    retry(() => moveToQueues(this.#context, module, signal)).catch(reportAs(member, 'move runs to their queues'))
+  })
 
   constructor(context: RunContext) {
     this.#context = context
@@ -42,6 +49,7 @@ export class RunUpkeep {
   onWorkersChanged(): void {
     const { member, workers } = this.#context
     this.#reviewHandlers()
+    this.#setDividedWorks([...(workers.known(member.address)?.modules ?? [])].filter((each) => this.#isDivided(each)))
     if (oldestAmong(workers.all()) !== member.address) return this.#resign()
     if (this.#asOldest === undefined) this.#becomeOldest()
     this.#asOldest?.onCodeChanged()
@@ -50,7 +58,15 @@ export class RunUpkeep {
 
   close(): void {
     this.#setHandledWorks([])
+    this.#setDividedWorks([])
     this.#resign()
+  }
+
+  /** Whether this member gets the work's new runs, and has separate slots for its declared queues. */
+  #isDivided(module: string): boolean {
+    const { workers, offer } = this.#context
+    const [, second] = offer.servingsOfModule(module)
+    return second?.declaration.functions.some(([, { queue }]) => queue !== undefined) === true && workers.takes(module)
   }
 
   #reviewHandlers(): void {

@@ -41,8 +41,11 @@ export async function conditionOf(
   row: ScheduleRow,
 ): Promise<ScheduleCondition> {
   try {
-    const { template } = await declaredOf(starts, row)
-    return await readCondition(member, id, { ...row, template })
+    const { template, refusal } = await declaredOf(starts, row)
+    const condition = await readCondition(member, id, { ...row, template })
+    if (refusal === undefined || row.nextAtMs === Infinity) return condition
+    const problem = `Its runs fail under the current defaults: ${refusal.message} Declare the schedule again with options and arguments that fit.`
+    return { ...condition, problems: new Map([...condition.problems, ['defaults', problem]]) }
   } catch (error) {
     if (!isUnreadable(error)) throw error
     const problems = new Map([['rows', error.message]])

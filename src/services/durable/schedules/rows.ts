@@ -133,7 +133,8 @@ export async function declaredOf(starts: Starts, { template, asGiven }: Schedule
   const declared = await starts.declared(
     asGiven === undefined ? template : { ...asGiven, module: template.module, input: template.input },
   )
-  return declared.template.given === undefined ? declared : { ...declared, template }
+  const isUndeclared = declared.template.given !== undefined && declared.refusal === undefined
+  return isUndeclared ? { ...declared, template } : declared
 }
 
 export function templateAt(template: RunTemplate, plannedAtMs: number): RunTemplate {

@@ -34,7 +34,7 @@ import { type Executing, wrapExecution, type Wrapping } from '../replay/wrapped-
 const digestCharacters = 16
 const declarationBytesMax = 524_288
 
-export interface WorkParts {
+export interface WorkParts extends Pick<Declaration, 'root'> {
   readonly member: Member
   readonly system: System
   readonly worker: { add(work: LocalWork): Promise<void>; remove(work: LocalWork): void; review(): Promise<unknown> }
@@ -86,7 +86,7 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
     slots: new Slots(concurrency ?? Infinity),
     ...hooksIn(hooks, newContext(hooks)),
     forOneExecution: isWrapped && (onFailed ?? onUndoOwed) ? () => withOwnHooks(local, executor, hooks) : undefined,
-    declaration: declarationOf(executor.module, [...defaults], limits),
+    declaration: declarationOf(executor.module, [...defaults], limits, parts.root),
     reviewLimits: parts.reviewLimits,
     defaultsOf: (functionName) => defaults.get(functionName),
     execute: (request, events) => executor.execute(request, events),
@@ -115,9 +115,14 @@ function declarationOf(
   module: string,
   functions: Declaration['functions'],
   limits: Declaration['limits'],
+  root: Declaration['root'],
 ): Declaration {
   const sizeBytes = attempt(() => encode(functions).length) ?? Infinity
-  const declared = { functions: sizeBytes > declarationBytesMax ? [] : functions, limits }
+  const declared = {
+    functions: sizeBytes > declarationBytesMax ? [] : functions,
+    limits,
+    ...(root !== undefined && { root }),
+  }
   return { id: bytesToHex(sha256(encode([module, declared]))).slice(0, digestCharacters), ...declared }
 }
 

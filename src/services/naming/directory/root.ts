@@ -20,6 +20,12 @@ export async function readRoot(member: Pick<Member, 'engine' | 'keptCapability'>
   return entry === undefined ? makeRoot(member) : rootIn(entry.value)
 }
 
+/** The object number of a process's root directory. Undefined if it has the system's root, or none. */
+export function ownRootOf(root: Capability | undefined): number | undefined {
+  const object = root && Capability.partsOf(root).object
+  return object === rootObject ? undefined : object
+}
+
 /** For the directory's server, after all earlier capabilities of the root were revoked. */
 export function rootWrite(root: Capability): Operation {
   return { kind: 'put', key: rootKey, value: Capability.toBytes(root) }

@@ -17,7 +17,7 @@ import type { QueueLimits } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { scoped } from '../state/rows.ts'
-import type { ReleaseOrder } from './release-order.ts'
+import type { KnownVersion, ReleaseOrder } from './release-order.ts'
 import type { LiveCode } from './routing.ts'
 import type { KnownWorkers } from './workers.ts'
 
@@ -31,6 +31,8 @@ export interface Declaration {
   readonly id: string
   readonly functions: readonly (readonly [name: string, defaults: RunDeclaration])[]
   readonly limits: readonly (readonly [path: string, limits: QueueLimits])[]
+  /** The object number of the directory where its paths begin. Unset for the system's root. */
+  readonly root?: number | undefined
 }
 
 /** What a declaration says about the limits of one queue. */
@@ -77,7 +79,7 @@ export interface StoredDeclaration {
   readonly unchanged: Condition
 }
 
-export interface KnownDeclaration {
+export interface KnownDeclaration extends Pick<Declaration, 'root'> {
   /** Empty if no declaration counts. */
   readonly functions: ReadonlyMap<string, RunDeclaration>
   /** Holds for as long as `functions` is right. */
@@ -161,8 +163,14 @@ export class KnownDeclarations {
     const { engine, clock } = this.#member
     const { row, entries, unchanged } = await readDeclaration(engine, module)
     const keys = declarationKeysOf(module, row?.declaration.id)
+    const root = row?.declaration.root
     if (row !== undefined && entries.has(keys.served))
-      return { functions: functionsOf(row), condition: { kind: 'present', key: keys.served }, trustedUntilMs: Infinity }
+      return {
+        functions: functionsOf(row),
+        root,
+        condition: { kind: 'present', key: keys.served },
+        trustedUntilMs: Infinity,
+      }
     // If the row has changed meanwhile, the key stays absent, and the start that requires it reads again.
     if (!entries.has(keys.is))
       await engine.transact({
@@ -172,7 +180,7 @@ export class KnownDeclarations {
     const condition = { kind: 'present', key: keys.is } as const
     if (row === undefined) return { functions: new Map(), condition, trustedUntilMs: Infinity }
     const functions = (await this.#isCurrent(module, row)) ? functionsOf(row) : new Map<string, RunDeclaration>()
-    return { functions, condition, trustedUntilMs: clock.now() + unattendedMs }
+    return { functions, root, condition, trustedUntilMs: clock.now() + unattendedMs }
   }
 
   /** While no worker is alive, the last declaration holds, so that a backlog grows in its own queue. */
@@ -194,10 +202,11 @@ function functionsOf({ declaration }: DeclarationRow): ReadonlyMap<string, RunDe
 export function handlersOf(
   { functions }: Declaration,
   before: DeclarationRow | undefined,
-  versionCount: number,
+  versions: readonly KnownVersion[],
   nowMs: number,
 ): Pick<DeclarationRow, 'handlers'> {
-  const fresh = { sinceMs: nowMs, isOfFirstVersion: before === undefined && versionCount <= 1 }
+  const isOfFirstVersion = before === undefined && versions.every(({ isFirstDeclared }) => isFirstDeclared === true)
+  const fresh = { sinceMs: nowMs, isOfFirstVersion }
   const earlier = new Map(before?.handlers?.map((handler) => [handler.functionName, handler]))
   const handlers = functions.flatMap(([functionName, { onFailure }]) =>
     onFailure === undefined ? [] : { ...(earlier.get(functionName) ?? fresh), functionName, onFailure },

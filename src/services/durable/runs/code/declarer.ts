@@ -121,7 +121,7 @@ export class Declarer {
       limited: [...former, ...paths],
       order,
       newestRank: versions.at(-1)?.rank ?? 0,
-      ...handlersOf(declaration, stored.row, versions.length, member.clock.wallMs()),
+      ...handlersOf(declaration, stored.row, versions, member.clock.wallMs()),
     }
     const isStored = await commit([
       ...writesOf(module, stored, row),

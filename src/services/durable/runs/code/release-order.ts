@@ -8,6 +8,7 @@ import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Entry } from '../../../../platform/engine.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
 import { type Pin } from '../state/rows.ts'
@@ -22,6 +23,8 @@ export interface KnownVersion {
   readonly release: string | undefined
   readonly rank: number
   readonly appearedAtMs: number
+  /** Set on the first version of a work, unless a worker that stores no declaration, as in 0.4.0, has added it. */
+  readonly isFirstDeclared?: true
 }
 
 export class ReleaseOrder {
@@ -61,7 +64,14 @@ export class ReleaseOrder {
       const entry = await engine.get(key)
       const known = versionsIn(entry)
       if (known.some((each) => each.version === version)) continue
-      const added = { version, release, rank: rankAmong(known, release), appearedAtMs: clock.wallMs() }
+      const isFirstDeclared = known.length === 0 && workNameOf(module) !== undefined
+      const added: KnownVersion = {
+        version,
+        release,
+        rank: rankAmong(known, release),
+        appearedAtMs: clock.wallMs(),
+        ...(isFirstDeclared && { isFirstDeclared }),
+      }
       const versions = [...known.slice(1 - releasesKeptMax), added].toSorted((left, right) => left.rank - right.rank)
       await engine.transact({
         conditions: [asRead(key, entry)],

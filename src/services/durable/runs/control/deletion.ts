@@ -31,6 +31,7 @@ import {
   isUnreadable,
   isUntouched,
   readableRunOf,
+  readableRunsAt,
   readRun,
   replacedKeyOf,
   runIdOf,
@@ -78,12 +79,29 @@ export class Deletion {
 
   /** Deletes the run with this key, and those that have moved aside from it. */
   async deleteKey(key: string): Promise<void> {
+    const partner = await this.#partnerOf(key)
+    if (partner !== undefined) await this.deleteRun(partner)
     await this.deleteRun(key)
     for await (const moved of runsMovedFrom(this.#engine, key)) {
       if (this.#isStopped()) return
       await this.#delete(moved, () => true, [])
       await this.#freeLeftParts()
     }
+  }
+
+  /** A run that took its key late (`../execute/late-key.ts`) has a row under each key, and either names both. */
+  async #partnerOf(key: string): Promise<string | undefined> {
+    const [run] = await this.#read([key])
+    if (run === undefined || !hasEnded(run.row.state)) return undefined
+    const [successor] = await this.#successorsOf([run])
+    if (successor !== undefined || run.row.startId === undefined) return successor?.key
+    const [former] = await readableRunsAt(this.#engine, [run.row.startId])
+    return former !== undefined && isContinuedAs(former, run) ? former.key : undefined
+  }
+
+  async #successorsOf(runs: readonly StoredRun[]): Promise<StoredRun[]> {
+    const keys = new Set(runs.flatMap(({ row: { state } }) => ('successor' in state ? state.successor.key : [])))
+    return (await this.#read([...keys])).filter((later) => runs.some((run) => isContinuedAs(run, later)))
   }
 
   async deleteRun(key: string): Promise<void> {
@@ -201,7 +219,9 @@ export class Deletion {
     const recorded = new Set(journal.flatMap((entry) => (entry.kind === 'child' ? [entry.key] : [])))
     for (const keys of chunksOf([...recorded], childrenAtOnce)) {
       const children = await this.#read(keys)
-      for (const child of children) if (!isOwn(child)) this.#kept.set(child.key, 'shared')
+      const successors = await this.#successorsOf(children)
+      for (const child of [...children, ...successors]) if (!isOwn(child)) this.#kept.set(child.key, 'shared')
+      await this.#delete(successors, isOwn, ancestors)
       await this.#delete(children, isOwn, ancestors)
     }
     // An unfinished copy has the id of its original, but none of its children.
@@ -253,6 +273,10 @@ export class Deletion {
   #isStopped(): boolean {
     return this.#rules.isStopped?.() === true
   }
+}
+
+function isContinuedAs({ row: { state } }: StoredRun, { key, row }: StoredRun): boolean {
+  return 'successor' in state && state.successor.key === key && state.successor.runId === runIdOf(row)
 }
 
 /** The outcome of a moved run is also kept under its former key for a while, for callers that still wait. */

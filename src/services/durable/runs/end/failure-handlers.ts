@@ -10,13 +10,14 @@ import { recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import { tagsMax } from '../../../../platform/job-options.ts'
 import { retentionMsDefault } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import { keyBelow } from '../../replay/step-requests.ts'
 import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
-import type { Starts } from '../start/starts.ts'
+import type { RunTemplate, Starts } from '../start/starts.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
 import { lineageBelow } from '../state/lineage.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
@@ -81,6 +82,13 @@ export async function startOfHandler(
   const key = handlerKeyOf(run.key, generationOf(row), `${parent.id} ${version}`)
   const call = { module, functionName, input, deadlineMs: Infinity, retentionMs: retentionMsDefault }
   const { template, check } = await starts.declared({ ...call, carried, traceContext, given: [] })
-  const spec = starts.specOf(template, await contents.store(input, rowNameOf(key)))
+  const spec = starts.specOf(withTagsOf(row, template), await contents.store(input, rowNameOf(key)))
   return together(check, startOf(key, firstRow({ ...spec, parent, lineage: lineageBelow(failed), isOfHandler: true })))
+}
+
+/** A handler has a copy of the run's arguments, and may outlive the run. So a deletion by tag must find it too. */
+function withTagsOf({ tags: inherited = [] }: RunRow, template: RunTemplate): RunTemplate {
+  if (inherited.length === 0) return template
+  const tags = [...new Set([...inherited, ...(template.tags ?? [])])].slice(0, tagsMax)
+  return { ...template, tags, given: template.given && ['tags'] }
 }

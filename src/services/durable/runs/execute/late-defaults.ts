@@ -1,15 +1,26 @@
-/** Gives a run the defaults of its function at its first claim, if no declaration of that function counted at its start. */
-import { isCardumenError } from '../../../../base/cardumen-error.ts'
+/** Gives a run the defaults of its function by its first claim, if no declaration of that function counted at its start. */
+import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
+import type { Signal } from '../../../../base/signal.ts'
 import { type RunDeclaration, resolveStored } from '../../../../platform/run-defaults.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { withInstance } from '../start/key-reuse.ts'
 import { isDrawnKey } from '../start/starts.ts'
-import type { RunRow } from '../state/rows.ts'
+import { updateOf } from '../state/changes.ts'
+import { foundPages, isUntouched, readableRunsOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import { retentionOfChild } from '../wait/children.ts'
 import { hasProvisionalKey, passToKey } from './late-key.ts'
-import type { RunRecord } from './run-record.ts'
+import type { RunContext, RunRecord } from './run-record.ts'
+
+type Run = Pick<StoredRun, 'key' | 'row'>
+
+interface Resolution {
+  readonly settings: Partial<RunSpec>
+  readonly declaredKey: string
+  /** The run had no queue, and gets one. */
+  readonly isMoving: boolean
+}
 
 /**
  * Call this before the run's first execution. If the run gets a queue, it is given up to wait for its turn there. It fails
@@ -18,30 +29,68 @@ import type { RunRecord } from './run-record.ts'
 export async function applyDefaults(
   record: RunRecord,
   defaults: RunDeclaration,
-  isUntouched: boolean,
+  wasUntouched: boolean,
 ): Promise<unknown> {
   try {
-    return await resolveLate(record, defaults, isUntouched)
+    return await resolveLate(record, defaults, wasUntouched)
   } catch (error) {
     if (!isCardumenError(error, 'option-invalid') && !isCardumenError(error, 'run-exists')) throw error
     return await record.settle({ kind: 'failed', entries: [], value: encode(error) })
   }
 }
 
-async function resolveLate(record: RunRecord, defaults: RunDeclaration, isUntouched: boolean): Promise<unknown> {
-  const { key, row } = record
-  const { member, starts, contents, closed, retry } = record.context
-  const deadlineMs = (row.deadlineAtMs ?? Infinity) - row.startedAtMs
+async function resolveLate(record: RunRecord, defaults: RunDeclaration, wasUntouched: boolean): Promise<unknown> {
+  const { key, row, context } = record
   // A run that may have used a step key or an offset of its events keeps them.
-  const mayHaveBegun = !isUntouched || row.hasOutput === true
+  const mayHaveBegun = !wasUntouched || row.hasOutput === true
   const lacksKey = defaults.fromArguments?.key !== undefined && hasProvisionalKey(record)
   if (lacksKey && mayHaveBegun)
-    member.notices.tell(
+    context.member.notices.tell(
       `The run ${JSON.stringify(key)} may have begun before it could take its key from its arguments, so it keeps this key. Check whether another run of ${row.functionName} does the same work.`,
     )
+  const { settings, declaredKey, isMoving } = await resolutionOf(context, record, defaults, lacksKey && !mayHaveBegun)
+  if (declaredKey !== key) return await passToKey(record, declaredKey, settings)
+  const fields = resolvedFields({ key, row }, settings, mayHaveBegun)
+  if (!isMoving) return await record.update(fields)
+  const sinceMs = 'sinceMs' in row.state ? row.state.sinceMs : row.startedAtMs
+  return await record.write([], {
+    ...fields,
+    hasSteps: wasUntouched ? undefined : row.hasSteps,
+    state: enter.ready('release', sinceMs),
+  })
+}
+
+/**
+ * Moves the work's ready runs to their declared queues without claiming them. A claim would need a slot of the serving that
+ * takes runs without a queue, which a long job of another queue may hold. Two members may do this at once.
+ */
+export async function moveToQueues(context: RunContext, module: string, signal: Signal): Promise<void> {
+  const { engine, offer } = context
+  const move = async (run: StoredRun): Promise<void> => {
+    const { row } = run
+    const defaults = offer.workOf(module, undefined)?.defaultsOf(row.functionName)
+    const isFresh = isUntouched(row) && row.versions.length === 0 && row.continuation === undefined
+    if (row.given === undefined || !isFresh || defaults?.queue === undefined) return
+    // Only an owner can change the key, or fail the run.
+    if (defaults.fromArguments?.key !== undefined && hasProvisionalKey(run)) return
+    const found = await resolutionOf(context, run, defaults, false).catch(recoverWith(undefined, 'option-invalid'))
+    if (found !== undefined) await engine.transact(updateOf(run, resolvedFields(run, found.settings, false)))
+  }
+  for await (const page of foundPages(engine.runs, { module, queue: '', states: ['ready'] })) {
+    if (signal.aborted) return
+    await Promise.all(readableRunsOf(page).map(move))
+  }
+}
+
+async function resolutionOf(
+  { starts, contents, closed, retry }: RunContext,
+  { key, row }: Run,
+  defaults: RunDeclaration,
+  takesKey: boolean,
+): Promise<Resolution> {
+  const deadlineMs = (row.deadlineAtMs ?? Infinity) - row.startedAtMs
   const input = defaults.fromArguments === undefined ? new Uint8Array(0) : await retry(() => contents.load(row.input))
-  const call = { input, takesKey: lacksKey && !mayHaveBegun }
-  const { resolved, key: declaredKey = key } = resolveStored({ ...row, deadlineMs }, defaults, call)
+  const { resolved, key: declaredKey = key } = resolveStored({ ...row, deadlineMs }, defaults, { input, takesKey })
   const { job, retries, attemptTimeoutMs, crashes, tags } = resolved
   // A child has its parent's retention so far.
   const kept = retentionOfChild(row, { type: row.parent?.awaits === true ? 'call' : 'start', retention: resolved })
@@ -59,16 +108,12 @@ async function resolveLate(record: RunRecord, defaults: RunDeclaration, isUntouc
     retentionByOutcome,
     ...(resolved.deadlineMs !== deadlineMs && { deadlineAtMs: row.startedAtMs + resolved.deadlineMs }),
   }
-  if (declaredKey !== key) return await passToKey(record, declaredKey, settings)
+  return { settings, declaredKey, isMoving }
+}
+
+function resolvedFields({ key, row }: Run, settings: Partial<RunSpec>, mayHaveBegun: boolean): Partial<RunRow> {
   const instance = row.instance ?? (mayHaveBegun ? undefined : instanceOf(key, { ...row, ...settings }))
-  const fields = { ...settings, instance, given: undefined, place: undefined, throttledMs: undefined }
-  if (!isMoving) return await record.update(fields)
-  const sinceMs = 'sinceMs' in row.state ? row.state.sinceMs : row.startedAtMs
-  return await record.write([], {
-    ...fields,
-    hasSteps: isUntouched ? undefined : row.hasSteps,
-    state: enter.ready('release', sinceMs),
-  })
+  return { ...settings, instance, given: undefined, place: undefined, throttledMs: undefined }
 }
 
 function instanceOf(key: string, row: RunRow): number | undefined {

@@ -30,6 +30,8 @@ export function hasProvisionalKey({ key, row }: Pick<StoredRun, 'key' | 'row'>):
  */
 export async function passToKey(record: RunRecord, key: string, settings: Partial<RunSpec>): Promise<void> {
   const { parent, functionName } = record.row
+  // This run keeps its arguments however it ends, so a deletion by tag must find it.
+  if (settings.tags !== undefined) await record.update({ tags: settings.tags })
   if (parent?.awaits === true)
     throw new CardumenError(
       'option-invalid',

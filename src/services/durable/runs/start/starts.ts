@@ -128,6 +128,8 @@ export interface Declared {
   readonly key?: string | undefined
   /** The stored defaults have `fromArguments`. */
   readonly followsArguments?: boolean
+  /** The stored defaults do not fit the options or arguments, so the run will fail at its first claim. */
+  readonly refusal?: CardumenError
 }
 
 export interface Keyed {
@@ -155,6 +157,8 @@ export interface StartParts {
   readonly contents: Values
   readonly versions: Versions
   readonly workers: KnownWorkers
+  /** Where the paths of this process begin, as in `Declaration`. */
+  readonly root?: number | undefined
   /** See `CodeOffer.beforeStart`. */
   beforeStart(this: void, module: string, url: string): Promise<void>
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
@@ -294,7 +298,7 @@ export class Starts {
   async declared(template: RunTemplate, hasCaller = false, keying: Keying = 'own'): Promise<Declared> {
     if (template.given === undefined) return { template, check: noChange }
     const wasCached = this.declarations.cached(template.module) !== undefined
-    const { functions, condition } = await this.declarations.of(template.module)
+    const { functions, root, condition } = await this.declarations.of(template.module)
     const check = { conditions: [condition], then: [] }
     const defaults: RunDeclaration | undefined = functions.get(template.functionName)
     if (defaults === undefined) {
@@ -308,13 +312,17 @@ export class Starts {
       key = found.key
       let { resolved } = found
       const { job } = resolved
-      if (job !== undefined && template.job === undefined)
+      if (job !== undefined && template.job === undefined) {
+        // Below another root, the path would name another queue.
+        if (root !== this.#parts.root) return { template, check, key }
         resolved = { ...resolved, job: { ...job, queue: await this.#lookUp(job.queue) } }
+      }
       return { template: resolved, check, key, followsArguments: defaults.fromArguments !== undefined }
     } catch (error) {
       if (!isCardumenError(error) || isTemporaryFor('request', error)) throw error
       // A worker may have the right to a queue that this process lacks.
-      if (!hasCaller || error.code !== 'option-invalid') return { template, check, key }
+      if (error.code !== 'option-invalid') return { template, check, key }
+      if (!hasCaller) return { template, check, key, refusal: error }
       if (!wasCached) throw error
       this.declarations.distrust([condition])
       return await this.declared(template, hasCaller, keying)
