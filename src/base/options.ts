@@ -73,9 +73,13 @@ export function warnOfUnknownOptions<Options extends object, const Names extends
 }
 
 export function warnOnce(code: string, text: string, advice: () => string): void {
-  if (warned.has(text) || warned.size >= warningsMax || typeof process === 'undefined') return
+  if (warned.has(text) || warned.size >= warningsMax) return
   warned.add(text)
-  process.emitWarning?.(safeLine(`${text} ${advice()}`), { type: 'CardumenWarning', code })
+  warn(code, `${text} ${advice()}`)
+}
+
+export function warn(code: string, text: string): void {
+  if (typeof process !== 'undefined') process.emitWarning?.(safeLine(text), { type: 'CardumenWarning', code })
 }
 
 /** A name is near if it differs in at most a third of its letters, or if one contains the other, as `timeoutMs` does `timeout`. */

@@ -37,6 +37,10 @@ describe('owed undos', slow, () => {
       await step.call('seats', seats)
       throw new Error('No hotel is left.')
     },
+    async sale() {
+      await step('charge', () => 'card')
+      await step('ship', () => assert.equal(bank, 'up')).finally(() => step('give back', () => undefined))
+    },
     async fallback() {
       const card = () => step('charge', () => 'card', { undo: refund }).then(() => Promise.reject(new Error('Fraud.')))
       await step.all('pay', { card }).catch(() => step.sleep('invoice', 3_600_000))
@@ -94,6 +98,19 @@ describe('owed undos', slow, () => {
     await page.locator('dialog .main').click()
     await page.locator('dialog').waitFor({ state: 'detached' })
   }
+
+  it('are not known of a step in finally, so its fork warns in both', withBrowser, async () => {
+    const warning = /keeps the result of step "charge", which step "give back" may have undone/
+    await assert.rejects(system.open(shop).sale.with({ key: 's' })())
+    assert.match(await cardumen('work runs s --fork ship --new-key f'), warning)
+    assert.match(await cardumen('work runs f'), warning)
+
+    await using browser = await launchBrowser()
+    const page = await newPage(browser)
+    await page.goto(`${url}#/work?kind=runs&id=s&step=ship`)
+    await confirm(page, 'Start again from here: ship')
+    await page.getByText(warning).waitFor()
+  })
 
   it('fail the check of status until each is retried or waived', async () => {
     assert.match(await cardumen('status --check', 1), /Undos are owed by 2 runs of order.*\n.*503/)

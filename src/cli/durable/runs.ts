@@ -428,6 +428,7 @@ async function show(
     function: `${run.functionName} in ${run.module}`,
     state: run.isCancelling ? `${run.state}, asked to cancel` : run.state,
     problem: run.problem,
+    warning: run.warning,
     'to undo': run.owedUndos?.map(stepLabelOf).join(', '),
     progress: valueText(run.progress),
     member: run.member,

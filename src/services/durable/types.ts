@@ -451,6 +451,8 @@ export interface RunSummary {
 export interface RunDescription extends RunSummary {
   /** The key of a descendant that owes an undo. */
   readonly owingChild?: string
+  /** Set if a retry or fork has kept a result that a step in `catch` or `finally` may have undone. */
+  readonly warning?: string
   /** The list of arguments. */
   readonly input: unknown
   /** The value for the middleware of its work. */

@@ -117,6 +117,11 @@ export function RunDetails(): JSX.Element {
               <Text>{run.problem}</Text>
             </p>
           )}
+          {run.warning !== undefined && (
+            <p class="notice warning" lang="en">
+              <Text>{run.warning}</Text>
+            </p>
+          )}
           {run.retrying !== undefined && (
             <p class="notice warning">
               {t.failures}: {number(run.retrying.failures)}.{' '}

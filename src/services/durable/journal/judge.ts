@@ -6,7 +6,7 @@
  * dependencies between steps, so the judge is asked as an execution ends, and its verdict is stored. A later retry or fork
  * starts from that verdict and the journal.
  */
-import type { Outcome, RetryVerdict, StepIdentity, UndoNote } from '../../../platform/journal.ts'
+import type { Outcome, RetryVerdict, StepEntry, StepIdentity, UndoNote } from '../../../platform/journal.ts'
 import {
   type Cancellation,
   type Dependencies,
@@ -19,7 +19,7 @@ import {
 } from './dependencies.ts'
 import { type EntryWith, hasEffect, identityOf, idOf, isNote } from './entries.ts'
 import type { Recorded } from './records.ts'
-import { type Objection, rulingOn, verdictOf } from './rules.ts'
+import { type Fate, type Objection, rulingOn, verdictOf } from './rules.ts'
 import type { JournalView, ReachedChild } from './view.ts'
 
 interface NextAttempt {
@@ -43,6 +43,7 @@ export interface Continuation {
 
 type StoredEnd = RetryVerdict & Pick<Outcome, 'kind'>
 
+const cancellationEvents = { cancelled: 'cancellation', 'timed-out': 'deadline' } as const
 const nothingRepeated = { undone: [], voided: [], stale: [] } as const
 
 /**
@@ -213,10 +214,10 @@ function unjudgedCleanupIn(view: JournalView): Objection | undefined {
   return cleanup && lastingEffectAmong(view.records) && objectionTo(cleanup, 'cleanup')
 }
 
-/** What may have become of a step that a fork would keep. */
-export interface Fate extends Objection {
-  /** Follows the name of the step in a sentence. */
-  readonly clause: string
+/** What speaks against a retry that `judgeRetry` does not refuse. */
+export function doubtOfRetry(view: JournalView): Fate | undefined {
+  const cause = cancellationIn(view)
+  return cause && reactionTo(cause, view, lastingEffectAmong(view.records))
 }
 
 const fatesOfNotes: Partial<Record<UndoNote, Omit<Fate, 'step'>>> = {
@@ -234,7 +235,7 @@ interface ForkJudgement {
 }
 
 /** @param kept - the records with which the fork begins. */
-export function judgeFork(view: JournalView, kept: readonly Recorded[]): ForkJudgement {
+export function judgeFork(view: JournalView, end: StoredEnd | undefined, kept: readonly Recorded[]): ForkJudgement {
   const rest = view.entries.slice((kept.at(-1)?.position ?? -1) + 1)
   const fates = fatesIn(rest)
   const lost = new Map<string, Fate>()
@@ -242,7 +243,7 @@ export function judgeFork(view: JournalView, kept: readonly Recorded[]): ForkJud
     const fate = entry.kind === 'done' ? fates.get(id) : undefined
     if (fate !== undefined) lost.set(id, { ...fate, step: name })
   }
-  const [objection = cleanupAfter(kept, rest)] = lost.values()
+  const [objection = cleanupAfter(kept, rest) ?? reactionAfter(view, end, kept)] = lost.values()
   return { objection, lost: new Set(lost.keys()) }
 }
 
@@ -266,13 +267,50 @@ function cleanupAfter(kept: readonly Recorded[], rest: readonly EntryWith[]): Fa
   return { reason: 'cleanup', step: effect.name, clause }
 }
 
+/** A step in `catch` or `finally` matters if the fork would repeat what has led there. */
+function reactionAfter(view: JournalView, end: StoredEnd | undefined, kept: readonly Recorded[]): Fate | undefined {
+  const cause = view.sinceCancellation.length > 0 ? cancellationIn(view) : doubtfulFailureIn(view, end)
+  return cause === undefined || kept.includes(cause) ? undefined : reactionTo(cause, view, lastingEffectAmong(kept))
+}
+
+/** Undefined if cleanups are declared, since no other step can then begin after a cancellation. */
+function cancellationIn(view: JournalView): Recorded | undefined {
+  const [cancellation] = view.sinceCancellation
+  if (cancellation?.kind !== 'cancelled' || cancellation.awaits === 'all') return undefined
+  return view.records.findLast(({ entry }) => entry === cancellation)
+}
+
+/** The failure that has ended the run, unless a replay has found that nothing was undone after it. */
+function doubtfulFailureIn(view: JournalView, end: StoredEnd | undefined): Recorded | undefined {
+  if (end?.kind !== 'failed') return undefined
+  const [thrownId] = view.thrownIds
+  // A `catch` that throws an error of its own leaves no `threw`.
+  if (thrownId === undefined)
+    return view.records.findLast(({ entry }) => entry.kind === 'failed' && entry.undoes === undefined)
+  return end.mayBeUndone === true ? view.records.findLast(({ id }) => id === thrownId) : undefined
+}
+
+/** Objects to keeping `effect` if the function has asked for an ordinary step after it learnt of `cause`. */
+function reactionTo(cause: Recorded, { records }: JournalView, effect: Recorded | undefined): Fate | undefined {
+  const later = records.slice(records.indexOf(cause))
+  const laterIds = new Set(later.map(({ id }) => id))
+  const reactions = later.filter(({ entry }) => 'after' in entry && laterIds.has(entry.after) && isOrdinary(entry))
+  if (effect === undefined || reactions[0] === undefined || reactions.includes(effect)) return undefined
+  const { entry } = cause
+  const event = entry.kind === 'cancelled' ? cancellationEvents[entry.reason] : 'failure'
+  const clause = `which step ${JSON.stringify(reactions[0].name)} may have undone after a ${event}`
+  return { reason: `after-${event}`, step: effect.name, clause }
+}
+
+/** Whether the step may have an effect, and is neither an undo nor inside `step.cleanup`. */
+function isOrdinary(entry: StepEntry): boolean {
+  return hasEffect(entry) && (entry.isCleanup ?? entry.undoes) === undefined
+}
+
 /** The first ordinary step that has taken effect, and has no undo among these records. */
 function lastingEffectAmong(records: readonly Recorded[]): Recorded | undefined {
   const undone = new Set(records.map(({ entry }) => entry.kind === 'done' && entry.undoes))
-  return records.find(
-    ({ id, entry }) =>
-      entry.kind === 'done' && hasEffect(entry) && (entry.isCleanup ?? entry.undoes) === undefined && !undone.has(id),
-  )
+  return records.find(({ id, entry }) => entry.kind === 'done' && isOrdinary(entry) && !undone.has(id))
 }
 
 function isOfCleanup(entry: EntryWith): entry is Extract<EntryWith, StepIdentity> {

@@ -5,8 +5,8 @@
 import type { RetryObstacle, RetryVerdict } from '../../../platform/journal.ts'
 
 export type Action = 'attempt' | 'retry' | 'fork'
-/** `force` overrides the refusal of a retry or a fork. */
-export type Ruling = 'accept' | 'refuse'
+/** `force` overrides the refusal of a retry or a fork. `warn` is for steps that may be harmless, such as an alert. */
+export type Ruling = 'accept' | 'warn' | 'refuse'
 
 /** An action is left out if it cannot meet the situation. */
 export interface Rule extends Readonly<Partial<Record<Action, Ruling>>> {
@@ -22,11 +22,11 @@ const table = {
   /** A `step.cleanup` may have undone a step that would be kept. */
   cleanup: { attempt: 'refuse', retry: 'refuse', fork: 'refuse', storedAs: 'cleanup' },
   /** In the default cleanup mode, another step has followed the failure, and may have done the same. */
-  'after-failure': { attempt: 'refuse', retry: 'refuse', fork: 'accept', storedAs: 'cleanup' },
+  'after-failure': { attempt: 'refuse', retry: 'refuse', fork: 'warn', storedAs: 'cleanup' },
   /** In the default cleanup mode, such a step has followed a cancellation. */
-  'after-cancellation': { retry: 'accept', fork: 'accept', storedAs: 'cleanup' },
+  'after-cancellation': { retry: 'warn', fork: 'warn', storedAs: 'cleanup' },
   /** In the default cleanup mode, such a step has followed the run's deadline. */
-  'after-deadline': { retry: 'accept', fork: 'accept' },
+  'after-deadline': { retry: 'warn', fork: 'warn' },
   /** A child that was cancelled with the run has cleaned up, or has failed by itself. */
   child: { retry: 'accept', fork: 'accept', storedAs: 'child' },
   /** A step would be kept although it was undone, or its branch owes that undo. */
@@ -53,6 +53,12 @@ const table = {
 
 export interface Objection extends Omit<RetryObstacle, 'reason'> {
   readonly reason: keyof typeof table
+}
+
+/** What may have become of a step that would be kept. */
+export interface Fate extends Objection {
+  /** Follows the name of the step in a sentence. */
+  readonly clause: string
 }
 
 export const rules: Readonly<Record<Objection['reason'], Rule>> = table
@@ -88,4 +94,11 @@ export function obstacleText({ reason, step, undone }: RetryObstacle): string {
     'given-up': `The undo of step ${name} was waived, or has passed to another run.`,
     unasked: `The code that ran its undos did not ask for its step ${name}.`,
   }[reason]
+}
+
+export const warningCode = 'CARDUMEN_MAY_BE_UNDONE'
+
+export function warningText(key: string, { step, clause }: Fate): string {
+  const name = JSON.stringify(step)
+  return `The run ${JSON.stringify(key)} keeps the result of step ${name}, ${clause}. If so, cancel the run, and fork it at ${name}.`
 }

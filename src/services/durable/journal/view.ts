@@ -28,12 +28,12 @@ export interface ReachedChild extends Readonly<Call> {
   readonly hasUndone: boolean
 }
 
-export class JournalView {
-  readonly entries: readonly EntryWith[]
+export class JournalView<Each extends EntryWith = EntryWith> {
+  readonly entries: readonly Each[]
   #records: readonly Recorded[] | undefined
   #ledger: UndoLedger<unknown> | undefined
 
-  constructor(entries: readonly EntryWith[]) {
+  constructor(entries: readonly Each[]) {
     this.entries = entries
   }
 

@@ -9,7 +9,7 @@ import { CardumenError, invalidOption, isCardumenError, restated } from '../../.
 import { decode } from '../../../base/codec/codec.ts'
 import { Counters } from '../../../base/counters.ts'
 import { Lazy } from '../../../base/lazy.ts'
-import { checkCount, checkOneOf, checkOptionNames, warnOfUnknownOptions } from '../../../base/options.ts'
+import { checkCount, checkOneOf, checkOptionNames, warn, warnOfUnknownOptions } from '../../../base/options.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import { tagCharactersMax } from '../../../platform/job-options.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
@@ -26,6 +26,7 @@ import {
 } from '../../../store/request.ts'
 import type { Staged, StagedWrites } from '../../../store/staged-writes.ts'
 import type { RemoteTarget } from '../../compute/client.ts'
+import { warningCode } from '../journal/rules.ts'
 import { noteWrite } from '../replay/step.ts'
 import { parseToken, tokenRefusal } from '../replay/token-text.ts'
 import {
@@ -86,7 +87,7 @@ import { Starter } from './start/starter.ts'
 import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
 import { retryWhileCancelling } from './control/cancelling.ts'
-import { refusalOfRetry } from './undos/kept-by-retry.ts'
+import { judgeFamily } from './undos/kept-by-retry.ts'
 import { heldUntilMsOf, type Message, storeMessage } from './wait/messages.ts'
 import {
   existingRun,
@@ -703,7 +704,7 @@ export class DurableClient implements Runs {
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return 'under-way'
       const exclusion = await exclusionOf(member.engine, run, options.unless ?? [])
       if (exclusion !== undefined) return exclusion
-      const refusal = await refusalOfRetry(member.engine, run)
+      const { refusal, warning } = await judgeFamily(member.engine, run)
       const hasUndoneChild = refusal !== undefined && refusal.key !== run.key
       if (refusal !== undefined && options.force !== true) return refusedRetry(key, refusal, hasUndoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))
@@ -711,7 +712,9 @@ export class DurableClient implements Runs {
         skipsUnasked: options.skipUnasked === true,
         ...(options.force === true && { isForced: options.force }),
       }
-      await retryRun(member, this.#endings, run, mode, guard)
+      const isWarned = warning !== undefined && options.force !== true
+      await retryRun(member, this.#endings, isWarned ? { ...run, row: { ...run.row, warning } } : run, mode, guard)
+      if (isWarned) warn(warningCode, warning)
       // If the run lacks a worker or is running, the retry has an effect only if it has adopted other code.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined))
         return isAdopted || 'no-worker'

@@ -154,6 +154,7 @@ export async function outlineOf(
   return {
     ...summaryOf(run, stuck.problem ?? journalProblem ?? inbox.problem ?? (leftovers || doubt)),
     ...(await queueFieldOf(engine, run.row)),
+    ...(run.row.warning !== undefined && { warning: run.row.warning }),
     input: shown(input),
     ...(carried !== undefined && { carried: shown(carried) }),
     ...(instance !== undefined && { instance }),

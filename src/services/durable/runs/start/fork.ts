@@ -5,10 +5,12 @@
  * executes a partial copy, and the sweep removes it after a crash.
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
-import type { Entry } from '../../../../platform/journal.ts'
+import { warn } from '../../../../base/options.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
-import { type Recorded, recordsInForce } from '../../journal/records.ts'
+import type { Recorded } from '../../journal/records.ts'
+import { warningCode, warningText } from '../../journal/rules.ts'
+import { JournalView } from '../../journal/view.ts'
 import { changeOfRun, firstRow, isSameCall, reservedRow, startOf, together, writeOf } from '../state/changes.ts'
 import { appended } from '../end/decisions.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
@@ -56,12 +58,15 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     const journal = fork.input === undefined ? await readJournal(engine, source.key, source.row) : []
     // The source may have called `continueAs` during the read, and overwritten its pages.
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
-    const kept = fork.input === undefined ? recordsBefore(journal, from) : []
-    const undos = undosKeptByFork(source, journal, kept, fork.isForced, clock.wallMs())
+    const view = new JournalView(journal)
+    const kept = fork.input === undefined ? recordsBefore(view, from) : []
+    const undos = undosKeptByFork(source, view, kept, fork.isForced, clock.wallMs())
     const entries = entriesOf(kept, undos.notes, journal, clock.wallMs())
     if (fork.input === undefined) await guard.write(() => versions.adopt(source.row.module))
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
-    if (await copy(parts, fork, source, entries, undos, guard)) return { isNew: true, runId: startId }
+    if (!(await copy(parts, fork, source, entries, undos, guard))) continue
+    if (undos.doubt !== undefined) warn(warningCode, warningText(key, undos.doubt))
+    return { isNew: true, runId: startId }
   }
 }
 
@@ -76,14 +81,14 @@ function sameFork({ key, row }: StoredRun, { from, startId, input }: Fork): Star
 }
 
 /** The records of the steps that ended before the chosen step's first record, and before any cancellation. */
-function recordsBefore(journal: readonly StoredEntry[], { step, occurrence }: Fork['from']): Recorded[] {
+function recordsBefore(view: JournalView<StoredEntry>, { step, occurrence }: Fork['from']): Recorded[] {
+  const { entries: journal, records: inForce } = view
   const isChosen = (entry: StoredEntry): boolean =>
     'name' in entry && entry.name === step && entry.occurrence === occurrence
   if (!journal.some(isChosen)) {
     const message = `The run has no record of a step ${JSON.stringify(step)}${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}.`
     throw new CardumenError('step-unknown', message, { hint: '"cardumen work runs KEY" lists its steps.' })
   }
-  const inForce = recordsInForce(journal as readonly Entry[])
   const end = inForce.findIndex(({ entry }) => isChosen(entry) || entry.kind === 'cancelled')
   const endPosition = inForce.some(({ entry }) => isChosen(entry)) ? Infinity : journal.findIndex(isChosen)
   const before = inForce.slice(0, end === -1 ? undefined : end).filter(({ position }) => position < endPosition)
@@ -164,6 +169,7 @@ async function copy(
     tail: grown.row.tail,
     hasUndos: grown.row.hasUndos,
     versions: entries.length > 0 ? versions : [],
+    ...(undos.doubt && { warning: warningText(key, undos.doubt) }),
   }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })
   const start = changeOfRun(writeOf({ key, row: unfinished, version }, row))

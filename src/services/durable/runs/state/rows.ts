@@ -219,6 +219,8 @@ export interface RunRow extends RunSpec {
   readonly hasShortKeys?: true
   /** A sentence that names the steps that were unfinished when the function returned. */
   readonly unfinished?: string | undefined
+  /** Why a retry or fork was accepted only with a warning. */
+  readonly warning?: string
   /** Replaces `job` while the run cleans up, because a cleanup does not wait in the queue. */
   readonly formerJob?: JobPlacement | undefined
   /** The queue had `keepSlot` when the job was last claimed. */

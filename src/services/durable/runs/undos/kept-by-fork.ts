@@ -2,10 +2,10 @@
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { idOf, isNote } from '../../journal/entries.ts'
-import { type Fate, judgeFork } from '../../journal/judge.ts'
+import { judgeFork } from '../../journal/judge.ts'
 import type { Recorded } from '../../journal/records.ts'
-import { rulingOn } from '../../journal/rules.ts'
-import { JournalView } from '../../journal/view.ts'
+import { type Fate, rulingOn } from '../../journal/rules.ts'
+import type { JournalView } from '../../journal/view.ts'
 import { noChange, type RunChange, together, unchanged } from '../state/changes.ts'
 import { endOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { notesOf, openUndosOf } from './owed-undos.ts'
@@ -16,6 +16,8 @@ import { sharingOf } from './shared-steps.ts'
 const unmarkedStepsMax = 256
 
 export interface KeptUndos {
+  /** Set if the fork gets a warning. */
+  readonly doubt: Fate | undefined
   /** These follow the kept records in the fork's journal. */
   readonly notes: readonly StoredEntry[]
   /** The change to commit with the start of the fork. */
@@ -25,14 +27,15 @@ export interface KeptUndos {
 /** @throws CardumenError `option-invalid` if the fork would build on a result that may have been taken back. */
 export function undosKeptByFork(
   source: StoredRun,
-  journal: readonly StoredEntry[],
+  view: JournalView<StoredEntry>,
   kept: readonly Recorded[],
   isForced: boolean,
   nowMs: number,
 ): KeptUndos {
-  const view = new JournalView(journal)
-  const { objection, lost } = judgeFork(view, kept)
-  if (objection !== undefined && !isForced && rulingOn('fork', objection) === 'refuse') throw refusalOf(objection)
+  const journal = view.entries
+  const { objection, lost } = judgeFork(view, endOf(source.row), kept)
+  const ruling = isForced ? 'accept' : rulingOn('fork', objection)
+  if (objection !== undefined && ruling === 'refuse') throw refusalOf(objection)
   const successes = kept.filter(({ entry }) => entry.kind === 'done' && entry.undoes === undefined)
   const usable = new Set(successes.flatMap(({ id }) => (lost.has(id) ? [] : id)))
   // A run that is repeating its undos has an owner, and keeps all that it owes.
@@ -46,6 +49,7 @@ export function undosKeptByFork(
   for (const id of ids) dropped.delete(id)
   const keptStale = new Set(kept.flatMap(({ id }) => (!isForced && view.ledger.stale.has(id) ? id : [])))
   return {
+    doubt: ruling === 'warn' ? objection : undefined,
     notes: [
       ...notesOf([...keptStale], 'stale', nowMs),
       ...notesOf(noted, 'open', nowMs),

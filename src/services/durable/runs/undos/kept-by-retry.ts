@@ -1,7 +1,8 @@
 /** Asks the judge about a run that is to be retried, and about each descendant that the retry would reach. */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RetryObstacle } from '../../../../platform/journal.ts'
-import { judgeRetry } from '../../journal/judge.ts'
+import { doubtOfRetry, judgeRetry } from '../../journal/judge.ts'
+import { rulingOn, warningText } from '../../journal/rules.ts'
 import { JournalView, type ReachedChild } from '../../journal/view.ts'
 import { isChildOf } from '../state/moved-runs.ts'
 import { readableJournal } from '../state/parts.ts'
@@ -17,38 +18,50 @@ export interface RetryRefusal {
   readonly obstacle?: RetryObstacle | undefined
 }
 
-export async function refusalOfRetry(
+/** The first finding of each kind. */
+export interface Findings {
+  readonly refusal?: RetryRefusal
+  readonly warning?: string
+}
+
+export async function judgeFamily(
   engine: Engine,
   run: StoredRun,
   role: 'own' | ReachedChild['role'] = 'own',
-): Promise<RetryRefusal | undefined> {
+): Promise<Findings> {
   const end = endOf(run.row)
-  if (end === undefined || end.kind === 'done') return undefined
+  if (end === undefined || end.kind === 'done') return {}
   const view = new JournalView(await readableJournal(engine, run))
   const verdict = judgeRetry(view, end, role)
-  const own = verdict && { key: run.key, run, obstacle: verdict.retryObstacle }
-  const below = await refusalAmong(engine, run, view.children, role === 'dropped')
-  return role === 'own' ? (below ?? own) : (own ?? below)
+  const doubt = role === 'dropped' ? undefined : doubtOfRetry(view)
+  const own = {
+    ...(verdict && { refusal: { key: run.key, run, obstacle: verdict.retryObstacle } }),
+    ...(doubt && rulingOn('retry', doubt) === 'warn' && { warning: warningText(run.key, doubt) }),
+  }
+  const below = await judgeChildren(engine, run, view.children, role === 'dropped')
+  // A refusal names the nearest descendant, since that must be retried first.
+  return role === 'own' ? { ...own, ...below } : { ...below, ...own }
 }
 
 /** @param isDropped - only removed descendants count. */
-async function refusalAmong(
+async function judgeChildren(
   engine: Engine,
   parent: StoredRun,
   children: readonly ReachedChild[],
   isDropped: boolean,
-): Promise<RetryRefusal | undefined> {
+): Promise<Findings> {
+  let findings: Findings = {}
   let unreadKeys: ReadonlySet<string> | undefined
   for (const { key, role, hasUndone } of children) {
     const [stored] = await engine.runs.read([key])
     const child = stored && readableRunOf(stored)
     if (stored === undefined || child?.row.isBeingRemoved === true) {
       unreadKeys ??= new Set(await unreadUndoneChildren(engine, parent.key))
-      if (hasUndone || unreadKeys.has(key)) return { key }
+      if (hasUndone || unreadKeys.has(key)) return { refusal: { key } }
     } else if (child !== undefined && isChildOf(child.row, parent)) {
-      const refusal = await refusalOfRetry(engine, child, isDropped ? 'dropped' : role)
-      if (refusal !== undefined) return refusal
+      findings = { ...(await judgeFamily(engine, child, isDropped ? 'dropped' : role)), ...findings }
+      if (findings.refusal !== undefined) break
     }
   }
-  return undefined
+  return findings
 }
