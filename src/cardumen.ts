@@ -41,6 +41,7 @@ export type { EventsOptions, LogLine, LogsOptions, RunEvent } from './services/d
 export type { LogLevel } from './platform/run-output.ts'
 export type {
   ChildOptions,
+  CleanupOptions,
   CurrentRun,
   Received,
   ReceiveOptions,

@@ -66,6 +66,7 @@ export interface StepLocation {
  * - `overdue`: its aborted body has outlived the grace, and so may take effect after an `undoUnknown`.
  * - `withdrawn`: it has had no effect after all.
  * - `voided`: the next retry begins the step again, because it has followed an undone step or was a cleanup.
+ * - `renewed`: it is voided and repeatable, and gets a new key although it has no result. 0.4.0 ignores this note.
  * - `stale`: it has followed an undone step after a swallowed cancellation, and cannot begin again. A retry must not ask for it.
  * - `delivered`: its cancelled branch gets its result instead of `abort`, so that the function can undo it.
  * - `open`: the step has an undo, although the entry of its success does not say so.
@@ -82,6 +83,7 @@ export type UndoNote =
   | 'overdue'
   | 'withdrawn'
   | 'voided'
+  | 'renewed'
   | 'stale'
   | 'delivered'
   | 'open'
@@ -287,6 +289,8 @@ export interface RunHistory {
   readonly mayPin?: boolean | undefined
   /** The owner can let the run wait while this execution stays on its thread: see `onParked`. */
   readonly mayPark?: boolean | undefined
+  /** The run keeps its outcome. The execution only runs the `requested` undos, if any, and judges a retry again. */
+  readonly hasEnded?: boolean | undefined
   /** A parent awaits this run, and may undo the run's work after it has ended. */
   readonly isAwaited?: boolean | undefined
   /** The attempt number of a run with `attempts`. Unset on the first attempt. */

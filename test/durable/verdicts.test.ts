@@ -16,6 +16,8 @@ interface Stage {
   readonly run: RunHandle
   /** Adds a worker with a newer release. */
   readonly deploy: (functions: Functions) => Promise<void>
+  /** Stops that worker. */
+  readonly pause: () => void
 }
 
 let keys: string[] = []
@@ -53,7 +55,7 @@ function play(
           await world.on('m2', (own) => serve(own, functions))
           await system.sleep(500)
         }
-        await direct({ system, run, deploy })
+        await direct({ system, run, deploy, pause: () => world.pause('m2') })
       }),
     { members: 2 },
   )
@@ -127,5 +129,103 @@ describe('a refund in catch', () => {
       assert.equal(await run.retry(), true)
       assert.match(await warningOf(run), /"k\/child" keeps the result/)
     })
+  })
+})
+
+const charge: Main = () => step('charge', noted, { undo: (_, context) => noted(context) })
+
+describe('a repeatable step', () => {
+  function read(context: { key: string }): void {
+    noted(context)
+    if (isDown) throw new DOMException('No answer.', 'TimeoutError')
+  }
+  const quoting = (repeatable: boolean) => () => charge().then(() => step('quote', read, { repeatable }))
+  const tidy: Main = () => step.cleanup(() => step('quote', read), { repeatable: true })
+  const twice = ['charge', 'quote', 'charge.undo', 'charge@2', 'quote@2']
+
+  const programs: Record<string, Main> = {
+    'has timed out': quoting(true),
+    'has succeeded': () =>
+      charge()
+        .then(() => step('quote', noted, { repeatable: true }))
+        .then(ship),
+    'is a cleanup that has timed out': () => charge().then(tidy),
+  }
+  for (const [title, main] of Object.entries(programs))
+    it(`that ${title} runs again in retryFailed, under a new key`, () =>
+      play(
+        { main },
+        async ({ system, run }) => {
+          assert.equal(await system.queue('/queues/orders').retryFailed(), 1)
+          await run.result()
+          assert.deepEqual(keys, twice)
+        },
+        { queue: '/queues/orders' },
+      ))
+
+  it('may still have released an earlier effect', () =>
+    play({ main: () => step('rent', noted).then(charge).then(tidy) }, async ({ run }) => {
+      assert.match(await refusalOf(run), /cleanup includes step "quote"\.$/)
+    }))
+
+  it('is named by the refusal, and can be declared after the failure', () =>
+    play(
+      { main: quoting(false) },
+      async ({ system, run, deploy }) => {
+        assert.match(await refusalOf(run), /step "quote" .* repeatable: true/)
+        await deploy({ main: quoting(true) })
+        assert.equal(await system.queue('/queues/orders').retryFailed(), 1)
+        await run.result()
+        assert.deepEqual(keys, twice)
+      },
+      { queue: '/queues/orders' },
+    ))
+
+  it('can be declared later in a child', () => {
+    const calling = (child: Main) => ({ child, main: () => step.call('child', child) })
+    return play(calling(quoting(false)), async ({ run, deploy }) => {
+      await deploy(calling(quoting(true)))
+      assert.equal(await run.retry(), true)
+      await run.result()
+      assert.equal(keys.at(-1), 'child/quote@2')
+    })
+  })
+
+  for (const [title, main] of Object.entries({
+    'lacks the option': quoting(false),
+    'does not fit': () => step('other', noted),
+  }))
+    it(`leaves the run as it was if newer code ${title}`, () =>
+      play(
+        { main: quoting(false) },
+        async ({ system, run, deploy }) => {
+          const queue = system.queue('/queues/orders')
+          const before = [await refusalOf(run), await run.describe(), (await Array.fromAsync(queue.failed())).length]
+          await deploy({ main })
+          assert.deepEqual(
+            [await refusalOf(run), await run.describe(), (await Array.fromAsync(queue.failed())).length],
+            before,
+          )
+          assert.deepEqual(keys, twice.slice(0, 3))
+        },
+        { queue: '/queues/orders' },
+      ))
+
+  it('leaves the run to force if newer code does not answer in time', () =>
+    play({ main: quoting(false) }, async ({ run, deploy, pause }) => {
+      await deploy({ main: quoting(true) })
+      pause()
+      assert.match(await refusalOf(run), /may have taken effect/)
+      assert.equal(await run.retry({ force: true }), true)
+    }))
+
+  it('cannot run once, or have an undo', () => {
+    async function main(): Promise<void> {
+      const refusal = { code: 'option-invalid', message: /repeatable/ }
+      for (const options of [{ once: true }, { undo: String }, { repeatable: 1 as never }])
+        await assert.rejects(step('a', noted, { repeatable: true, ...options }), refusal)
+      await assert.rejects(step.cleanup(ship, { repeatable: 1 as never }), refusal)
+    }
+    return play({ main }, async ({ run }) => assert.equal(await run.result(), undefined))
   })
 })

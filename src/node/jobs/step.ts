@@ -42,7 +42,7 @@ step.signal = undefined as never
 Object.defineProperty(step, 'signal', { get: currentSignal, enumerable: false })
 step.within = undefined
 Object.defineProperty(step, 'within', { get: currentPlace, enumerable: false })
-step.cleanup = (work) => inRun('cleanup', (own) => own.cleanup(work))
+step.cleanup = (work, options) => inRun('cleanup', (own) => own.cleanup(work, options))
 step.now = () => currentStep('step.now()').now()
 step.pointOfNoReturn = () => inRun('pointOfNoReturn', (own) => own.pointOfNoReturn())
 step.log = log

@@ -92,6 +92,9 @@ export class Checks {
     if (reason !== 'cleaned-up' && reason !== 'child-cleaned-up') return
     const ledger = this.#ledger
     ledger.expect(/".+"/.test(message), 'a refusal names its step', message)
+    const named = /If step ".*?(s\d+)[.\d]*" is safe to repeat/.exec(message)?.[1]
+    const part = labelled(this.#saga.program).find(([label]) => label === named)?.[1]
+    ledger.expect(part?.repeatable !== 'always' || part.kind === 'rental', 'a repeatable step stops no retry', message)
     const removed = /"(.+)" has been removed/.exec(message)?.[1]
     if (removed !== undefined) return ledger.expect(this.#mayHaveUndone(removed), 'a safe retry is accepted', message)
     const undone = ledger.effects.filter(({ undo }) => undo !== undefined)
@@ -169,7 +172,11 @@ export class Checks {
   #onRewritten({ state, steps }: RunDescription): void {
     this.#isRewritten = true
     if (state !== 'done') return
-    for (const effect of this.#ledger.standing)
+    // The description still lists a repeatable step whose record a retry has dropped.
+    const parts = new Map(labelled(this.#saga.program))
+    const isDropped = (effect: Effect): boolean =>
+      parts.get(effect.label.replace(/\.\d+$/, ''))?.repeatable !== undefined && this.#ledger.mayBeVoid(effect)
+    for (const effect of this.#ledger.standing.filter((each) => !isDropped(each)))
       if ((effect.undo ?? effect.role) === undefined && steps.some(({ result }) => result === effect.key))
         this.#used.add(effect.key)
   }

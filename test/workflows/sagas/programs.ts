@@ -19,6 +19,8 @@ export interface Body {
   readonly undoAttempts?: number
   /** `always` lasts until an operator repeats the undo. */
   readonly undoFails?: 'once' | 'always'
+  /** `later`: only the releases after the first have the option. */
+  readonly repeatable?: 'always' | 'later'
   readonly timeoutMs?: number
   readonly attempts?: number
 }
@@ -94,6 +96,8 @@ const failures: Body[] = [
 ]
 const undos: Body[] = [
   ...times(4, {}),
+  ...times<Body>(2, { repeatable: 'always' }),
+  { repeatable: 'later' },
   ...times(6, { hasUndo: true }),
   ...times(2, { hasUndo: true, hasUndoUnknown: true }),
   { hasUndo: true, losesAnswer: true },
@@ -124,6 +128,8 @@ function partOf(depth: number): fc.Arbitrary<Part> {
     { weight: 2, arbitrary: task },
     around(1, [
       ...kinds('swallow', 'alert', 'cleanup', 'rental', 'child'),
+      { kind: 'cleanup', repeatable: 'always' },
+      { kind: 'rental', repeatable: 'always' },
       { kind: 'child', hasUndo: true },
       { kind: 'child', attempts: 2 },
     ]),
@@ -168,12 +174,13 @@ const reaction = fc.oneof(
 )
 
 const repair: Action[] = kinds('retryUndos', 'retry')
+const fix: Action[] = kinds('deploy', 'retry')
 
 export const sagas: fc.Arbitrary<Saga> = fc.record({
   program: programs,
   actions: fc
     .tuple(...[incident, reaction, fc.oneof(incident, reaction)].map((each) => fc.array(each, { maxLength: 2 })))
-    .chain((phases) => fc.constantFrom([], [], repair).map((last) => [...phases.flat(), ...last])),
+    .chain((phases) => fc.constantFrom([], [], [], repair, repair, fix).map((last) => [...phases.flat(), ...last])),
   isDeclared: fc.boolean(),
   expires: fc.constantFrom(false, false, false, true),
   options: fc.constantFrom(

@@ -117,6 +117,14 @@ const rare: Record<string, Saga> = {
     program: [around('rental', around('Promise.all', act({ durationMs: 6_200 }), flaky))],
     actions: [{ ...after(4_000, 'fork'), stepsBack: 1 }],
   },
+  'a retry of a repeatable step that was aborted after its effect': {
+    program: [book(), act({ answerMs: 3_000, heedsSignal: true, repeatable: 'later' })],
+    actions: [after(900, 'cancel'), { kind: 'deploy' }, retry],
+  },
+  'a retry by code that no longer has its repeatable step': {
+    program: [book(), act({ repeatable: 'always' }), flaky],
+    actions: [{ ...after(3_300, 'canary'), edit: 'rewritten' }, retry],
+  },
   'a map that fails halfway': { program: [{ kind: 'map', fails: 'once', hasUndo: true }], actions: [retry] },
   'a crash while a failed function waits for a booking': {
     program: [around('Promise.all', slowBooking, around('cleanup', act()), flaky)],

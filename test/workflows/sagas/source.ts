@@ -53,8 +53,11 @@ function undoOptionsOf({ hasUndo, hasUndoUnknown, losesAnswer, undoAttempts }: B
   ]
 }
 
-function linesOf({ kind, inner = [], timeoutMs, attempts, ...body }: Part, name: string): string[] {
+function linesOf({ kind, inner = [], timeoutMs, attempts, repeatable, ...body }: Part, name: string): string[] {
+  const declaration = repeatable && `repeatable: ${repeatable === 'always' ? 'true' : 'isLaterRelease'}`
+  const ofCleanup = declaration === undefined ? '' : `, { ${declaration} }`
   const options = [
+    ...(declaration === undefined || inner.length > 0 ? [] : [declaration]),
     ...(timeoutMs === undefined ? [] : [`timeoutMs: ${timeoutMs}`]),
     ...(attempts === undefined ? [] : [`attempts: ${attempts}`]),
     ...undoOptionsOf(body),
@@ -100,12 +103,12 @@ function linesOf({ kind, inner = [], timeoutMs, attempts, ...body }: Part, name:
     case 'alert':
       return tried('catch (error)', `await ${stepOf({ role: 'alert' })}`, 'throw error')
     case 'cleanup':
-      return tried('finally', `await step.cleanup(() => ${stepOf({ role: 'cleanup', durationMs: 300 })})`)
+      return tried('finally', `await step.cleanup(() => ${stepOf({ role: 'cleanup', durationMs: 300 })}${ofCleanup})`)
     case 'rental':
       return [
         `const ${name} = await ${stepOf({})}`,
         `seen.push(${name})`,
-        ...tried('finally', `await step.cleanup(() => step('release ${name}', () => release(${name})))`),
+        ...tried('finally', `await step.cleanup(() => step('release ${name}', () => release(${name}))${ofCleanup})`),
       ]
     case 'step.all':
       return braces(`seen.push(...Object.values(await step.all('${name}',`, namedBranches(), '})).flat())')

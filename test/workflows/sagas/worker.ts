@@ -33,6 +33,7 @@ export async function serve(
   const scope = {
     step,
     keys,
+    isLaterRelease: release.number > 1,
     act: (context: StepContext, label: string, seen: string[], act: Act) =>
       ledger.act(clock, context, label, seen, hasUndos ? act : { ...act, hasUndo: false }),
     undo: hasUndos ? ledger.undo.bind(ledger, clock) : undefined,

@@ -91,6 +91,8 @@ export interface UndoneEffect extends Effect {
 /** A step that was asked for after one with an undo. */
 export interface Follower {
   readonly step: AskedStep
+  /** Its code says that running it again is harmless. */
+  readonly isRepeatable: boolean
   /** The step has an effect or has taken a message, and was not undone. */
   isKept: boolean
 }

@@ -6,7 +6,14 @@
  * dependencies between steps, so the judge is asked as an execution ends, and its verdict is stored. A later retry or fork
  * starts from that verdict and the journal.
  */
-import type { Outcome, RetryVerdict, StepEntry, StepIdentity, UndoNote } from '../../../platform/journal.ts'
+import type {
+  Outcome,
+  RetryObstacle,
+  RetryVerdict,
+  StepEntry,
+  StepIdentity,
+  UndoNote,
+} from '../../../platform/journal.ts'
 import {
   type Cancellation,
   type Dependencies,
@@ -37,6 +44,8 @@ export interface Continuation {
   readonly undone: readonly StepIdentity[]
   /** The steps that run again only if the journal notes them. */
   readonly voided: readonly StepIdentity[]
+  /** Those of `voided` that need a new key although they have no result. */
+  readonly renewed: readonly StepIdentity[]
   /** The steps after a swallowed cancellation that are obstacles only if the retry asks for them. */
   readonly stale: readonly StepIdentity[]
 }
@@ -44,7 +53,7 @@ export interface Continuation {
 type StoredEnd = RetryVerdict & Pick<Outcome, 'kind'>
 
 const cancellationEvents = { cancelled: 'cancellation', 'timed-out': 'deadline' } as const
-const nothingRepeated = { undone: [], voided: [], stale: [] } as const
+const nothingRepeated = { undone: [], voided: [], renewed: [], stale: [] } as const
 
 /**
  * Another attempt repeats the step whose error was thrown, and every other failure on which no later step depends. Steps
@@ -110,7 +119,7 @@ function objectionToResuming({ firstEffect, unresumableChild, isDeadline }: Canc
 
 /**
  * An undone step runs again under a new key. The steps that the function asked for after its result are void. They begin
- * again too, unless one has an effect that stays, or may have.
+ * again too, unless one has an effect that stays, or may have, and is not repeatable.
  * @param from - how many steps the function had asked for before its failure.
  * @param until - the steps from this number on are reactions to the failure, which a retry does not ask for.
  */
@@ -123,6 +132,7 @@ export function judgeUndos(dependencies: Dependencies, from: number, until: numb
   const own = new Set(undone.map(({ step }) => step.identity))
   // A scope's undos may precede the failure in the journal, and a retry would then keep them.
   const voided = undone.flatMap(({ scope, step }) => (scope === undefined ? [] : step.identity))
+  const renewed: StepIdentity[] = []
   const stale: StepIdentity[] = []
   for (const follower of undos.followers.values()) {
     const { identity, number, isOnce } = follower.step
@@ -132,10 +142,11 @@ export function judgeUndos(dependencies: Dependencies, from: number, until: numb
     const reason = reasonAgainstVoiding(follower, dependencies)
     if (reason === undefined) {
       if (!isOnce) voided.push(identity)
+      if (follower.isRepeatable && isUnknown(follower, dependencies)) renewed.push(identity)
     } else if (number >= from && !isCleanupEffect(follower)) stale.push(identity)
     else return { ...nothingRepeated, objection: { reason, step: identity.name, undone: earlier.step.identity.name } }
   }
-  return { objection: undefined, undone: [...own], voided, stale }
+  return { objection: undefined, undone: [...own], voided, renewed, stale }
 }
 
 /** The undos of one scope count all or none. With only some steps repeated, an undone branch could win its race. */
@@ -161,11 +172,13 @@ function objectionAmongUndone(
 }
 
 function reasonAgainstVoiding(follower: Follower, dependencies: Dependencies): Objection['reason'] | undefined {
+  const { isKept, isRepeatable } = follower
+  if (!isKept && !isUnknown(follower, dependencies)) return undefined
   // The old key could return what was built on the undone step, and a new key could double the effect.
-  if (!follower.isKept) return isUnknown(follower, dependencies) ? 'unknown' : undefined
+  if (!isKept && !isRepeatable) return 'unknown'
   // A cleanup can run again, unless it may have released something that the repeated steps need.
   if (isCleanupEffect(follower)) return dependencies.keepsEffectBefore(follower.step) ? 'cleanup' : undefined
-  return 'kept'
+  return isRepeatable ? undefined : 'kept'
 }
 
 function isUnknown({ step: { id, identity } }: Follower, { ledger }: Dependencies): boolean {
@@ -212,6 +225,14 @@ function unjudgedCleanupIn(view: JournalView): Objection | undefined {
   if (latest.some((entry) => isNote(entry, 'voided'))) return undefined
   const cleanup = latest.filter(isOfCleanup).find(({ kind }) => kind === 'done')
   return cleanup && lastingEffectAmong(view.records) && objectionTo(cleanup, 'cleanup')
+}
+
+/** Whether the option `repeatable` of the obstacle's step would remove it. */
+export function isCurable({ entries }: JournalView, { reason, step }: RetryObstacle): boolean {
+  if (reason !== 'kept' && reason !== 'unknown') return false
+  const own = entries.filter((entry) => 'type' in entry && entry.type === 'step' && entry.name === step)
+  // Only a `once` step has an entry `began`.
+  return own.length > 0 && !own.some((entry) => entry.kind === 'began' || 'hasUndo' in entry || isNote(entry, 'begun'))
 }
 
 /** What speaks against a retry that `judgeRetry` does not refuse. */

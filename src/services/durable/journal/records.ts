@@ -73,17 +73,20 @@ export function recordsInForce(journal: readonly Entry[], events?: KeyEvents): R
   let records: Recorded[] = []
   let thrownIds: string[] = []
   const voidedIds = new Set<string>()
+  const renewedIds: string[] = []
   for (const [position, entry] of journal.entries()) {
     if (entry.kind === 'child') events?.onCall(idOf(entry), entry)
     if ('isRequested' in entry && (entry.kind !== 'done' || replaceFailure(records, idOf(entry), entry.value))) continue
     if (entry.kind === 'undo') {
       if (entry.note === 'voided') voidedIds.add(idOf(entry))
+      else if (entry.note === 'renewed') renewedIds.push(idOf(entry))
       else records = afterNote(records, idOf(entry), entry.note)
     } else if (entry.kind === 'threw') thrownIds.push(idOf(entry))
     else if (entry.kind === 'retried') {
       const ids = new Set(thrownIds.length > 0 ? thrownIds : [cancellationId])
       records = afterRetry(records, ids, voidedIds, entry.skipsUnasked === true, events)
       voidedIds.clear()
+      for (const id of new Set(renewedIds.splice(0))) events?.onNewKey(id)
       if (entry.hasCleanup === true) for (const record of records) record.isCleanup = true
       thrownIds = []
     } else {

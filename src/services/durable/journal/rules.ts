@@ -35,9 +35,9 @@ const table = {
   undoing: { attempt: 'refuse', retry: 'refuse', fork: 'refuse', storedAs: 'undoing' },
   /** The undo of a step was waived, or has passed to a fork or a child. */
   'given-up': { attempt: 'refuse', retry: 'refuse', fork: 'refuse', storedAs: 'given-up' },
-  /** An undone step was followed by a result that stays, a message, or a child that is still running. */
+  /** An undone step was followed by a message, by a child that still runs, or by a result that stays and is not `repeatable`. */
   kept: { attempt: 'refuse', retry: 'refuse', storedAs: 'kept' },
-  /** An undone step was followed by a step whose outcome is unknown, as after a timeout. */
+  /** An undone step was followed by a step whose outcome is unknown, as after a timeout, and that is not `repeatable`. */
   unknown: { attempt: 'refuse', retry: 'refuse', storedAs: 'unknown' },
   /** An unread message was sent after a step that is now undone. */
   unread: { retry: 'refuse', storedAs: 'unread' },
@@ -94,6 +94,10 @@ export function obstacleText({ reason, step, undone }: RetryObstacle): string {
     'given-up': `The undo of step ${name} was waived, or has passed to another run.`,
     unasked: `The code that ran its undos did not ask for its step ${name}.`,
   }[reason]
+}
+
+export function cureText(step: string): string {
+  return `If step ${JSON.stringify(step)} is safe to repeat under a new key, as a read is, give it the option repeatable: true, deploy that, and retry.`
 }
 
 export const warningCode = 'CARDUMEN_MAY_BE_UNDONE'

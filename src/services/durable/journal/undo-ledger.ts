@@ -135,6 +135,7 @@ export class UndoLedger<Value = Uint8Array> {
         this.#staleAfterRetry.push(id)
         return
       case 'voided':
+      case 'renewed':
       case 'delivered':
         return
       case 'open':

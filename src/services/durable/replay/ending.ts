@@ -16,7 +16,7 @@ import type {
 } from '../../../platform/journal.ts'
 import type { Dependencies, Failure } from '../journal/dependencies.ts'
 import { identityOf, idOf } from '../journal/entries.ts'
-import { judgeCancellation, judgeFailure, judgeUndos } from '../journal/judge.ts'
+import { type Continuation, judgeCancellation, judgeFailure, judgeUndos } from '../journal/judge.ts'
 import { isCoveredByRetry, sinceRetry } from '../journal/records.ts'
 import { rulingOn, verdictOf } from '../journal/rules.ts'
 import type { OpenUndo } from '../journal/undo-ledger.ts'
@@ -123,7 +123,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
     call.noteLeftChildren()
     if (undoNext(situation)) return undefined
   }
-  noteVoided(situation, afterUndos.voided)
+  noteContinuation(situation, afterUndos)
   for (const each of next.repeated) writer.append({ kind: 'threw', ...each, atMs })
   if (isRetried) {
     writer.append({ kind: 'retried', atMs })
@@ -239,10 +239,10 @@ function verdictAfterUndos(situation: Situation): RetryVerdict | undefined {
     if (rulingOn('retry', next.objection) === 'refuse') return verdictOf(next.objection)
     from = next.from
   }
-  const { objection, voided, undone } = judgeUndos(dependenciesIn(situation), from)
+  const afterUndos = judgeUndos(dependenciesIn(situation), from)
   // After a forced end the journal does not say where the run has failed, nor which undos have followed that.
-  noteVoided(situation, [...undone, ...voided])
-  return verdictOf(objection)
+  noteContinuation(situation, { ...afterUndos, voided: [...afterUndos.undone, ...afterUndos.voided] })
+  return verdictOf(afterUndos.objection)
 }
 
 export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd {
@@ -260,7 +260,7 @@ export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd
 
 /** Also notes the steps that a retry begins again. */
 function verdictOfCancellation(situation: Situation): RetryVerdict {
-  const { call, writer, thread, cleanup, cancelReason, exceeded } = situation
+  const { call, cleanup, cancelReason, exceeded } = situation
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
   const cancellation = {
     from,
@@ -270,10 +270,9 @@ function verdictOfCancellation(situation: Situation): RetryVerdict {
     unresumableChild: call.live.unresumableChild,
     isDeadline: cancelReason === 'timed-out' && exceeded === undefined,
   }
-  const { objection, voided, stale } = judgeCancellation(cancellation, dependenciesIn(situation))
-  noteVoided(situation, voided)
-  for (const step of stale) writer.note(step, 'stale', thread.clock.wallMs())
-  return verdictOf(objection)
+  const continuation = judgeCancellation(cancellation, dependenciesIn(situation))
+  noteContinuation(situation, continuation)
+  return verdictOf(continuation.objection)
 }
 
 /** The run fails although its function has not thrown. */
@@ -293,8 +292,9 @@ export function staleEndOf(situation: Situation, step: StepIdentity): ReplayEnd 
   }
 }
 
-function noteVoided({ writer, thread }: Situation, steps: readonly StepIdentity[]): void {
-  for (const step of steps) writer.note(step, 'voided', thread.clock.wallMs())
+function noteContinuation({ writer, thread }: Situation, continuation: Continuation): void {
+  for (const note of ['voided', 'renewed', 'stale'] as const)
+    for (const step of continuation[note]) writer.note(step, note, thread.clock.wallMs())
 }
 
 /** Tells a parent whether a retry of this run would keep something from before the step with this number. */

@@ -70,7 +70,10 @@ export function callDurableFunction(target: DurableFunction, input: Uint8Array):
 }
 
 /** Where a step is asked for. */
-type Site = Pick<PendingStep, 'branch' | 'cleanupDepth'>
+interface Site extends Pick<PendingStep, 'branch' | 'cleanupDepth'> {
+  /** The option `repeatable` of the enclosing `step.cleanup`. */
+  readonly isRepeatable?: boolean | undefined
+}
 
 const owedTexts = {
   open: 'was not undone.',
@@ -305,7 +308,8 @@ export class FunctionCall {
         const cancellable = cleanupDepth === depth ? {} : (branch ?? this.#root)
         return signalOf(cancellable, this.#cancelledAround(site)[0]?.cancellation)
       },
-      cleanUp: (work) => withStep(this.#stepIn({ branch, cleanupDepth: depth }), work),
+      cleanUp: (work, isRepeatable = site.isRepeatable) =>
+        withStep(this.#stepIn({ branch, cleanupDepth: depth, isRepeatable }), work),
       log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
       onRefused: () => this.#expectRejections(),
       askedCount: () => this.askedCount,
@@ -316,7 +320,7 @@ export class FunctionCall {
       openScope: (request) => {
         this.scopes ??= new Scopes(this, () => caller.onChange())
         return this.scopes.open(request, branch, (inner, work) =>
-          withStep(this.#stepIn({ branch: inner, cleanupDepth }), work),
+          withStep(this.#stepIn({ ...site, branch: inner }), work),
         )
       },
       drawToken: (lifeMs) => {
@@ -368,7 +372,7 @@ export class FunctionCall {
     if (hasEffect(step.identity)) for (const each of cancelled) each.wentOnWith ??= step.identity
     if (this.returned === undefined) this.failed.onAsked()
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
-    this.undos?.onAsked(step)
+    this.undos?.onAsked(step, request.type === 'step' && (request.repeatable ?? site.isRepeatable) === true)
     this.#reportWrites()
     this.askedCount++
     this.progress++
@@ -622,7 +626,8 @@ export class FunctionCall {
     const hasResult = outcome?.kind === 'done'
     if (hasResult ? request.type !== 'sleep' : this.#childKeepsResults(step, outcome)) {
       if (hasEffect(identity)) this.#firstEffect = Math.min(this.#firstEffect, number)
-      const stays = !hasResult || !hasUndo(step) || writer.ledger?.released.has(id) === true
+      const isTakenBack = hasUndo(step) || this.undos?.isRepeatedByRetry(step) === true
+      const stays = !hasResult || !isTakenBack || writer.ledger?.released.has(id) === true
       if (stays) this.firstKept = Math.min(this.firstKept, number)
       if (stays && hasEffect(identity) && location.isCleanup !== true) this.#noteLasting(step)
       this.undos?.setKept(step, true)

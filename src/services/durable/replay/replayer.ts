@@ -275,7 +275,11 @@ export class Replayer {
     this.#writer.inherit(history.journal)
     this.#inheritedLength = this.#writer.recordCount
     const { ledger } = this.#writer
-    if (ledger !== undefined && ledger.requested.size > 0 && thread.standIns === undefined)
+    if (
+      ledger !== undefined &&
+      (ledger.requested.size > 0 || history.hasEnded === true) &&
+      thread.standIns === undefined
+    )
       this.#requested = new RequestedUndos(history, ledger)
     this.#live.setInbox(history.inbox)
     if (history.earlierEvents !== undefined) this.output.inherit(history.earlierEvents)

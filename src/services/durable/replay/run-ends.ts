@@ -3,7 +3,7 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { messageOf, withoutStack } from '../../../base/thrown.ts'
 import type { CancelReason, CodeRelation, Outcome, RetryVerdict, StepIdentity } from '../../../platform/journal.ts'
-import { type Objection, rulingOn, verdictOf } from '../journal/rules.ts'
+import { cureText, type Objection, rulingOn, verdictOf } from '../journal/rules.ts'
 import type { FunctionCall } from './function-call.ts'
 import { subjectOf } from './plain-awaits.ts'
 import { hasLost, mayHaveLost } from './races.ts'
@@ -114,7 +114,7 @@ export function failureOf(
   const cure = areCleanupsDeclared
     ? 'To keep its attempts, give them to its steps, or replace step.cleanup by the option undo of a step.'
     : "If those steps undo nothing, give its work the option cleanups: 'declared'."
-  const hint = `It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force. ${cure}`
+  const hint = `It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force. ${objection?.reason === 'unknown' ? cureText(objection.step) : cure}`
   const needsForce = rulingOn('retry', objection) === 'refuse'
   const details = { executed: 'yes', cause: record, ...(needsForce && { hint }) } as const
   // The frames below the function are the same for all runs, and would be most of the row.

@@ -40,7 +40,18 @@ export function mapSteps<Item>(
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
   checkOptions(
     options,
-    ['concurrency', 'attempts', 'backoff', 'timeoutMs', 'once', 'cancellable', 'undo', 'undoUnknown', 'undoOptions'],
+    [
+      'concurrency',
+      'attempts',
+      'backoff',
+      'timeoutMs',
+      'once',
+      'repeatable',
+      'cancellable',
+      'undo',
+      'undoUnknown',
+      'undoOptions',
+    ],
     invalid,
   )
   const { concurrency = concurrencyDefault, ...stepOptions } = options

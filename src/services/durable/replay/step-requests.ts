@@ -8,7 +8,7 @@ import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
-import type { Refusal } from '../../../base/options.ts'
+import { checkFlag, type Refusal, warnOfUnknownOptions } from '../../../base/options.ts'
 import {
   checkDelay,
   checkOptions,
@@ -50,7 +50,7 @@ const nameLengthMax = 256
 const keyLengthMax = 255
 const labelsShownMax = 3
 const undoOptionNames = ['undo', 'undoUnknown', 'undoOptions']
-const bodyOptionNames = ['attempts', 'backoff', 'timeoutMs', 'once', 'cancellable', ...undoOptionNames]
+const bodyOptionNames = ['attempts', 'backoff', 'timeoutMs', 'once', 'repeatable', 'cancellable', ...undoOptionNames]
 const isolations = ['read committed', 'repeatable read', 'serializable']
 
 export interface BodyRequest {
@@ -59,6 +59,8 @@ export interface BodyRequest {
   readonly attempts: number
   readonly timeoutMs: number | undefined
   readonly once: boolean
+  /** If undefined, an enclosing `step.cleanup` decides. */
+  readonly repeatable: boolean | undefined
   /** Set if its result is a token. */
   readonly drawToken?: () => string
   readonly cancellable: boolean
@@ -131,7 +133,7 @@ export interface StepHandler {
   askedCount(): number
   signal(): Signal
   /** Calls `work` with a `step` whose steps are a cleanup. */
-  cleanUp(work: () => unknown): unknown
+  cleanUp(work: () => unknown, isRepeatable: boolean | undefined): unknown
   dropUndos(): Promise<void>
   patched(name: string): boolean
   now(this: void): number
@@ -198,7 +200,7 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
     get signal() {
       return handler.signal()
     },
-    cleanup: (work) =>
+    cleanup: (work, options) =>
       attempt('cleanup', () => {
         if (typeof work !== 'function')
           throw invalidOption(
@@ -206,7 +208,9 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
             `of type ${typeof work}`,
             'a function, such as () => step(…)',
           )
-        return Promise.resolve(handler.cleanUp(work))
+        warnOfUnknownOptions('step.cleanup', options, ['repeatable'])
+        checkFlag('repeatable of step.cleanup', options?.repeatable)
+        return Promise.resolve(handler.cleanUp(work, options?.repeatable))
       }),
     pointOfNoReturn: () => handler.dropUndos(),
     patched: (name) => attempt(name, () => Promise.resolve(handler.patched(name))),
@@ -286,9 +290,13 @@ export function bodyRequest(name: string, body: BodyRequest['body'], options: St
   checkOptions(options, bodyOptionNames, invalid)
   const retries = retriesOf(options, invalid)
   const { attempts } = retries
-  const { once = false, cancellable = true } = options
+  const { once = false, cancellable = true, repeatable } = options
   if (typeof once !== 'boolean') throw invalid('once', once, 'true or false')
   if (typeof cancellable !== 'boolean') throw invalid('cancellable', cancellable, 'true or false')
+  if (repeatable !== undefined && typeof repeatable !== 'boolean')
+    throw invalid('repeatable', repeatable, 'true or false')
+  if (repeatable === true && (once || options.undo !== undefined))
+    throw invalid('repeatable', repeatable, 'left out for a step that runs once or has an undo')
   if (once && attempts > 1) throw invalid('attempts', attempts, '1 for a step that runs once')
   const timeoutMs = timeoutOf(name, options.timeoutMs)
   return {
@@ -296,6 +304,7 @@ export function bodyRequest(name: string, body: BodyRequest['body'], options: St
     body,
     attempts,
     once,
+    repeatable: once ? false : repeatable,
     cancellable,
     undo: undoRequestsOf(name, options, options),
     timeoutMs,
@@ -346,7 +355,16 @@ function transactionRequest(
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
   checkOptions(
     options,
-    ['attempts', 'backoff', 'timeoutMs', 'cancellable', ...undoOptionNames, 'undoTransaction', 'isolation'],
+    [
+      'attempts',
+      'backoff',
+      'timeoutMs',
+      'repeatable',
+      'cancellable',
+      ...undoOptionNames,
+      'undoTransaction',
+      'isolation',
+    ],
     invalid,
   )
   const { isolation, undoTransaction, ...others } = options

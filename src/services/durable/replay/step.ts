@@ -38,8 +38,19 @@ export interface StepOptions {
   readonly timeoutMs?: number | undefined
   /** The body runs at most once. If it was cut off, the step throws `step-interrupted`. */
   readonly once?: boolean | undefined
+  /**
+   * Running the body again, even under a new key, is harmless, as for a read. So a retry after undos repeats the step instead
+   * of needing `force`. Not allowed with `once` or `undo`. Default false.
+   */
+  readonly repeatable?: boolean | undefined
   /** If false, a cancellation or a deadline waits until the step has ended. Default true. */
   readonly cancellable?: boolean | undefined
+}
+
+/** The options of `step.cleanup`. */
+export interface CleanupOptions {
+  /** The default of `repeatable` for its steps. The cleanup still counts as having possibly undone earlier steps. */
+  readonly repeatable?: boolean | undefined
 }
 
 /** How a step whose body returns a `Result` is taken back. */
@@ -187,7 +198,7 @@ export interface Step {
   /** Aborts when the run, or the branch that reads it, is cancelled. In a body, it is the signal of that attempt. */
   signal: Signal
   /** Calls `work`, whose steps are a cleanup: they begin also in a cancelled run or branch, and no cancellation interrupts them. */
-  cleanup<Result>(work: () => Result): Promise<Awaited<Result>>
+  cleanup<Result>(work: () => Result, options?: CleanupOptions): Promise<Awaited<Result>>
   /**
    * The run's time, in milliseconds since 1970. Between steps it is when the latest step ended, or else when the function
    * began, so a replay reads the same. In a body it is the current time. In a test, skipped time advances it.

@@ -67,8 +67,8 @@ export class Undos implements UndoneSteps {
     return id === undefined ? undefined : this.#open.findLast(({ step }) => step.id === id)
   }
 
-  onAsked(step: PendingStep): void {
-    this.followers.set(step.id, { step: askedStepOf(step), isKept: false })
+  onAsked(step: PendingStep, isRepeatable: boolean): void {
+    this.followers.set(step.id, { step: askedStepOf(step), isRepeatable, isKept: false })
   }
 
   setKept({ id }: PendingStep, isKept: boolean): void {
@@ -163,6 +163,12 @@ export class Undos implements UndoneSteps {
 
   followsOpen(step: PendingStep): boolean {
     return this.#open.some((open) => follows(step, open))
+  }
+
+  /** Whether the step is repeatable, and follows one that only the end of the run undoes. */
+  isRepeatedByRetry(step: PendingStep): boolean {
+    if (this.followers.get(step.id)?.isRepeatable !== true) return false
+    return this.#open.some((open) => open.step.branch === undefined && follows(step, open))
   }
 
   followsUndone(step: PendingStep): boolean {

@@ -70,6 +70,7 @@ import {
 import { cancelRuns } from './control/cancellation.ts'
 import { pinProblemOf } from './code/pins.ts'
 import { deleteRuns } from './control/deletion.ts'
+import { judgeAfterReviews } from './control/review.ts'
 import { checkStrictFilter } from './control/strict-filter.ts'
 import type { FailureReports } from './end/failure-reports.ts'
 import type { StuckWarnings } from './wait/stuck-warnings.ts'
@@ -704,7 +705,13 @@ export class DurableClient implements Runs {
       if (!hasFailed && (await this.problemOf(run.row)) === undefined) return 'under-way'
       const exclusion = await exclusionOf(member.engine, run, options.unless ?? [])
       if (exclusion !== undefined) return exclusion
-      const { refusal, warning } = await judgeFamily(member.engine, run)
+      const judged =
+        options.force === true
+          ? { ...(await judgeFamily(member.engine, run)), run }
+          : await judgeAfterReviews(this.#parts, run, guard)
+      if (judged === undefined) return 'under-way'
+      run = judged.run
+      const { refusal, warning } = judged
       const hasUndoneChild = refusal !== undefined && refusal.key !== run.key
       if (refusal !== undefined && options.force !== true) return refusedRetry(key, refusal, hasUndoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))

@@ -84,6 +84,7 @@ export interface KnownWorker {
   readonly client: Client<(typeof WorkerService)['operations']>
   readonly isBlocked: boolean
   readonly wasBlocked: boolean
+  readonly level: number
   /** The worker's release is too old. It keeps its runs, but counts as having no code, so it gets no work or duty. */
   readonly isOutdated: boolean
   isUnreachable(): boolean
@@ -356,6 +357,7 @@ export class KnownWorkers {
         limits: row.limits ?? {},
         isBlocked: row.isBlocked ?? false,
         wasBlocked: row.wasBlocked ?? false,
+        level,
         isOutdated,
         client:
           this.#known.get(entry.key)?.client ??

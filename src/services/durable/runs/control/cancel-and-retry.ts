@@ -172,7 +172,8 @@ export async function failsAgain(member: Participant, key: string): Promise<bool
   return later?.row.state.kind === 'failed'
 }
 
-async function whileUnderWay(
+/** Reads the run until it is neither ready nor running, `holds` is false, or the time is up. */
+export async function whileUnderWay(
   { engine, clock }: Participant,
   key: string,
   timeoutMs: number,

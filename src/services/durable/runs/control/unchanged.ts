@@ -2,7 +2,7 @@
 import { invalidOption } from '../../../../base/cardumen-error.ts'
 import { checkOneOf } from '../../../../base/options.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import { obstacleText } from '../../journal/rules.ts'
+import { cureText, obstacleText } from '../../journal/rules.ts'
 import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from '../../types.ts'
 import type { RetryRefusal } from '../undos/kept-by-retry.ts'
 import { childrenToRetry } from '../wait/children.ts'
@@ -42,6 +42,7 @@ export function refusedRetry(key: string, cause: RetryRefusal, isOfChild: boolea
   const sentences = [refusal.message]
   if (isOfChild) sentences.push(`The child is ${JSON.stringify(cause.key)}.`)
   if (cause.obstacle !== undefined) sentences.push(obstacleText(cause.obstacle))
+  if (cause.obstacle !== undefined && cause.isCurable === true) sentences.push(cureText(cause.obstacle.step))
   return { ...refusal, message: sentences.join(' ') }
 }
 

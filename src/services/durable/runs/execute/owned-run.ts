@@ -282,6 +282,7 @@ export class OwnedRun {
       origin: isUnclaimed ? undefined : record.origin,
       mayPin: row.pin === undefined && row.unpinnedFrom !== code.version,
       mayPark: row.staysAwake !== true,
+      hasEnded: row.endedAs !== undefined,
       isAwaited: row.parent?.awaits,
       generation: generationOf(row) || undefined,
       threadLosses: memberLossesOf(row) > 0 ? 0 : row.losses,

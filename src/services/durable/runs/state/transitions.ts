@@ -28,7 +28,7 @@ export const transitions = {
   /** A cancellation or a deadline ends the run without its code. One that only repeats undos may have been done. */
   abort: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['done', 'failed', 'cancelled'] },
   retry: { from: ['waiting', 'stopped', 'failed', 'cancelled'], to: ['ready'] },
-  /** An operator repeats the undos that a run owes. */
+  /** An operator repeats the undos that a run owes, or a retry has newer code judge the run again. */
   undo: { from: ['done', 'failed', 'cancelled'], to: ['ready'] },
 } as const satisfies Record<string, Edges>
 

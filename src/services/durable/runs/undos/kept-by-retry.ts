@@ -1,7 +1,7 @@
 /** Asks the judge about a run that is to be retried, and about each descendant that the retry would reach. */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RetryObstacle } from '../../../../platform/journal.ts'
-import { doubtOfRetry, judgeRetry } from '../../journal/judge.ts'
+import { doubtOfRetry, isCurable, judgeRetry } from '../../journal/judge.ts'
 import { rulingOn, warningText } from '../../journal/rules.ts'
 import { JournalView, type ReachedChild } from '../../journal/view.ts'
 import { isChildOf } from '../state/moved-runs.ts'
@@ -16,6 +16,8 @@ export interface RetryRefusal {
   /** Unset if the descendant has been removed. A retry would start it again, and its undone steps would get their old keys. */
   readonly run?: StoredRun
   readonly obstacle?: RetryObstacle | undefined
+  /** The option `repeatable` would remove the obstacle. */
+  readonly isCurable?: boolean | undefined
 }
 
 /** The first finding of each kind. */
@@ -33,9 +35,10 @@ export async function judgeFamily(
   if (end === undefined || end.kind === 'done') return {}
   const view = new JournalView(await readableJournal(engine, run))
   const verdict = judgeRetry(view, end, role)
+  const obstacle = verdict?.retryObstacle
   const doubt = role === 'dropped' ? undefined : doubtOfRetry(view)
   const own = {
-    ...(verdict && { refusal: { key: run.key, run, obstacle: verdict.retryObstacle } }),
+    ...(verdict && { refusal: { key: run.key, run, obstacle, isCurable: obstacle && isCurable(view, obstacle) } }),
     ...(doubt && rulingOn('retry', doubt) === 'warn' && { warning: warningText(run.key, doubt) }),
   }
   const below = await judgeChildren(engine, run, view.children, role === 'dropped')

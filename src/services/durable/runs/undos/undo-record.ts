@@ -87,11 +87,21 @@ export async function endAsBefore(
   end: Pick<Outcome, 'entries' | 'unfinished'>,
   obstacle?: string,
 ): Promise<void> {
+  // Only a review executes an ended run that owes nothing.
+  const isReview = record.row.owedUndos === undefined
   await record.write(end.entries)
   const unfinished = obstacle === undefined ? end.unfinished : `Its undos could not be repeated. ${obstacle}`
-  const fields = { state: { ...state, atMs: record.nowMs }, endedAs: undefined, unfinished }
+  const fields = isReview
+    ? fieldsAfterReview(record.row, state)
+    : { state: { ...state, atMs: record.nowMs }, endedAs: undefined, unfinished }
   const release = await withOwedUndos(record, [], fields, false)
   while (!(await record.write([], release))) await record.refreshInbox()
+}
+
+/** A review (`../control/review.ts`) changes nothing but the verdict, and not even that if the code does not fit the records. */
+function fieldsAfterReview({ endedAs }: RunRow, state: EndedState): ReleaseFields {
+  const isMisfit = state.retryObstacle?.reason === 'unasked'
+  return { state: isMisfit ? (endedAs ?? state) : state, endedAs: undefined }
 }
 
 /** Commits the row of the next generation. If the journal that it drops has owed undos, that becomes a run of its own. */

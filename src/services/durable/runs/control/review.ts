@@ -1,0 +1,84 @@
+/**
+ * Brings stored verdicts up to date before a retry is refused.
+ *
+ * A verdict is that of the code under which the run ended, and newer code may call the obstacle `repeatable`. In a *review*
+ * a worker replays the ended run, as for an operator's undos but with none to run, and stores its own verdict.
+ */
+import { levels } from '../../../../base/version.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import type { WriteGuard } from '../../../../store/request.ts'
+import { newestOf } from '../code/routing.ts'
+import type { KnownWorkers, LiveCandidate } from '../code/workers.ts'
+import { outOfQueue, updateOf } from '../state/changes.ts'
+import { existingRun, hasEnded, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
+import { enter } from '../state/transitions.ts'
+import { type Findings, judgeFamily } from '../undos/kept-by-retry.ts'
+import { whileUnderWay } from './cancel-and-retry.ts'
+
+const reviewMsMax = 10_000
+
+interface ReviewParts {
+  readonly member: Participant
+  readonly workers: KnownWorkers
+}
+
+/** Resolves to the findings and the run's current row, or to undefined if someone else has continued the run meanwhile. */
+export async function judgeAfterReviews(
+  parts: ReviewParts,
+  asked: StoredRun,
+  guard: WriteGuard,
+): Promise<(Findings & { readonly run: StoredRun }) | undefined> {
+  const { engine } = parts.member
+  const reviewedKeys = new Set<string>()
+  for (let run = asked; ; ) {
+    const findings = await judgeFamily(engine, run)
+    const refused = findings.refusal?.isCurable === true ? findings.refusal.run : undefined
+    if (refused === undefined || reviewedKeys.has(refused.key) || !(await review(parts, refused, guard)))
+      return { ...findings, run }
+    reviewedKeys.add(refused.key)
+    run = await existingRun(engine, run.key)
+    if (hasEnded(asked.row.state) && !isSameEnd(asked.row, run.row)) return undefined
+  }
+}
+
+function isSameEnd(left: RunRow, right: RunRow): boolean {
+  if (!hasEnded(left.state) || !hasEnded(right.state)) return false
+  return runIdOf(left) === runIdOf(right) && left.state.atMs === right.state.atMs
+}
+
+/** Resolves to false if a review could not help. `retryUndos` has a run that owes undos judged again. */
+async function review({ member, workers }: ReviewParts, run: StoredRun, guard: WriteGuard): Promise<boolean> {
+  const { state, owedUndos, isBeingRemoved } = run.row
+  if (!hasEnded(state) || (owedUndos ?? isBeingRemoved) !== undefined) return false
+  const fields = {
+    ...outOfQueue(run.row),
+    seeksUndo: false,
+    keepsSlot: false,
+    losses: 0,
+    misfits: undefined,
+    referredTo: undefined,
+  }
+  if (!(await mayGetOtherCode(workers, run.row))) return false
+  await guard.transact(updateOf(run, { ...fields, state: enter.ready('undo', member.clock.wallMs()), endedAs: state }))
+  const later = await whileUnderWay(member, run.key, reviewMsMax, ({ endedAs }) => endedAs !== undefined)
+  // No worker has had time. The refused run must be ended again, or a retry with force would find it in progress.
+  if (later.row.endedAs?.atMs === state.atMs && later.row.owedUndos === undefined)
+    await guard.transact(updateOf(later, { state: enter.ended('abort', state.atMs, state), endedAs: undefined }))
+  return true
+}
+
+async function mayGetOtherCode(workers: KnownWorkers, row: RunRow): Promise<boolean> {
+  const candidates = workers.candidatesOf(row.module, undefined, await workers.read())
+  // Fallback for level 6: such a worker would execute the run as if it had not ended.
+  if (candidates.some(({ worker }) => worker.level < levels['0.5.0'])) return false
+  return row.pin === undefined && newestOf(candidates).some((candidate) => mayDiffer(candidate, row))
+}
+
+/** The version of a work without a release omits its helpers, so only the member that wrote the records has the same code. */
+function mayDiffer({ version, release, worker }: LiveCandidate, { module, versions, recordedBy }: RunRow): boolean {
+  if (version !== versions.at(-1)) return true
+  return (
+    workNameOf(module) !== undefined && release === undefined && recordedBy?.startsWith(`${worker.address}.`) !== true
+  )
+}
