@@ -14,7 +14,7 @@ type Functions = Record<string, Main> & { readonly main: Main }
 interface Stage {
   readonly system: System
   readonly run: RunHandle
-  /** Adds a worker with a newer release. */
+  /** Replaces the worker by one with a newer release. */
   readonly deploy: (functions: Functions) => Promise<void>
   /** Stops that worker. */
   readonly pause: () => void
@@ -44,7 +44,7 @@ function play(
           own.internals.versions.release = own.name.slice(1)
           return own.serve(workOf(functions))
         }
-        await serve(system, first)
+        const served = await serve(system, first)
         const run = await system
           .open(workOf(first))
           .main.with({ key: 'k', ...options })
@@ -53,6 +53,7 @@ function play(
         isDown = false
         const deploy = async (functions: Functions): Promise<void> => {
           await world.on('m2', (own) => serve(own, functions))
+          await served.close()
           await system.sleep(500)
         }
         await direct({ system, run, deploy, pause: () => world.pause('m2') })
@@ -227,5 +228,40 @@ describe('a repeatable step', () => {
       await assert.rejects(step.cleanup(ship, { repeatable: 1 as never }), refusal)
     }
     return play({ main }, async ({ run }) => assert.equal(await run.result(), undefined))
+  })
+})
+
+describe('a retry needs force for a removed child that was undone', () => {
+  it('below a stopped run, whose earlier retry has not got to the call', () => {
+    const child: Main = () => charge().then(ship)
+    const main: Main = () => step('first', noted).then(() => step.call('child', child))
+    return play({ main, child }, async ({ system, run, deploy }) => {
+      await deploy({ main: () => step('renamed', noted), child })
+      await run.retry()
+      await assert.rejects(run.result(), { code: 'run-stopped' })
+      assert.equal((await system.runs.delete('k/child')).deleted, 1)
+      assert.match(await refusalOf(run), /"k\/child" has been removed/)
+    })
+  })
+
+  it('below a child that is still cleaning up', () => {
+    const leaf: Main = () => charge().then(pack)
+    const child: Main = () => step.call('leaf', leaf).finally(() => step.cleanup(pack))
+    const main: Main = () => Promise.all([step.call('child', child), ship()])
+    return play({ main, child, leaf }, async ({ system, run }) => {
+      await system.runs.get('k/child').cancel()
+      await assert.rejects(system.runs.get('k/child/leaf').result(), { code: 'cancelled' })
+      assert.equal((await system.runs.delete('k/child/leaf')).deleted, 1)
+      assert.match(await refusalOf(run), /"k\/child\/leaf" has been removed/)
+    })
+  })
+})
+
+it('a retry waits for the verdict of a child that is still cleaning up', () => {
+  const release: Main = () => step.cleanup(() => pack().then(() => step('release', noted)))
+  const child: Main = () => step('rent', noted).then(pack).finally(release)
+  return play({ child, main: () => Promise.all([step.call('child', child), ship()]) }, async ({ system, run }) => {
+    await system.runs.get('k/child').cancel()
+    assert.match(await refusalOf(run), /cleanup includes step "release"/)
   })
 })

@@ -12,7 +12,7 @@ interface Call {
   isCancelled?: true
   /** The call has followed a step that was undone. */
   isVoid?: true
-  /** The run has noted that a retry makes the call again. */
+  /** A retry makes the call again. That retry may have begun, and not have got to the call yet. */
   isRepeated?: boolean
 }
 
@@ -21,7 +21,7 @@ export interface ReachedChild extends Readonly<Call> {
   /**
    * - `needed`: the run still awaits its outcome.
    * - `thrown`: the run has failed with its error.
-   * - `dropped`: the run has cancelled the call, or an undo has voided it. The run's own verdict covers such a child while it exists.
+   * - `dropped`: the call was cancelled or voided, or an earlier retry has yet to repeat it. Earlier verdicts cover such a child while it exists.
    */
   readonly role: 'needed' | 'thrown' | 'dropped'
   /** The run has recorded that the child, or a descendant, may have run an undo. */
@@ -86,12 +86,16 @@ function callsIn(entries: readonly EntryWith[]): { calls: Map<string, Call>; und
   const calls = new Map<string, Call>()
   const undoneKeys = new Set<string>()
   for (const entry of entries) {
-    if (entry.kind === 'retried') for (const call of calls.values()) call.isRepeated = false
+    if (entry.kind === 'cancelled')
+      for (const call of calls.values()) if (call.state === 'pending') call.isRepeated = true
     if (!('type' in entry) || entry.type !== 'call') continue
     if (entry.kind === 'child') calls.set(idOf(entry), { key: entry.key, state: 'pending' })
     const call = calls.get(idOf(entry))
     if (call === undefined) continue
-    if (entry.kind === 'done' || entry.kind === 'failed') call.state = entry.kind
+    if (entry.kind === 'done' || entry.kind === 'failed') {
+      call.state = entry.kind
+      call.isRepeated = false
+    }
     if (entry.kind === 'failed' && entry.hasUndone === true) undoneKeys.add(call.key)
     if ('cancels' in entry) call.isCancelled = true
     if (isNote(entry, 'voided')) call.isVoid = true

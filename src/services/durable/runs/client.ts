@@ -708,7 +708,7 @@ export class DurableClient implements Runs {
       const judged =
         options.force === true
           ? { ...(await judgeFamily(member.engine, run)), run }
-          : await judgeAfterReviews(this.#parts, run, guard)
+          : await judgeAfterReviews(this.#parts, this.#endings, run, guard)
       if (judged === undefined) return 'under-way'
       run = judged.run
       const { refusal, warning } = judged

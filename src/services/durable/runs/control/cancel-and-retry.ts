@@ -228,10 +228,14 @@ export async function retryRun(
 async function afterCleanup(engine: Engine, endings: Endings, run: StoredRun, guard: WriteGuard): Promise<StoredRun> {
   const { key, row } = run
   if (hasEnded(row.state) || !(await isCancelAsked(engine, key))) return run
+  await untilCleanedUp(endings, key, guard)
+  return await existingRun(engine, key)
+}
+
+export async function untilCleanedUp(endings: Endings, key: string, guard: WriteGuard): Promise<void> {
   guard.obstacle = cancellingRun(key).message
   await endings.wait(key, guard.signal)
   guard.obstacle = undefined
-  return await existingRun(engine, key)
 }
 
 /** Resolves to false if the run has no pin. Waits until the run has no owner, since the write would cut off a step. */

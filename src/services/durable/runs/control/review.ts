@@ -1,5 +1,6 @@
 /**
- * Brings stored verdicts up to date before a retry is refused.
+ * Brings stored verdicts up to date before a retry is decided. A descendant that is still cleaning up has none yet, so
+ * the retry waits for it.
  *
  * A verdict is that of the code under which the run ended, and newer code may call the obstacle `repeatable`. In a *review*
  * a worker replays the ended run, as for an operator's undos but with none to run, and stores its own verdict.
@@ -10,11 +11,12 @@ import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { newestOf } from '../code/routing.ts'
 import type { KnownWorkers, LiveCandidate } from '../code/workers.ts'
+import type { Endings } from '../end/endings.ts'
 import { outOfQueue, updateOf } from '../state/changes.ts'
 import { existingRun, hasEnded, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import { type Findings, judgeFamily } from '../undos/kept-by-retry.ts'
-import { whileUnderWay } from './cancel-and-retry.ts'
+import { untilCleanedUp, whileUnderWay } from './cancel-and-retry.ts'
 
 const reviewMsMax = 10_000
 
@@ -26,17 +28,25 @@ interface ReviewParts {
 /** Resolves to the findings and the run's current row, or to undefined if someone else has continued the run meanwhile. */
 export async function judgeAfterReviews(
   parts: ReviewParts,
+  endings: Endings,
   asked: StoredRun,
   guard: WriteGuard,
 ): Promise<(Findings & { readonly run: StoredRun }) | undefined> {
   const { engine } = parts.member
+  const awaitedKeys = new Set<string>()
   const reviewedKeys = new Set<string>()
   for (let run = asked; ; ) {
     const findings = await judgeFamily(engine, run)
     const refused = findings.refusal?.isCurable === true ? findings.refusal.run : undefined
-    if (refused === undefined || reviewedKeys.has(refused.key) || !(await review(parts, refused, guard)))
-      return { ...findings, run }
-    reviewedKeys.add(refused.key)
+    const cancelling = findings.cancellingKeys?.filter((key) => !awaitedKeys.has(key)) ?? []
+    if (findings.refusal === undefined && cancelling.length > 0) {
+      for (const key of cancelling) {
+        awaitedKeys.add(key)
+        await untilCleanedUp(endings, key, guard)
+      }
+    } else if (refused !== undefined && !reviewedKeys.has(refused.key) && (await review(parts, refused, guard)))
+      reviewedKeys.add(refused.key)
+    else return { ...findings, run }
     run = await existingRun(engine, run.key)
     if (hasEnded(asked.row.state) && !isSameEnd(asked.row, run.row)) return undefined
   }

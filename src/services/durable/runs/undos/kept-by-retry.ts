@@ -5,7 +5,7 @@ import { doubtOfRetry, isCurable, judgeRetry } from '../../journal/judge.ts'
 import { rulingOn, warningText } from '../../journal/rules.ts'
 import { JournalView, type ReachedChild } from '../../journal/view.ts'
 import { isChildOf } from '../state/moved-runs.ts'
-import { readableJournal } from '../state/parts.ts'
+import { isCancelAsked, readableJournal } from '../state/parts.ts'
 import { endOf, readableRunOf, type StoredRun } from '../state/rows.ts'
 import { unreadUndoneChildren } from '../wait/children.ts'
 
@@ -24,6 +24,8 @@ export interface RetryRefusal {
 export interface Findings {
   readonly refusal?: RetryRefusal
   readonly warning?: string
+  /** The keys of all descendants that are still cleaning up. The retry would continue them, but they have no verdict yet. */
+  readonly cancellingKeys?: readonly string[]
 }
 
 export async function judgeFamily(
@@ -32,8 +34,13 @@ export async function judgeFamily(
   role: 'own' | ReachedChild['role'] = 'own',
 ): Promise<Findings> {
   const end = endOf(run.row)
-  if (end === undefined || end.kind === 'done') return {}
+  if (end?.kind === 'done') return {}
   const view = new JournalView(await readableJournal(engine, run))
+  if (end === undefined) {
+    const repeated = view.children.filter(({ isRepeated }) => isRepeated)
+    const isCancelling = role === 'needed' && (await isCancelAsked(engine, run.key))
+    return { ...(await judgeChildren(engine, run, repeated, true)), cancellingKeys: isCancelling ? [run.key] : [] }
+  }
   const verdict = judgeRetry(view, end, role)
   const obstacle = verdict?.retryObstacle
   const doubt = role === 'dropped' ? undefined : doubtOfRetry(view)
@@ -54,6 +61,7 @@ async function judgeChildren(
   isDropped: boolean,
 ): Promise<Findings> {
   let findings: Findings = {}
+  const cancellingKeys: string[] = []
   let unreadKeys: ReadonlySet<string> | undefined
   for (const { key, role, hasUndone } of children) {
     const [stored] = await engine.runs.read([key])
@@ -62,9 +70,11 @@ async function judgeChildren(
       unreadKeys ??= new Set(await unreadUndoneChildren(engine, parent.key))
       if (hasUndone || unreadKeys.has(key)) return { refusal: { key } }
     } else if (child !== undefined && isChildOf(child.row, parent)) {
-      findings = { ...(await judgeFamily(engine, child, isDropped ? 'dropped' : role)), ...findings }
+      const ofChild = await judgeFamily(engine, child, isDropped ? 'dropped' : role)
+      findings = { ...ofChild, ...findings }
+      cancellingKeys.push(...(ofChild.cancellingKeys ?? []))
       if (findings.refusal !== undefined) break
     }
   }
-  return findings
+  return { ...findings, cancellingKeys }
 }
