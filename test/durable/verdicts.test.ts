@@ -265,3 +265,22 @@ it('a retry waits for the verdict of a child that is still cleaning up', () => {
     assert.match(await refusalOf(run), /cleanup includes step "release"/)
   })
 })
+
+for (const hasStopped of [false, true])
+  it(`force reaches a grandchild that has caught its own deadline${hasStopped ? ', and has stopped since' : ''}`, () => {
+    async function leaf(): Promise<void> {
+      await charge()
+      await step.sleep('pack', isDown ? 5_000 : 0).catch(() => undefined)
+      await step('ship', noted)
+    }
+    const child: Main = () => step.with({ deadlineMs: 1_000 }).call('leaf', leaf)
+    return play({ leaf, child, main: () => step.call('child', child) }, async ({ run }) => {
+      if (hasStopped) {
+        await run.retry()
+        await assert.rejects(run.result(), /would keep step "ship"/)
+      }
+      assert.equal(await run.retry({ force: true }), true)
+      await run.result()
+      assert.equal(keys.join().replaceAll('child/leaf/', ''), 'charge,ship,charge.undo,charge@2')
+    })
+  })

@@ -209,6 +209,7 @@ export function retryOf(run: StoredRun, atMs: number, mode: RetryMode = { skipsU
     obstructedAtMs: undefined,
     owedUndos: undefined,
     seeksUndo: undefined,
+    ...(mode.isForced && { forcedAtMs: atMs }),
     ...(run.row.keepsSlot === true && { keepsSlot: false }),
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })

@@ -221,6 +221,8 @@ export interface RunRow extends RunSpec {
   readonly unfinished?: string | undefined
   /** Why a retry or fork was accepted only with a warning. */
   readonly warning?: string
+  /** When the run was last retried with `force`. That also applies to the children that had ended by then. */
+  readonly forcedAtMs?: number
   /** Replaces `job` while the run cleans up, because a cleanup does not wait in the queue. */
   readonly formerJob?: JobPlacement | undefined
   /** The queue had `keepSlot` when the job was last claimed. */

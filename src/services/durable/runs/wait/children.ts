@@ -69,6 +69,8 @@ interface ExistingChild {
   readonly isOwn: boolean
   readonly isSameCall: boolean
   readonly end: EndedState | undefined
+  /** The parent was retried with `force` after that end. */
+  readonly isForced?: boolean
 }
 
 /** `report`: the parent's call gets this outcome. `stop`: the start is refused, and no step can receive the error. */
@@ -90,6 +92,7 @@ export function decideChild(parent: string, entry: ChildEntry, existing: Existin
   }
   if (!awaits) return { kind: 'leave' }
   if (end === undefined) return { kind: 'await' }
+  if (existing.isForced === true && end.retryObstacle?.reason === 'stale') return { kind: 'retry' }
   return end.kind === 'done' || end.mayBeUndone === true ? { kind: 'report', end } : { kind: 'retry' }
 }
 
@@ -168,17 +171,21 @@ export async function startOfChild(
     return together(check, startOf(key, claimed ?? row))
   }
   const isOwn = child.row.startId === undefined && (child.row.parent === undefined || isChildOf(child.row, parent))
+  const isForced = hasEnded(child.row.state) && child.row.state.atMs <= (parent.row.forcedAtMs ?? -Infinity)
   const decision = decideChild(parent.key, entry, {
     isOwn,
     isSameCall: isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)),
     end: endOf(child.row),
+    isForced,
   })
   if (decision.kind === 'stop') throw decision.error
   if (decision.kind === 'leave') return noChange
   if (decision.kind === 'report')
     return await outcomeFor(stores, parent, key, decision.end, isOwn ? child.row : undefined)
-  if (decision.kind === 'retry')
-    return retryOf({ ...child, row: { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs } }, atMs)
+  if (decision.kind === 'retry') {
+    const row = { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs }
+    return retryOf({ ...child, row }, atMs, { skipsUnasked: false, ...(isForced && { isForced }) })
+  }
   if (child.row.parent?.awaits === true) return unchanged(child)
   // Rewriting the row fences an owner, so the child must be claimed again.
   return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
