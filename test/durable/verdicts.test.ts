@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { describe, it } from 'node:test'
-import { step } from '../../src/cardumen.ts'
+import { join, step } from '../../src/cardumen.ts'
+import { connect } from '../../src/node/client/connect.ts'
 import type { RunHandle, StartOptions } from '../../src/services/durable/types.ts'
 import { defineWork } from '../../src/services/durable/work/interface.ts'
 import type { System } from '../../src/services/system.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 
 type Main = () => Promise<unknown>
 type Functions = Record<string, Main> & { readonly main: Main }
@@ -284,3 +286,38 @@ for (const hasStopped of [false, true])
       assert.equal(keys.join().replaceAll('child/leaf/', ''), 'charge,ship,charge.undo,charge@2')
     })
   })
+
+it('a thin client is warned of a fork, and has newer code judge a retry', needsPostgres, async () => {
+  await using server = await TestPostgres.start()
+  const engine = server.newSystem()
+  await using client = connect({ engine })
+  const shopOf = (repeatable: boolean) =>
+    defineWork('shop', {
+      order: () =>
+        charge()
+          .then(() => step('quote', noted, { repeatable }))
+          .then(ship),
+      rental: () =>
+        step('rent', noted)
+          .then(ship)
+          .finally(() => step('release', noted)),
+    })
+  const options = { home: `${server.folder}/home`, engine, logger: { warn: String, error: String } }
+  const { order, rental } = client.open(shopOf(false))
+  isDown = true
+  {
+    await using first = await join(options)
+    await first.serve(shopOf(false))
+    await assert.rejects(order.with({ key: 'k' })())
+    await assert.rejects(rental.with({ key: 'r' })())
+    assert.match(await refusalOf(client.runs.get('k')), /repeatable: true/)
+  }
+  isDown = false
+  await using second = await join(options)
+  await second.serve(shopOf(true))
+  assert.equal(await client.runs.get('k').retry(), true)
+  await client.runs.get('k').result()
+  assert.deepEqual(keys.slice(-2), ['charge@2', 'quote@2'])
+  const fork = await client.runs.get('r').fork('ship')
+  assert.match((await fork.describe()).warning ?? '', /step "rent", which step "release"/)
+})
