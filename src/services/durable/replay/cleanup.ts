@@ -15,8 +15,6 @@ const repetitionsReported = 10
 export class Cleanup {
   /** The first of the cancelled steps that the function has asked for again. */
   repeated: StepIdentity | undefined
-  /** Set if the run ends although its function has not. */
-  cutShort: { readonly remark: string | undefined } | undefined
   /** How many steps the function had asked for when it was cancelled. */
   readonly from: number
   /** The first step with an effect that it has asked for since. */

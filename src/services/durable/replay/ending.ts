@@ -175,12 +175,12 @@ function dependenciesIn({ call, writer }: Situation, isOver = true): Dependencie
 }
 
 /** The cancelled function has ended or was left, and its bodies and children have stopped. */
-export function afterCleanup(situation: Situation): Decision {
-  const { call, errors, cleanup, cancelReason } = situation
+export function afterCleanup(situation: Situation, whyLeft: string | undefined): Decision {
+  const { call, errors, cancelReason } = situation
   call.noteLeftOvers()
   call.noteLeftChildren()
   if (undoNext(situation)) return undefined
-  const remark = cleanup?.cutShort?.remark ?? cleanupFailureOf(call, errors, cancelReason)
+  const remark = whyLeft ?? cleanupFailureOf(call, errors, cancelReason)
   return stopForUndos(situation) ?? cancelledEndOf(situation, remark)
 }
 
@@ -264,7 +264,7 @@ function verdictOfCancellation(situation: Situation): RetryVerdict {
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
   const cancellation = {
     from,
-    until: call.hasSwallowed ? call.askedCount : from,
+    until: call.undeclared?.hasSwallowed === true ? call.askedCount : from,
     cleanups: steps.map((step) => ({ identity: step.identity, isOnce: isOnce(step) })),
     firstEffect,
     unresumableChild: call.live.unresumableChild,

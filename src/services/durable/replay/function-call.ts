@@ -1,12 +1,12 @@
 /** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
 import { randomBytes } from '@noble/hashes/utils.js'
-import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decodeCopy } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { type AwaitedBodies, entriesMax, type RunHistory, type StepIdentity } from '../../../platform/journal.ts'
-import type { WorkTarget } from '../../../platform/work-targets.ts'
+import { type WorkTarget, workTargetOf } from '../../../platform/work-targets.ts'
 import { precedes, type StepPosition } from '../journal/dependencies.ts'
 import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
@@ -25,8 +25,10 @@ import {
   type PendingStep,
 } from './live-steps.ts'
 import { warnOfOtherValue } from './inherited-value.ts'
+import { classesOf, hasDeclaredCleanups } from './marks.ts'
 import { PendingSteps } from './pending-steps.ts'
-import { type AwaitClocks, PlainAwaits, subjectOf } from './plain-awaits.ts'
+import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
+import { type AwaitClocks, PlainAwaits } from './plain-awaits.ts'
 import { PlainWrites } from './plain-writes.ts'
 import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
@@ -36,6 +38,7 @@ import { StepLocations } from './step-locations.ts'
 import { type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
 import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
+import { UndeclaredCleanups } from './undeclared-cleanups.ts'
 import { type Undoable, undoDepth, undoNameOf, Undos } from './undos.ts'
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
@@ -91,6 +94,8 @@ export class FunctionCall {
   /** Set for a function of a work. */
   target: WorkTarget | undefined
   name = ''
+  #phase: Phase = { kind: 'running' }
+  /** How the function has ended. That can happen in any phase. */
   returned: Returned | undefined
   askedCount = 0
   /** How far the function has got: the number of steps that it has asked for, and of branches that have ended. */
@@ -112,14 +117,12 @@ export class FunctionCall {
   rejected: Map<PendingStep, Outcome | undefined> | undefined
   /** The calls that were still pending at `noteLeftOvers`. */
   #leftCalls: readonly PendingStep[] | undefined
-  /** The function gets no more steps or outcomes. Only its undos still run. */
-  isLeft = false
   /** Sentences that the run reports as its problem after its end. */
   readonly remarks: string[] = []
   /** Whether the function or one of its branches has read `step.signal`. */
   hasSignal = false
-  /** Its code has caught the run's cancellation and gone on, so its later steps may be ordinary work. */
-  hasSwallowed = false
+  /** Unset if the function declares its cleanups. */
+  undeclared: UndeclaredCleanups | undefined
   /** A step that it has asked for after a retry, although that has followed an undone one. */
   staleStep: StepIdentity | undefined
   readonly #root: Cancellable = {}
@@ -144,6 +147,29 @@ export class FunctionCall {
     this.step = this.#stepIn({ branch: undefined, cleanupDepth: undefined })
   }
 
+  get phase(): Phase {
+    return this.#phase
+  }
+
+  /** The function gets no more steps or outcomes. Only its undos still run. */
+  get isLeft(): boolean {
+    return this.#phase.kind === 'undoing' || this.#phase.kind === 'settling'
+  }
+
+  changePhase(event: PhaseEvent): void {
+    this.#phase = nextPhase(this.#phase, event)
+  }
+
+  /** Reads the function's marks. Call this before its first step. */
+  onCalled(target: DurableFunction): void {
+    this.live.areCleanupsDeclared = hasDeclaredCleanups(target)
+    if (!this.live.areCleanupsDeclared)
+      this.undeclared = new UndeclaredCleanups(this.#root, this.#caller.errors, this.remarks)
+    this.live.values.classes = classesOf(target)
+    this.target = workTargetOf(target)
+    this.name = this.target?.functionName ?? target.name
+  }
+
   async call(target: DurableFunction, input: Uint8Array): Promise<void> {
     wrapRaces()
     try {
@@ -157,9 +183,10 @@ export class FunctionCall {
   onReturned(returned: Returned): void {
     if (this.returned === undefined) {
       this.returned = returned
+      this.changePhase({ kind: 'error' in returned ? 'threw' : 'returned' })
       this.askedAtReturn = this.askedCount
       if ('error' in returned && this.askedCount > 0) this.#reportWrites()
-      this.#noteSwallowed('Its function', this.#root, returned)
+      this.undeclared?.onEnded(undefined, 'error' in returned ? returned.error : undefined)
     }
     this.#caller.onChange()
   }
@@ -177,7 +204,7 @@ export class FunctionCall {
   onBranchEnded(branch: Branch, end: Returned): void {
     branch.hasEnded = true
     this.progress++
-    this.#noteSwallowed(subjectOf(branch), branch, end)
+    this.undeclared?.onEnded(branch, 'error' in end ? end.error : undefined)
   }
 
   onWon(winner: Branch): void {
@@ -273,24 +300,6 @@ export class FunctionCall {
     return this.#caller.recorded().hasUndoOf(id)
   }
 
-  /** Reports code that swallowed its cancellation. If the code rethrows it, the later steps count as a cleanup. */
-  #noteSwallowed(subject: string, cancellable: Cancellable, end: Returned): void {
-    const { wentOnWith } = cancellable
-    if ('error' in end && this.#isCancellation(end.error)) return
-    if (this.#root.cancellation !== undefined && !this.live.areCleanupsDeclared)
-      this.hasSwallowed ||= cancellable === this.#root || wentOnWith !== undefined
-    if (wentOnWith === undefined) return
-    this.remarks.push(
-      `${subject} caught its cancellation and went on with ${labelOf(wentOnWith)}: put its cleanup in step.cleanup, and give its work the option cleanups: 'declared'.`,
-    )
-  }
-
-  /** The timeout of a step has the same code as the deadline of its run. */
-  #isCancellation(error: unknown): boolean {
-    if (isCardumenError(error, 'cancelled')) return true
-    return isCardumenError(error, 'timed-out') && this.#caller.errors.stepThatCaused(error) === undefined
-  }
-
   /** The `step` of the function, or of one branch of a `step.all` or `step.race`. */
   #stepIn(site: Site): Step {
     const { branch, cleanupDepth } = site
@@ -349,27 +358,21 @@ export class FunctionCall {
     if (this.isLeft) return never()
     const cancelled = this.#cancelledAround(site)
     const cancellation = cancelled[0]?.cancellation
-    if (cancellation !== undefined && this.live.areCleanupsDeclared) {
-      this.#cancellableOf(site).hasLateSuccess = false
-      return this.#refuse(name, cancellation)
-    }
-    if (cancellation !== undefined && site.branch?.isUnaware === true && site.branch.state === 'running')
-      return this.#tellCancelled(site.branch, name, cancellation)
-    const late = cancellation && site.branch?.lineage.find(({ hasLateResult }) => hasLateResult)
-    if (cancellation !== undefined && late !== undefined) {
-      late.cancelled?.add(name)
-      void Promise.resolve().then(() => (late.hasLateResult = false))
-      return this.#refuse(name, cancellation)
-    }
     const isStale = this.#isStale(name, request)
-    if (cancellation !== undefined && isStale) return this.#refuse(name, cancellation)
+    if (cancellation !== undefined) {
+      if (this.undeclared === undefined) {
+        this.#cancellableOf(site).hasLateSuccess = false
+        return this.#refuse(name, cancellation)
+      }
+      if (this.undeclared.refuses(name, site.branch) || isStale) return this.#refuse(name, cancellation)
+    }
     const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
     if ('target' in request && this.#caller.thread().standIns === undefined)
       warnOfOtherValue(this.target, this.#carried, request)
     if (isStale) this.staleStep ??= step.identity
-    if (hasEffect(step.identity)) for (const each of cancelled) each.wentOnWith ??= step.identity
+    this.undeclared?.onAsked(step.identity, cancelled)
     if (this.returned === undefined) this.failed.onAsked()
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
     this.undos?.onAsked(step, request.type === 'step' && (request.repeatable ?? site.isRepeatable) === true)
@@ -383,16 +386,6 @@ export class FunctionCall {
     return (
       this.#caller.writer.ledger?.stale.has(idOf({ type, name, occurrence: this.locations.countOf(name) })) === true
     )
-  }
-
-  /** Rejects a cancelled branch's next step, with a remark: without declared cleanups, it may belong to a `finally`. */
-  #tellCancelled(branch: Branch, name: string, cancellation: Error): Promise<unknown> {
-    branch.isUnaware = false
-    branch.cancelled?.add(name)
-    this.remarks.push(
-      `${subjectOf(branch)} was cancelled between steps, so "${name}" did not run: put its cleanup in step.cleanup, and give its work the option cleanups: 'declared'.`,
-    )
-    return this.#refuse(name, cancellation)
   }
 
   /**
@@ -489,9 +482,8 @@ export class FunctionCall {
 
   /** Abandons the function: its pending steps never settle. */
   leave(): void {
-    if (!this.isLeft && this.returned === undefined)
-      this.#noteSwallowed('Its function', this.#root, { result: undefined })
-    this.isLeft = true
+    if (!this.isLeft && this.returned === undefined) this.undeclared?.onEnded(undefined, undefined)
+    this.changePhase({ kind: 'left' })
     this.pending.drop([...this.pending.values()])
     this.live.waiting.clear()
   }

@@ -10,7 +10,10 @@
  * for the entries before it, and children and the result are committed with or after them.
  *
  * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
- * and children that were cancelled have ended. `ending.ts` decides what follows the end of the function.
+ * and children that were cancelled have ended.
+ *
+ * `phase.ts` names the phases of the function, `ending.ts` decides what follows its end, and `residency.ts` whether a
+ * waiting run stays on its thread.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Cancel } from '../../../platform/clock.ts'
@@ -34,7 +37,6 @@ import {
 } from '../../../platform/journal.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
-import { workTargetOf } from '../../../platform/work-targets.ts'
 import type { System } from '../../system.ts'
 import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
 import { RecordedSteps } from './recorded-steps.ts'
@@ -60,29 +62,23 @@ import { dueMsOf, hasUndo, isOnce, isWithheld, type LiveSteps, type Outcome, typ
 import { type OutputContext, OutputWriter, type Position } from './output-writer.ts'
 import { Patches } from './patches.ts'
 import { isCleanup, isShielded, messagesOf, type PendingSteps } from './pending-steps.ts'
-import { classesOf, hasDeclaredCleanups, isPinned } from './marks.ts'
+import { isPinned } from './marks.ts'
+import { cleanupOf, hasFailed, remarkOf, type Settling } from './phase.ts'
 import { mayHaveLost } from './races.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
 import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
 import { mismatchText, unfinishedOf } from './run-ends.ts'
 import { RequestedUndos } from './requested-undos.ts'
-import { inSharedTurn } from './shared-turn.ts'
+import { Residency } from './residency.ts'
 import { StepErrors } from './step-errors.ts'
 import { labelOf, listOf } from './step-requests.ts'
-import { activityHostKey, sharedByCopies, type Step, type StepContext, type StepWrapper } from './step.ts'
+import type { Step, StepContext, StepWrapper } from './step.ts'
+import { Turns } from './turns.ts'
 import { undoDepth } from './undos.ts'
 import type { WarmRuns } from './warm-runs.ts'
 
-/**
- * A waiting run with a longer journal stays on its thread for 1 ms per entry, so that a loop is not replayed in every
- * round.
- */
-const cheapReplayEntriesMax = 32
-const lingerMsMax = 1_000
 /** A thread keeps a journal of up to this size in memory, in case a cancelled branch has to be rehearsed. */
 const keptBytesMax = 1_048_576
-/** The wall clock may be set, so a run that stays on its thread reads it this often. */
-const wallClockReadMs = 60_000
 
 export interface ReplayThread extends CallThread {
   /** The system that step bodies get in their context. */
@@ -116,6 +112,8 @@ export class Replayer {
   readonly #live: LiveSteps
   readonly #call: FunctionCall
   readonly #pending: PendingSteps
+  readonly #turns: Turns
+  readonly #residency: Residency
   /** Set if there are records. */
   #match: RecordMatch | undefined
   #rehearsals: Rehearsals | undefined
@@ -130,31 +128,19 @@ export class Replayer {
   #output: OutputWriter | undefined
   /** What the function got last; undefined if that was replayed. */
   #position: Position | undefined
+  /** Set once a cancellation is asked for. The phase changes only when the function gets it. */
   #cancelReason: CancelReason | undefined
-  /** Set once the function has been cancelled. */
-  #cleanup: Cleanup | undefined
   /** Set if this execution only runs undos for an operator. */
   #requested: RequestedUndos | undefined
-  /** Where the replay stood before those undos. */
-  #beforeRequested: Situation | undefined
-  #cancelTimer: Cancel | undefined
   #attemptTimer: AttemptTimer | undefined
   /** Set once the time of the attempt is up. */
   #exceeded: AttemptLimit | undefined
   /** Set while a function without steps is in its grace after a timeout. */
   #cancelGrace: Cancel | undefined
-  #hasOnceSteps = false
   #isUnclaimed = false
   #origin: RunOrigin | undefined
   #needsPin = false
   #isJobAborted = false
-  #isDraining = false
-  #isTurnDue = false
-  #isEnded = false
-  /** The run was suspended without a sign of working code. */
-  #isAsleep = false
-  /** Set while the run waits without an owner, with the function's progress when it began to. */
-  #parked: { readonly progress: number; readonly wakeAtMs: number } | undefined
   #reportedProblem: string | undefined
 
   /** Returns the replayer that the thread has kept for the run, or a new one. */
@@ -198,6 +184,11 @@ export class Replayer {
     this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     this.#writer = new JournalWriter(send)
     this.#errors = new StepErrors(thread)
+    this.#turns = new Turns(
+      thread.clock,
+      () => this.#onTurn(),
+      () => this.#mayBeginBody,
+    )
     this.#call = new FunctionCall(history, {
       clock: thread.clock,
       dateMs: thread.dateMs,
@@ -216,11 +207,20 @@ export class Replayer {
       patched: (name) => this.#patched(name),
       nowMs: () => (this.#nowMs ??= this.#beganAtMs()),
       onAsked: (step) => this.#onAsked(step),
-      onChange: () => this.#turnSoon(),
+      onChange: () => this.#turns.soon(),
     })
     this.#live = this.#call.live
     this.#pending = this.#call.pending
     this.step = this.#call.step
+    this.#residency = new Residency({
+      call: this.#call,
+      writer: this.#writer,
+      turns: this.#turns,
+      history: () => this.#history,
+      send,
+      onIdle: () => this.#attemptTimer?.reset(),
+      suspend: (wakeAtMs) => this.#suspend(wakeAtMs),
+    })
   }
 
   /** Created on first use, since most runs have no output. */
@@ -269,9 +269,8 @@ export class Replayer {
     this.#isUnclaimed = history.untouched === 'unclaimed'
     this.#origin = history.origin
     this.#exceeded = undefined
-    this.#isEnded = false
-    this.#parked = undefined
-    this.#isAsleep = false
+    this.#turns.resume()
+    this.#residency.onResumed()
     this.#writer.inherit(history.journal)
     this.#inheritedLength = this.#writer.recordCount
     const { ledger } = this.#writer
@@ -296,7 +295,7 @@ export class Replayer {
     const limit = (this.#thread.standIns ?? this.#requested) === undefined ? this.#history.attemptLimit : undefined
     this.#attemptTimer = limit && new AttemptTimer(limit, this.#thread, () => this.onTimeout(limit))
     this.#attemptTimer?.start()
-    this.#turnSoon()
+    this.#turns.soon()
     const isChanged = this.#recorded.unasked !== undefined && !this.#recorded.isStrict
     const mayRehearse = isChanged || this.#history.journal.some((entry) => entry.kind === 'failed' || 'abort' in entry)
     this.#rehearsals = mayRehearse || this.#call.scopes !== undefined ? this.#rehearsalsOf(target) : undefined
@@ -315,7 +314,7 @@ export class Replayer {
       clock: thread.clock,
       begin: (records, standIns) => Replayer.rehearsing(records, thread, standIns, target),
     })
-    return new Rehearsals(stageOf, () => this.#turnSoon())
+    return new Rehearsals(stageOf, () => this.#turns.soon())
   }
 
   /** An execution that resumes a kept function gets only the entries that are new to it. */
@@ -340,7 +339,7 @@ export class Replayer {
         this.#origin = message.origin
         break
       case 'unpark':
-        this.#parked = undefined
+        this.#residency.unpark()
         this.#origin = message.origin
         break
       case 'arrival':
@@ -352,9 +351,9 @@ export class Replayer {
         if (this.#cleanup !== undefined) this.#send({ kind: 'cancelling' })
         break
       case 'drain':
-        this.#isDraining = true
+        this.#residency.isDraining = true
     }
-    this.#turnSoon()
+    this.#turns.soon()
   }
 
   /**
@@ -369,8 +368,8 @@ export class Replayer {
       this.#cancelGrace = this.#thread.clock.after(graceMs, () => this.#endTimedOut(remark))
       this.#abortJob()
     } else if (limit.isLast) this.#cancelReason = 'timed-out'
-    else this.#isDraining = true
-    this.#turnSoon()
+    else this.#residency.isDraining = true
+    this.#turns.soon()
   }
 
   get #isCuttingOff(): boolean {
@@ -416,8 +415,7 @@ export class Replayer {
   /** Stops without a message. The function's pending steps never settle, so none of its `finally` blocks runs. */
   close(): void {
     this.#output?.flush()
-    this.#isEnded = true
-    this.#cancelTimer?.()
+    this.#turns.stop()
     this.#attemptTimer?.close()
     this.#cancelGrace?.()
     this.#call.plainAwaits.close()
@@ -428,10 +426,7 @@ export class Replayer {
 
   /** With `onReturned`, this takes the place of `start` if the caller has called the function. */
   onCalled(target: DurableFunction, timer?: AttemptTimer): void {
-    this.#live.areCleanupsDeclared = hasDeclaredCleanups(target)
-    this.#live.values.classes = classesOf(target)
-    this.#call.target = workTargetOf(target)
-    this.#call.name = this.#call.target?.functionName ?? target.name
+    this.#call.onCalled(target)
     this.#attemptTimer ??= timer
     this.#target = target
     if (!this.#history.journal.some((entry) => 'type' in entry && entry.kind !== 'undo')) this.#moveTo('start')
@@ -466,44 +461,35 @@ export class Replayer {
   }
 
   #onAsked(step: PendingStep): void {
-    if (this.#isAsleep) this.#warnOfLateStep(step)
+    this.#residency.onAsked(step)
     step.needsLength = this.#writer.length
     if (step.branch !== undefined && this.#target !== undefined) this.#rehearsals ??= this.#rehearsalsOf(this.#target)
-    this.#hasOnceSteps ||= isOnce(step)
     if (step.cleanupDepth !== undoDepth) this.#cleanup?.onAsked(step, step.cleanupDepth !== undefined)
     if (step.request.type === 'step' && hasUndo(step) && this.#history.wasCutOff === true && !this.#isPastRecords)
       step.mustResume = !isOnce(step) && this.#writer.ledger?.get(step.id)?.isDue !== true
     if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
     if (this.#requested !== undefined || !this.#recorded.holdsBack(step.id)) this.#live.waiting.add(step)
-    this.#turnSoon()
+    this.#turns.soon()
   }
 
-  #warnOfLateStep({ identity }: PendingStep): void {
-    this.#isAsleep = false
-    sharedByCopies[activityHostKey]?.warn(
-      `The run "${this.#history.key}" was already waiting when it asked for ${labelOf(identity)}, which has not begun: move what it awaits before that into a step.`,
-    )
+  get #mayBeginBody(): boolean {
+    return this.#live.waiting.size > 0 || this.#position === undefined || this.#call.askedCount === 0
   }
 
-  #turnSoon(): void {
-    if (this.#isTurnDue || this.#isEnded) return
-    this.#isTurnDue = true
-    const { clock } = this.#thread
-    // In a shared turn, a body that blocks the thread would count towards the durations of the bodies before it.
-    const mayBeginBody = this.#live.waiting.size > 0 || this.#position === undefined || this.#call.askedCount === 0
-    if (mayBeginBody) clock.soon(() => this.#onTurn())
-    else inSharedTurn(clock, () => this.#onTurn())
-  }
-
+  /** A turn passes through `#replay`, `#afterReplay`, `#checkCode` and `#execute`, until one has something to do. */
   #onTurn(): void {
-    this.#isTurnDue = false
-    this.#cancelTimer?.()
-    if (this.#isEnded || this.#rehearsals?.isUnderWay === true) return
-    if (this.#parked !== undefined) return this.#onParkedTurn(this.#parked.progress, this.#parked.wakeAtMs)
-    if (this.#requested !== undefined && this.#call.isLeft) return this.#undoOnRequest(this.#requested)
+    if (this.#rehearsals?.isUnderWay === true) return
+    if (this.#residency.takeParkedTurn(this.#cancelReason !== undefined)) return
+    const { phase } = this.#call
+    if (phase.kind === 'settling') return this.#undoOnRequest(phase)
     if (this.#cancelGrace !== undefined) return this.#awaitAbortedFunction()
     if (this.#cancelReason === undefined) this.#attemptTimer?.start()
     else this.#attemptTimer?.reset()
+    this.#replay()
+  }
+
+  /** Gives the function what needs no new step: the end of a scope, or its next record. */
+  #replay(): void {
     const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
@@ -515,14 +501,19 @@ export class Replayer {
     if (plainAwaits.hasSeenAny) this.#writer.reached = progress
     const awaitsCode = next === undefined || next.reached !== undefined
     this.#call.toDeliver = undefined
-    if (!this.#call.isLeft && scopes?.advance(this.#pending, awaitsCode) === true) return this.#turnSoon()
+    if (!this.#call.isLeft && scopes?.advance(this.#pending, awaitsCode) === true) return this.#turns.soon()
     if (this.#replayWithResults()) return
-    if (this.#hasThrown) this.#cancelUndoableCalls()
-    if (this.#replayNext()) return this.#turnSoon()
+    if (this.#call.phase.kind === 'failing') this.#cancelUndoableCalls()
+    if (this.#replayNext()) return this.#turns.soon()
     const isBehind = this.#isBehindRecords()
     this.#report(isBehind && plainAwaits.isOverdue ? plainAwaits.problem : this.#pending.problem)
-    if (isBehind) return this.#isDraining ? this.#suspend(0) : plainAwaits.watch()
-    if (this.#requested !== undefined) return this.#undoOnRequest(this.#requested)
+    if (isBehind) return this.#residency.isDraining ? this.#suspend(0) : plainAwaits.watch()
+    this.#afterReplay()
+  }
+
+  /** No record is left for the pending steps. Concludes the run if nothing more is expected of its function. */
+  #afterReplay(): void {
+    if (this.#requested !== undefined) return this.#beginSettling(this.#requested)
     if (this.#cleanup !== undefined) this.#recordLateResults()
     if (this.#recorded.unasked === undefined && this.#call.undos !== undefined) {
       this.#call.undos.writeNotes(this.#thread.clock.wallMs())
@@ -531,6 +522,11 @@ export class Replayer {
     if (this.#isFinished) return this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
+    this.#checkCode()
+  }
+
+  /** New steps begin only if the code fits the journal. A rehearsal never gets past this. */
+  #checkCode(): void {
     const { unasked, isStrict } = this.#recorded
     // An earlier execution may have ended the loop here, and begun the undos.
     if (unasked?.undoes !== undefined) for (const step of this.#live.waiting) if (this.#endsLoopAt(step)) return
@@ -543,7 +539,11 @@ export class Replayer {
     if (unasked === undefined) this.#limitKeptJournal()
     if (unasked !== undefined && !this.#mayBeginNewSteps()) return
     if (this.#needsPin) return this.#end({ kind: 'again', entries: [], needsPin: true })
-    if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turnSoon()
+    this.#execute()
+  }
+
+  #execute(): void {
+    if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turns.soon()
     this.#advance()
   }
 
@@ -584,21 +584,23 @@ export class Replayer {
   }
 
   /** The replay has got as far as it can, so the function has offered all its undos. */
-  #undoOnRequest(requested: RequestedUndos): void {
-    if (this.#beforeRequested === undefined) {
-      this.#beforeRequested = this.#situation
-      // Unless the run has got to its undos, it may have been ended in the middle of a body.
-      if (this.#recorded.unasked === undefined) this.#call.noteCutOff()
-      this.#call.noteLeftOvers()
-      this.#call.leave()
-      this.#cleanup?.close()
-      this.#cleanup = undefined
-      this.#match = undefined
-      this.#exceeded = undefined
-    }
-    if (this.#deliverNext()) return this.#turnSoon()
+  #beginSettling(requested: RequestedUndos): void {
+    const settling: Settling = { kind: 'settling', requested, before: this.#situation }
+    // Unless the run has got to its undos, it may have been ended in the middle of a body.
+    if (this.#recorded.unasked === undefined) this.#call.noteCutOff()
+    this.#call.noteLeftOvers()
+    this.#call.leave()
+    this.#cleanup?.close()
+    this.#call.changePhase(settling)
+    this.#match = undefined
+    this.#exceeded = undefined
+    this.#undoOnRequest(settling)
+  }
+
+  #undoOnRequest({ requested, before }: Settling): void {
+    if (this.#deliverNext()) return this.#turns.soon()
     if (this.#pending.size > 0) return this.#advance()
-    if (!requested.askNext(this.#call)) this.#follow(afterRequestedUndos(this.#beforeRequested, requested))
+    if (!requested.askNext(this.#call)) this.#follow(afterRequestedUndos(before, requested))
   }
 
   /** Whether the function has to get through a plain await before the next record. */
@@ -631,20 +633,29 @@ export class Replayer {
   #rehearseOn(standIns: StandIns): void {
     const { unasked } = this.#recorded
     const steps = standIns.onStandstill([...this.#live.waiting], unasked === undefined)
-    if (this.#isEnded || unasked === undefined) return
+    if (this.#turns.isStopped || unasked === undefined) return
     for (const step of steps) this.#live.skip(step)
-    if (this.#deliverNext()) this.#turnSoon()
+    if (this.#deliverNext()) this.#turns.soon()
     else this.#diverge({ step: unasked })
   }
 
   /** Whether nothing more is expected of the function. Steps that it has not awaited are executed, unless it has failed. */
   get #isFinished(): boolean {
-    if (this.#call.isLeft) return this.#pending.size === 0
-    const { returned } = this.#call
-    if (returned === undefined || this.#pending.isCleaningUp) return false
-    if (this.#hasThrown && this.#pending.undoableCalls.length > 0) return false
-    if (this.#hasThrown) return ![...this.#live.waiting].some((step) => this.#resumesAfterFailure(step))
-    return !this.#pending.hasUnawaitedWork()
+    const pending = this.#pending
+    switch (this.#call.phase.kind) {
+      case 'running':
+        return false
+      case 'failing':
+        if (pending.isCleaningUp || pending.undoableCalls.length > 0) return false
+        return ![...this.#live.waiting].some((step) => this.#resumesAfterFailure(step))
+      case 'returning':
+      case 'cancelling':
+      case 'abandoning':
+        return this.#call.returned !== undefined && !pending.isCleaningUp && !pending.hasUnawaitedWork()
+      case 'undoing':
+      case 'settling':
+        return pending.size === 0
+    }
   }
 
   /** Whether a crash may have cut the body off while the failed function waited for its result, to undo it. */
@@ -656,10 +667,8 @@ export class Replayer {
     return this.#recorded.unasked === undefined && this.#thread.standIns === undefined
   }
 
-  /** Whether the function has failed before any cancellation. Only cleanups begin from then on. */
-  get #hasThrown(): boolean {
-    const { returned } = this.#call
-    return returned !== undefined && 'error' in returned && this.#cleanup === undefined
+  get #cleanup(): Cleanup | undefined {
+    return cleanupOf(this.#call.phase)
   }
 
   /** Whether a cancellation is still waiting, for example for a step that is not cancellable. */
@@ -668,7 +677,8 @@ export class Replayer {
   }
 
   #listenerTest(): (step: PendingStep) => boolean {
-    const isDeaf = this.#call.returned !== undefined || this.#cleanup?.cutShort !== undefined || this.#isShielding
+    const { returned, phase } = this.#call
+    const isDeaf = returned !== undefined || phase.kind === 'abandoning' || this.#isShielding
     return isDeaf ? (step) => isCleanup(step) : this.#pending.listenerTest()
   }
 
@@ -747,7 +757,7 @@ export class Replayer {
       if (outcome.kind === 'done' && rejected?.has(step) === true && rejected.get(step) === undefined) {
         rejected.set(step, outcome)
         this.#record(step, { ...outcome, isCancelled: true })
-        this.#turnSoon()
+        this.#turns.soon()
       } else this.#live.ended.delete(step)
     }
   }
@@ -759,7 +769,7 @@ export class Replayer {
       if (outcome.kind !== 'done' || outcome.type !== 'step' || !this.#pending.has(step.id)) continue
       if (wouldOvertake?.(step) === true) continue
       this.#deliver(step, outcome)
-      this.#turnSoon()
+      this.#turns.soon()
       return true
     }
     return false
@@ -812,30 +822,34 @@ export class Replayer {
     const report = (problem: string | undefined): void => this.#send({ kind: 'trouble', trouble: problem })
     this.#cleanup?.close()
     this.#send({ kind: 'cancelling' })
-    this.#cleanup = new Cleanup(names, this.#call.askedCount, this.#thread.clock, report, () => this.#turnSoon())
-    return this.#cleanup
+    const cleanup = new Cleanup(names, this.#call.askedCount, this.#thread.clock, report, () => this.#turns.soon())
+    this.#call.changePhase({ kind: 'cancelled', cleanup })
+    return cleanup
   }
 
   /** Otherwise a loop that catches every error would never end. */
   #endsLoopAt(step: PendingStep): boolean {
     const repeated = this.#cleanup?.repeated
     if (repeated === undefined || hasEffect(step.identity) || isCleanup(step)) return false
-    this.#cutShort(
+    this.#abandon(
       `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
     )
     return true
   }
 
   /** Ends the run as soon as the cancelled code has stopped, and takes no more steps. */
-  #cutShort(remark?: string): void {
-    const cleanup = this.#cleanup ?? this.#beginCleanup([])
-    cleanup.cutShort = { remark: remark ?? cleanup.cutShort?.remark }
+  #abandon(remark: string | undefined): void {
+    this.#call.changePhase({ kind: 'abandoned', cleanup: this.#cleanup ?? this.#beginCleanup([]), remark })
+    this.#leaveOnceStopped()
+  }
+
+  #leaveOnceStopped(): void {
     if (this.#pending.size > 0) {
       if (!this.#stopBodies()) return
       this.#call.noteLeftOvers()
     }
     this.#call.leave()
-    this.#turnSoon()
+    this.#turns.soon()
   }
 
   /** Labels of the cancelled code that is still running. Children are not included. */
@@ -853,16 +867,14 @@ export class Replayer {
   #awaitFunction(): void {
     // A function without steps does its work here. It may finish like a step, and has only its job's signal.
     const hasSteps = this.#call.askedCount > 0
-    if (this.#isDraining && hasSteps && !this.#isStopping()) return this.#suspend(0)
+    if (this.#residency.isDraining && hasSteps && !this.#isStopping()) return this.#suspend(0)
     this.#writer.flush()
     if (this.#cancelReason === undefined) return
     const isListening = hasSteps && this.#call.hasSignal && this.#recorded.isEmpty
-    if (isListening && this.#cancelIfAsked()) return this.#turnSoon()
+    if (isListening && this.#cancelIfAsked()) return this.#turns.soon()
     const remark = hasSteps ? 'Its function awaited something that is not a step, and was left there.' : undefined
     const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : graceMs
-    this.#cancelTimer = this.#thread.clock.after(timeoutMs, () => {
-      if (!this.#isTurnDue) this.#cutShort(remark)
-    })
+    this.#turns.afterIdle(timeoutMs, () => this.#abandon(remark))
     if (hasSteps) return
     this.#isJobAborted = true
     this.#abortJob()
@@ -882,19 +894,19 @@ export class Replayer {
       ({ cancellation, mustResume }) => cancellation?.isOfRun === true && mustResume !== true,
     )
     if (live.ended.size === 0 || unbegun.length === 0)
-      return this.#waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
+      return this.#residency.waitUntil(Infinity, 0, this.#stoppingCode().length > 0)
     for (const step of unbegun) live.advance(step, this.#thread.clock.wallMs())
-    this.#turnSoon()
+    this.#turns.soon()
   }
 
   #advance(): void {
     if (this.#isStopping()) return this.#awaitStop()
-    if (this.#cleanup?.cutShort !== undefined && !this.#call.isLeft) return this.#cutShort()
+    if (this.#call.phase.kind === 'abandoning') return this.#leaveOnceStopped()
     if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
       const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
       return this.#end(failedEndOf(this.#situation, new CardumenError('too-large', message, { executed: 'yes' })))
     }
-    if (this.#mustLeaveThread()) return this.#executeAgain()
+    if (this.#residency.mustLeaveThread()) return this.#executeAgain()
     const live = this.#live
     const nowMs = this.#thread.clock.wallMs()
     const endedBefore = live.ended.size
@@ -907,86 +919,51 @@ export class Replayer {
     const mayBegin = this.#pending.beginTest()
     const wouldOvertake = this.#pending.overtakingTest()
     for (const step of live.waitingByTime()) {
-      const isDropped = this.#hasThrown && !isCleanup(step) && step.cancellation === undefined
-      if (wouldOvertake(step) || (isDropped && !this.#resumesAfterFailure(step))) continue
+      if (wouldOvertake(step) || this.#isDroppedByFailure(step)) continue
       if (this.#endsLoopAt(step)) return
-      const isUndoableCall = step.request.type === 'call' && step.cancellation !== undefined && hasUndo(step)
-      if (this.#call.returned !== undefined && mayHaveLost(step.tracked) && !isUndoableCall) continue
-      const isHeld = this.#isShielding && !isShielded(step, this.#recorded.unasked !== undefined)
-      if (!mayBegin(step) || (isHeld && step.cancellation === undefined)) continue
-      if (this.#pending.awaitsStraggler(step)) continue
-      // The next owner could not run a `once` step that is recorded as begun.
-      if (this.#isDraining && step.request.type === 'step' && step.latest?.kind !== 'began') continue
+      if (!mayBegin(step) || this.#isHeldBack(step)) continue
       live.advance(step, nowMs, isListening(step))
       if (!live.waiting.has(step)) continue
       if (dueMsOf(step) <= nowMs) awaitsCommit = true
       else wakeAtMs = Math.min(wakeAtMs, dueMsOf(step))
     }
-    if (live.ended.size > endedBefore || this.#isFinished) this.#turnSoon()
+    if (live.ended.size > endedBefore || this.#isFinished) this.#turns.soon()
     if (this.#isCuttingOff)
       live.cutOff(cancellationOf(this.#history.key, 'timed-out', undefined, this.#exceeded), isShielded)
-    const isBusy = awaitsCommit || live.isRunning || this.#isTurnDue
-    if (!isBusy && this.#isDraining) {
+    this.#wait(wakeAtMs, nowMs, awaitsCommit || live.isRunning || this.#turns.isDue)
+  }
+
+  #isDroppedByFailure(step: PendingStep): boolean {
+    if (this.#call.phase.kind !== 'failing' || isCleanup(step) || step.cancellation !== undefined) return false
+    return !this.#resumesAfterFailure(step)
+  }
+
+  #isHeldBack(step: PendingStep): boolean {
+    const { request, cancellation, tracked, latest } = step
+    const isUndoableCall = request.type === 'call' && cancellation !== undefined && hasUndo(step)
+    if (this.#call.returned !== undefined && mayHaveLost(tracked) && !isUndoableCall) return true
+    const awaitsCancellation = this.#isShielding && cancellation === undefined
+    if (awaitsCancellation && !isShielded(step, this.#recorded.unasked !== undefined)) return true
+    if (this.#pending.awaitsStraggler(step)) return true
+    // The next owner could not run a `once` step that is recorded as begun.
+    return this.#residency.isDraining && request.type === 'step' && latest?.kind !== 'began'
+  }
+
+  /** Every step has done what it can in this turn. */
+  #wait(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
+    const isIdle = !isBusy && this.#live.ended.size === 0
+    if (!isBusy && this.#residency.isDraining) {
       if (!this.#deliverSuccess()) this.#suspend(0)
-      return
-    }
-    if (!isBusy && live.ended.size === 0 && this.#mayPark) return this.#park(wakeAtMs)
-    this.#waitUntil(wakeAtMs, nowMs, isBusy || live.ended.size > 0 || this.#call.plainAwaits.isWorking)
-  }
-
-  get #mayPark(): boolean {
-    const { plainAwaits, returned } = this.#call
-    if (!plainAwaits.isWorking || this.#history.mayPark !== true) return false
-    if ((returned ?? this.#cancelReason ?? this.#requested) !== undefined) return false
-    return this.#writer.durableLength === this.#writer.length && plainAwaits.isOnlyGuessed
-  }
-
-  #park(wakeAtMs: number): void {
-    this.#parked = { progress: this.#call.progress, wakeAtMs }
-    this.#attemptTimer?.reset()
-    this.#output?.flush()
-    this.#send({ kind: 'parked', wait: { ...this.#suspension(wakeAtMs), isParked: true } })
-  }
-
-  #onParkedTurn(progressBefore: number, wakeAtMs: number): void {
-    const { plainAwaits, progress, returned } = this.#call
-    plainAwaits.look()
-    if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
-    if (this.#isDraining) this.#suspend(0)
-    else if (progress !== progressBefore || (returned ?? this.#cancelReason) !== undefined)
-      this.#send({ kind: 'gone on' })
-    else if (!plainAwaits.isWorking) this.#suspend(wakeAtMs)
-  }
-
-  /** Before a `once` step begins, the run leaves a shared thread. It stays if that would cut off other steps. */
-  #mustLeaveThread(): boolean {
-    const { waiting, ended } = this.#live
-    if (!this.#hasOnceSteps || this.#history.isThreadShared !== true || this.#isDraining) return false
-    if (![...waiting].some((step) => step.latest === undefined && isOnce(step))) return false
-    this.#send({ kind: 'once' })
-    return !this.#live.isRunning && ended.size === 0
-  }
-
-  #waitUntil(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
-    const { clock } = this.#thread
-    const length = this.#writer.recordCount
-    const delayMs = wakeAtMs - nowMs
-    if (!isBusy && length <= cheapReplayEntriesMax) return this.#suspend(wakeAtMs)
-    this.#writer.flush()
-    if (!isBusy) this.#attemptTimer?.reset()
-    const lingerMs = Math.min(length, lingerMsMax)
-    if (!isBusy && delayMs > lingerMs)
-      this.#cancelTimer = clock.after(lingerMs, () => {
-        if (!this.#isTurnDue) this.#suspend(wakeAtMs)
-      })
-    else if (delayMs !== Infinity)
-      this.#cancelTimer = clock.after(Math.min(delayMs, wallClockReadMs), () => this.#turnSoon())
+    } else if (isIdle && this.#cancelReason === undefined && this.#residency.mayPark) {
+      this.#output?.flush()
+      this.#residency.park(this.#suspension(wakeAtMs))
+    } else this.#residency.waitUntil(wakeAtMs, nowMs, !isIdle || this.#call.plainAwaits.isWorking)
   }
 
   #suspend(wakeAtMs: number): void {
     if (this.#isCuttingOff) return this.#endTimedOut()
     const problem = wakeAtMs === 0 ? undefined : this.#call.plainAwaits.problem
-    this.#isAsleep = wakeAtMs !== 0 && problem === undefined
+    if (wakeAtMs !== 0 && problem === undefined) this.#residency.onAsleep()
     this.#end({
       ...this.#suspension(wakeAtMs),
       isWarm: wakeAtMs !== 0 && this.#keepWarm(),
@@ -1007,8 +984,7 @@ export class Replayer {
 
   #keepWarm(): boolean {
     const { key, executionId } = this.#history
-    const { recordCount, kept } = this.#writer
-    if (recordCount <= cheapReplayEntriesMax || executionId === undefined) return false
+    if (this.#residency.isCheapToReplay || executionId === undefined) return false
     if ((this.#cleanup ?? this.#requested ?? this.#recorded.unasked) !== undefined) return false
     this.#history = { ...this.#history, journal: [], inbox: [] }
     this.#rehearsals = undefined
@@ -1016,7 +992,7 @@ export class Replayer {
     if (this.#recorded.isEmpty && !this.#recorded.changesKeys) this.#recorded = new RecordedSteps([], false)
     if (this.#match?.isSettled === true) this.#match = undefined
     // A value may be both in the kept journal and in the function's variables.
-    const sizeBytes = this.#writer.sizeBytes * (kept === undefined ? 1 : 2)
+    const sizeBytes = this.#writer.sizeBytes * (this.#writer.kept === undefined ? 1 : 2)
     return this.#thread.warmRuns?.keep(key, { executionId, replayer: this, sizeBytes }) ?? false
   }
 
@@ -1026,16 +1002,17 @@ export class Replayer {
   }
 
   #conclude(): void {
-    const mustUndo = this.#hasThrown || this.#cleanup !== undefined
+    const hasThrown = hasFailed(this.#call.phase)
+    const mustUndo = hasThrown || this.#cleanup !== undefined
     if (mustUndo && isUndoing(this.#situation) && undoNext(this.#situation)) return
     const { unasked } = this.#recorded
     const mismatch = unasked === undefined ? this.#match?.beforeSteps([], undefined) : { step: unasked }
     if (mismatch !== undefined) return this.#diverge(mismatch)
     if (this.#cleanup !== undefined) return this.#concludeCancelled(this.#cleanup)
-    if (this.#hasThrown && this.#live.isRunning) this.#live.cutOff(endOf(this.#history.key), () => false)
-    if (this.#hasThrown && this.#deliverSuccess()) return
+    if (hasThrown && this.#live.isRunning) this.#live.cutOff(endOf(this.#history.key), () => false)
+    if (hasThrown && this.#deliverSuccess()) return
     // An undo, or the next attempt, must not overtake these bodies. Their end causes another turn.
-    if (this.#hasThrown ? this.#live.isRunning : this.#pending.abortStragglers()) {
+    if (hasThrown ? this.#live.isRunning : this.#pending.abortStragglers()) {
       if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
       // Meanwhile a fork or another owner must see the cleanups that have run.
       return this.#writer.flush()
@@ -1045,7 +1022,7 @@ export class Replayer {
       if (
         'target' in step.request &&
         step.latest === undefined &&
-        (!this.#hasThrown || step.number < this.#call.askedAtReturn)
+        (!hasThrown || step.number < this.#call.askedAtReturn)
       )
         this.#live.advance(step, this.#thread.clock.wallMs())
     const returned = this.#call.returned as Returned
@@ -1062,7 +1039,7 @@ export class Replayer {
     if (code.length > 0 && cleanup.isOverdue && !isNeeded)
       return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
     if (this.#isStopping()) return this.#advance()
-    this.#follow(afterCleanup(this.#situation))
+    this.#follow(afterCleanup(this.#situation, remarkOf(this.#call.phase)))
   }
 
   get #situation(): Situation {
@@ -1118,7 +1095,7 @@ export class Replayer {
   }
 
   #send(message: FromReplayer, isUrgent = message.kind === 'timing'): void {
-    if (!this.#isEnded) this.#thread.send(message, isUrgent)
+    if (!this.#turns.isStopped) this.#thread.send(message, isUrgent)
   }
 }
 
