@@ -26,12 +26,13 @@ interface Case {
   /** The effects, and then the last state. */
   readonly log: string
   readonly problem?: RegExp
+  readonly error?: RegExp
 }
 
 const nothing = z.null()
 
 function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): void {
-  for (const [title, { main, options, events = [], log: expected, problem }] of Object.entries(cases))
+  for (const [title, { main, options, events = [], log: expected, problem, error }] of Object.entries(cases))
     it(title, () => {
       const log: string[] = []
       const keys = new Set<string>()
@@ -73,6 +74,7 @@ function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): v
             const description = await run.describe()
             assert.equal([...log, description.state].join(' '), expected)
             assert.match(description.problem ?? '', problem ?? /^$/)
+            if (error !== undefined) await assert.rejects(run.result(), { message: error })
           }),
         { members: events.includes('crash') ? 3 : 2, hosts: 2 },
       )
@@ -192,8 +194,13 @@ const alerting: Case['main'] = async ({ act, flaky }) => {
 
 describe('a work that declares its cleanups', () =>
   check('declared', {
-    'begins nothing after a cancellation': { main: newsletter, events: ['cancel'], log: 'ana cancelled' },
-    'begins nothing in a lost branch': { main: lostBranch, log: 'done' },
+    'begins nothing after a cancellation': {
+      main: newsletter,
+      events: ['cancel'],
+      log: 'ana cancelled',
+      problem: /skipped "eva"\./,
+    },
+    'begins nothing in a lost branch': { main: lostBranch, log: 'done', problem: /skipped "pay.card.charge"/ },
     'keeps its attempts after a step in catch': { main: alerting, options: attempts, log: 'load alert done' },
     'gives a late result to a cleanup, which may sleep and race': {
       async main({ act, wait }) {
@@ -251,6 +258,46 @@ describe('a work that declares its cleanups', () =>
     'stops a library through the signal of its branch': {
       main: (tools) => step.race('race', { listen: () => listen(tools), quick: () => tools.act('quick', 500) }),
       log: 'a quick tidy done',
+    },
+  }))
+
+describe('a step that a cancellation skips', () =>
+  check('declared', {
+    'is a problem after a deadline, also in a replay': {
+      main: ({ act, wait }) =>
+        wait()
+          .finally(() => act('refund'))
+          .finally(() => step.cleanup(() => step.sleep('replay', 1_000))),
+      options: { deadlineMs: 1_000 },
+      log: 'failed',
+      problem: /^A cancellation skipped "refund"\./,
+    },
+    'is a problem behind the ordinary steps that follow a late result': {
+      main: ({ act }) =>
+        act('charge', 2_000)
+          .then(() => Promise.all([act('pack'), step.all('all', { a: () => act('ship') })]))
+          .catch(() => act('refund')),
+      events: ['cancel'],
+      log: 'charge cancelled',
+      problem: /^A cancellation skipped "refund"\./,
+      error: /It did not begin "pack", "all.a.ship"\.$/,
+    },
+    'is only in the error if it may be ordinary work': {
+      main: ({ act }) => act('work', 2_000).finally(() => act('unlock')),
+      events: ['cancel'],
+      log: 'work cancelled',
+      error: /It did not begin "unlock"\.$/,
+    },
+    'is no problem in a branch that has only waited for its turn': {
+      main({ act, flaky }) {
+        const { promise: turn, resolve } = Promise.withResolvers<void>()
+        return step.all('all', {
+          flaky,
+          first: () => act('first', 2_000).finally(resolve),
+          second: () => turn.then(() => act('second')),
+        })
+      },
+      log: 'first failed',
     },
   }))
 

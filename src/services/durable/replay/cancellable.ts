@@ -7,6 +7,8 @@ export interface Cancellable {
   cancellation?: Error
   /** Its latest step has succeeded despite the cancellation, so its code may still pass a point of no return. */
   hasLateSuccess?: boolean
+  /** Whether its latest cancelled or refused step has thrown. Unset until such a step has settled. */
+  wasTold?: boolean
   /** Created when its code reads `step.signal`. */
   source?: SignalSource
   /** The first step with an effect that was requested after the cancellation, outside of `step.cleanup`. */

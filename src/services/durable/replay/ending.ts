@@ -250,8 +250,9 @@ export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd
   call.noteLeftOvers()
   call.noteOwed(false)
   const verdict = verdictOfCancellation(situation)
+  const remarks = [call.skipped?.remark, remark].filter(Boolean).join(' ') || undefined
   return {
-    ...outcomeOfCancellation(history.key, cancelReason, remark, exceeded),
+    ...outcomeOfCancellation(history.key, cancelReason, remarks, exceeded),
     entries: writer.takeUnsent(),
     ...verdict,
     ...keptBefore(situation, cleanup?.from ?? 0, verdict.needsForce === true),

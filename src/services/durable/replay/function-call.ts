@@ -33,6 +33,7 @@ import { PlainWrites } from './plain-writes.ts'
 import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
+import { SkippedSteps } from './skipped-steps.ts'
 import type { KnownClasses } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
@@ -123,6 +124,8 @@ export class FunctionCall {
   hasSignal = false
   /** Unset if the function declares its cleanups. */
   undeclared: UndeclaredCleanups | undefined
+  /** Created by the first step that declared cleanups refuse. */
+  skipped: SkippedSteps | undefined
   /** A step that it has asked for after a retry, although that has followed an undone one. */
   staleStep: StepIdentity | undefined
   readonly #root: Cancellable = {}
@@ -362,6 +365,7 @@ export class FunctionCall {
     if (cancellation !== undefined) {
       if (this.undeclared === undefined) {
         this.#cancellableOf(site).hasLateSuccess = false
+        this.#noteRefused(name, cancelled[0] as Cancellable)
         return this.#refuse(name, cancellation)
       }
       if (this.undeclared.refuses(name, site.branch) || isStale) return this.#refuse(name, cancellation)
@@ -380,6 +384,12 @@ export class FunctionCall {
     this.askedCount++
     this.progress++
     return promise
+  }
+
+  #noteRefused(name: string, cancelled: Cancellable): void {
+    this.skipped ??= new SkippedSteps()
+    const isFirstReaction = this.skipped.add(name, cancelled)
+    if (isFirstReaction && this.#caller.thread().standIns === undefined) this.skipped.warn(this.name, this.#run.key)
   }
 
   #isStale(name: string, { type }: StepRequest): boolean {
@@ -591,8 +601,10 @@ export class FunctionCall {
     const isAfterReturn = this.returned !== undefined
     const { branch, cancellation } = step
     const cancellable = this.#cancellableOf(step)
-    if (cancellation !== undefined && cancellable.cancellation !== undefined)
+    if (cancellation !== undefined && cancellable.cancellation !== undefined) {
       cancellable.hasLateSuccess = !isFailure(outcome)
+      cancellable.wasTold = isFailure(outcome)
+    }
     this.#noteEffect(step, outcome)
     if (hasResult && branch?.cancellation !== undefined && cancellation !== undefined) {
       if (outcome.isLate === true) branch.hasLateResult = true
