@@ -114,6 +114,8 @@ export interface EntryBase {
    * far before it applies the entry.
    */
   readonly reached?: number
+  /** The ids of the steps of which two attempts have returned different results since the previous entry. */
+  readonly discarded?: readonly string[]
 }
 
 /** The fields of an entry that ends an attempt of a step's body. */

@@ -11,6 +11,7 @@ import { precedes, type StepPosition } from '../journal/dependencies.ts'
 import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
 import { graceMs } from './cleanup.ts'
+import { discardedText } from './discarded-results.ts'
 import type { RecordedSteps } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
 import {
@@ -247,6 +248,11 @@ export class FunctionCall {
     this.remarks.push(...this.remarksOnRestartedUndos)
   }
 
+  get remarkOnDiscarded(): string | undefined {
+    const { discarded } = this.#caller.writer
+    return discarded && discardedText(discarded)
+  }
+
   /** The body of a transaction need not be idempotent, so its author may expect the same of its plain `undo`. */
   get remarksOnRestartedUndos(): string[] {
     return [...(this.#caller.writer.ledger?.restarted ?? [])].flatMap((id) => {
@@ -379,7 +385,7 @@ export class FunctionCall {
     this.undeclared?.onAsked(step.identity, cancelled)
     if (this.returned === undefined) this.failed.onAsked()
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
-    this.undos?.onAsked(step, request.type === 'step' && (request.repeatable ?? site.isRepeatable) === true)
+    this.undos?.onAsked(step, step.isRepeatable)
     this.#reportWrites()
     this.askedCount++
     this.progress++
@@ -501,7 +507,7 @@ export class FunctionCall {
   #add(
     name: string,
     request: StepRequest,
-    { branch, cleanupDepth }: Site,
+    { branch, cleanupDepth, isRepeatable }: Site,
     occurrence = this.locations.countOf(name),
   ): { step: PendingStep; promise: Promise<unknown> } {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
@@ -516,6 +522,7 @@ export class FunctionCall {
       number: this.askedCount,
       branch,
       cleanupDepth,
+      isRepeatable: request.type === 'step' && (request.repeatable ?? isRepeatable) === true,
       request: this.#caller.thread().intercept?.(identity, request) ?? request,
       tracked: this.#races.onAsked(promise, identity, 'map' in request ? request.map : undefined),
       location: this.locations.locationOf(request.type === 'step' ? request.body : undefined),

@@ -25,6 +25,9 @@ export class JournalWriter {
   patches: readonly Patch[] | undefined
   /** While this is set, each entry takes it with it. */
   reached: number | undefined
+  /** The ids of the steps that have discarded a result, and those of them that the next entry takes with it. */
+  discarded: Set<string> | undefined
+  #newlyDiscarded: readonly string[] | undefined
   readonly #send: (message: FromReplayer) => void
   readonly #unsent: Entry[] = []
 
@@ -42,13 +45,20 @@ export class JournalWriter {
   append(entry: Entry): void {
     const placed = this.reached === undefined ? entry : { ...entry, reached: this.reached }
     const whole = this.patches === undefined ? placed : { ...placed, patches: this.patches }
-    this.#push(whole)
+    this.#push(this.#newlyDiscarded === undefined ? whole : { ...whole, discarded: this.#newlyDiscarded })
+    this.#newlyDiscarded = undefined
     if (entry.kind === 'child' || this.patches !== undefined) this.barrier = this.length
     this.patches = undefined
   }
 
   note({ type, name, occurrence }: StepIdentity, note: UndoNote, atMs: number): void {
     this.#push({ kind: 'undo', type, name, occurrence, note, atMs })
+  }
+
+  noteDiscarded(id: string): void {
+    this.discarded ??= new Set()
+    if (!this.discarded.has(id)) this.#newlyDiscarded = [...(this.#newlyDiscarded ?? []), id]
+    this.discarded.add(id)
   }
 
   #push(entry: Entry): void {
@@ -63,6 +73,7 @@ export class JournalWriter {
     this.length++
     if (entry.kind !== 'undo') this.recordCount++
     this.ledger?.add(entry)
+    if (entry.discarded !== undefined) for (const id of entry.discarded) (this.discarded ??= new Set()).add(id)
   }
 
   flush(): void {

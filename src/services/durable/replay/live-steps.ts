@@ -13,6 +13,7 @@ import { identityOf } from '../journal/entries.ts'
 import { type RetriedCalls, retriedCallsOf } from '../journal/records.ts'
 import type { Cancellable } from './cancellable.ts'
 import { graceMs } from './cleanup.ts'
+import { AttemptResults } from './discarded-results.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import type { Arrival, RunHistory, RunningBody, RunOrigin, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
@@ -39,6 +40,8 @@ export interface PendingStep extends Located {
   readonly branch: Branch | undefined
   /** Set for a step of a cleanup: the number of branches around the cleanup. Cancelling them spares the step. */
   readonly cleanupDepth: number | undefined
+  /** The step or its `step.cleanup` has the option `repeatable`. */
+  readonly isRepeatable: boolean
   resolve(value: unknown): void
   reject(error: unknown): void
   /** The body waits until this many entries are durable, because they decide the step's occurrence and so its key. */
@@ -59,6 +62,8 @@ export interface PendingStep extends Located {
   mayHaveEffect?: boolean
   /** Records the late result of an attempt that timed out. Called if the following attempt fails. */
   succeedLate?: () => void
+  /** Set once an attempt was aborted, since several may then return. */
+  results?: AttemptResults
 }
 
 /** One branch of a `step.all` or `step.race`. */
@@ -532,6 +537,7 @@ export class LiveSteps {
       activity.hasReturned = this.#stop(step, activity)
       if (activity.hasReturned) this.#succeed(step, result, details)
       else if (isAwaited) this.#onLateResult(activity, result, details)
+      this.#compareResult(activity, result, isAwaited)
     } catch (error) {
       const isInDoubt = leavesDoubt(activity, request, error)
       const isLatest = this.running.get(step) === activity
@@ -543,15 +549,28 @@ export class LiveSteps {
     this.#forget(activity)
   }
 
+  #compareResult(activity: Activity, result: unknown, isAwaited: boolean): void {
+    const { step, hasReturned } = activity
+    if (step.results === undefined || step.isRepeatable) return
+    if (hasReturned !== true && this.#mayHaveGivenUp(activity)) return
+    const { bytes } = this.values.ofStep(result, () => `The result of ${labelOf(step.identity)}`, 'yes')
+    step.results.add(bytes, !isAwaited && hasUndo(step) && !this.running.has(step))
+  }
+
   /**
-   * Handles a body that returns after it was aborted. A body that has read its signal may just have given up, so its
-   * result is dropped unless cleanups are declared or the step has an undo.
+   * An aborted body that has read its signal may return just because of that. So its result is dropped, unless cleanups are
+   * declared or the step has an undo.
    */
-  #onLateResult({ step, hasReadSignal, hasStrayError }: Activity, result: unknown, details: Details): void {
-    const mayHaveGivenUp = hasReadSignal === true && !this.areCleanupsDeclared && !hasUndo(step)
+  #mayHaveGivenUp({ step, hasReadSignal }: Activity): boolean {
+    return hasReadSignal === true && !this.areCleanupsDeclared && !hasUndo(step)
+  }
+
+  /** Handles a body that returns after it was aborted. */
+  #onLateResult(activity: Activity, result: unknown, details: Details): void {
+    const { step, hasStrayError } = activity
     const earlier = this.ended.get(step)
     if (earlier?.kind === 'done') return
-    if (mayHaveGivenUp || hasStrayError === true) return this.noteDoubt(step, true)
+    if (this.#mayHaveGivenUp(activity) || hasStrayError === true) return this.noteDoubt(step, true)
     if (this.running.has(step)) step.succeedLate ??= () => this.#succeed(step, result, details)
     else if (earlier === undefined || this.areCleanupsDeclared) this.#succeed(step, result, details)
     else this.#succeed(step, result, { ...details, abort: earlier.value })
@@ -561,6 +580,7 @@ export class LiveSteps {
   #abandon(activity: Activity, reason: Error): boolean {
     if (this.running.get(activity.step) !== activity) return false
     activity.step.abortedCount++
+    activity.step.results ??= new AttemptResults(activity.step.identity, this.#key, this.#context.writer)
     this.#aborted.set(
       activity,
       this.#context.clock.after(graceMs, () => {

@@ -1,0 +1,53 @@
+/**
+ * Reports the steps of which two attempts have returned different results. An attempt that has timed out may still succeed,
+ * but a step keeps one result, and its undo gets only that. Equal results count as one effect, as with an idempotency key.
+ */
+import { equalBytes } from '../../../base/bytes.ts'
+import { warnOnce } from '../../../base/options.ts'
+import type { StepIdentity } from '../../../platform/journal.ts'
+import { identityOf, idOf } from '../journal/entries.ts'
+import type { JournalWriter } from './journal-writer.ts'
+import { labelOf, listOf } from './step-requests.ts'
+
+const cure =
+  'Look for an effect that is left over, and let the body pass on its key and signal, or raise its timeoutMs. Mark a step that only reads as repeatable.'
+
+/** The results of one step, from the time at which an attempt of it was aborted. */
+export class AttemptResults {
+  #first: Uint8Array | undefined
+  readonly #step: StepIdentity
+  readonly #runKey: string
+  readonly #writer: JournalWriter
+
+  constructor(step: StepIdentity, runKey: string, writer: JournalWriter) {
+    this.#step = step
+    this.#runKey = runKey
+    this.#writer = writer
+  }
+
+  /** @param isLost - an undo needs this result, but it is too late, and no running attempt will give one to compare. */
+  add(result: Uint8Array, isLost: boolean): void {
+    if (this.#first === undefined) {
+      this.#first = result
+      if (isLost) this.#warn('came too late for its undo')
+    } else if (!equalBytes(this.#first, result)) {
+      this.#writer.noteDiscarded(idOf(this.#step))
+      this.#warn('differs from that of another attempt')
+    }
+  }
+
+  /** The execution may have ended, and then this is the only report. The steps of a loop share one warning. */
+  #warn(fact: string): void {
+    const text = `A result of the step "${this.#step.name.replace(/\d+/g, 'N')}" ${fact}, and was discarded.`
+    warnOnce(
+      'CARDUMEN_RESULT_DISCARDED',
+      text,
+      () => `${cure} See ${labelOf(this.#step)} of the run "${this.#runKey}".`,
+    )
+  }
+}
+
+export function discardedText(ids: ReadonlySet<string>): string {
+  const labels = listOf(Array.from(ids, (id) => labelOf(identityOf(id))))
+  return `Attempts of ${labels} returned different results, and a discarded result is never undone. ${cure}`
+}
