@@ -14,6 +14,7 @@ import { type Invoke, isFrozenWrite, Offence, refuse } from './invocation.ts'
 
 type AnyInput = LabInput<unknown, unknown, unknown, unknown>
 type AnyEffects = LabEffects<unknown, unknown, unknown, unknown>
+type Fields = Readonly<Record<string, unknown>>
 type QueuedEffect = (effects: AnyEffects) => void
 type AnyFunction = (...args: readonly unknown[]) => unknown
 /** Checks what a function has returned, and returns what the driver gets. */
@@ -158,7 +159,7 @@ function checkedStep<Input extends AnyInput | undefined>(invoke: Invoke, code: o
         if (isThenable(result)) return result
         if (isNewState(result, state))
           throw new Offence('valid-values', 'returns a new state instead of changing the one that it was given')
-        if (flawIn(input, 0) === undefined && dataKey(input) === dataKey(given)) return void plain('state', state)
+        if (flawIn(input, 0) === undefined && isSameData(input, given)) return void plain('state', state)
         // A machine may keep its input and change it later, so it is frozen only now, for a second try that shows the line.
         const again = (): unknown => step(before, frozen(clonePlain(given)), context, sink)
         throw new Offence('read-only-input', 'changes its input', frozenWriteIn(again))
@@ -249,13 +250,53 @@ function flawIn(value: unknown, depth: number): Flaw | undefined {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return undefined
   if (depth > depthMax) return { what: `a cycle, or over ${depthMax} levels,`, path: [] }
   const prototype: unknown = Object.getPrototypeOf(value)
-  if (!isCollection(value) && prototype !== Object.prototype && prototype !== null)
-    return { what: `an instance of ${value.constructor.name}`, path: [] }
-  for (const [key, held] of isCollection(value) ? value.entries() : Object.entries(value)) {
-    const flaw = flawIn(held, depth + 1) ?? (value instanceof Map ? flawIn(key, depth + 1) : undefined)
-    if (flaw !== undefined) return value instanceof Set ? flaw : { ...flaw, path: [key, ...flaw.path] }
+  if (prototype === Object.prototype || prototype === null) return flawInFields(value, depth + 1)
+  if (isCollection(value)) return flawInItems(value, depth + 1)
+  return { what: `an instance of ${value.constructor.name}`, path: [] }
+}
+
+/** This runs over the whole state after every step, so it makes no list of entries. */
+function flawInFields(fields: object, depth: number): Flaw | undefined {
+  for (const key in fields) {
+    const flaw = Object.hasOwn(fields, key) ? flawIn((fields as Fields)[key], depth) : undefined
+    if (flaw !== undefined) return { ...flaw, path: [key, ...flaw.path] }
   }
   return undefined
+}
+
+function flawInItems(items: unknown[] | Map<unknown, unknown> | Set<unknown>, depth: number): Flaw | undefined {
+  if (items instanceof Map) {
+    for (const [key, held] of items) {
+      const flaw = flawIn(held, depth) ?? flawIn(key, depth)
+      if (flaw !== undefined) return { ...flaw, path: [key, ...flaw.path] }
+    }
+    return undefined
+  }
+  let index = 0
+  for (const held of items) {
+    const flaw = flawIn(held, depth)
+    if (flaw !== undefined) return items instanceof Set ? flaw : { ...flaw, path: [index, ...flaw.path] }
+    index++
+  }
+  return undefined
+}
+
+/** Most inputs are plain objects of primitives, which are compared without writing them as text. */
+function isSameData(left: unknown, right: unknown): boolean {
+  return hasSameFields(left, right) || dataKey(left) === dataKey(right)
+}
+
+function hasSameFields(left: unknown, right: unknown): boolean {
+  if (!isPlainObject(left) || !isPlainObject(right)) return Object.is(left, right)
+  const keys = Object.keys(left)
+  return (
+    keys.length === Object.keys(right).length &&
+    keys.every((key) => Object.hasOwn(right, key) && hasSameFields(left[key], right[key]))
+  )
+}
+
+function isPlainObject(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
 }
 
 function flawText(name: string, { what, path }: Flaw): string {
