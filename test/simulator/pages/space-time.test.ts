@@ -99,6 +99,14 @@ describe('an exported trace', withBrowser, () => {
     await assertUsable(page)
   })
 
+  it("keeps the numbers of the lab's messages where their other fields do not fit", async () => {
+    await sandbox.run(['lab', 'textbook-sequencer', '--break', 'lossy-links', '--save', 'sequencer.trace'])
+    const page = await exported('sequencer.trace', { viewport: { width: 360, height: 900 } })
+    const labels = page.locator('.said text', { hasText: /^ORDERED/ })
+    await labels.first().waitFor()
+    for (const label of await labels.allTextContents()) assert.match(label, /^ORDERED (?:number=)?\d /)
+  })
+
   it('speaks Spanish, and filters', async () => {
     const page = await exported('bakery.trace', { locale: 'es-CL' })
     await page.getByRole('searchbox', { name: 'Solo pasos con…' }).fill('] := 1')

@@ -11,6 +11,8 @@ const font = '12px system-ui, sans-serif'
 const boldTones = new Set<Phrase['tone']>(['outcome', 'fault'])
 /** A shorter piece of a text says nothing. */
 const pieceWidthMin = 28
+/** Sums of widths are not exact. */
+const roundingPx = 0.01
 const pens = [font, `600 ${font}`].map((each) => {
   const pen = document.createElement('canvas').getContext('2d')
   if (pen !== null) pen.font = each
@@ -21,23 +23,31 @@ export function widthOf(text: string, tone: Phrase['tone'] = 'plain'): number {
   return pens[Number(boldTones.has(tone))]?.measureText(text).width ?? 8 * text.length
 }
 
-/** The width that the phrases need without their details. */
+/** The width that the phrases need without their details, or with the brief forms of those that have one. */
 export function neededWidth(phrases: readonly Phrase[]): number {
-  const main = phrases.filter(({ tone }, index) => tone !== 'detail' || index === 0)
-  return main.reduce((sum, { text, tone }) => sum + widthOf(`${text} `, tone), 0)
+  return phrases.reduce((sum, phrase, index) => sum + leastWidth(phrase, index), 0)
+}
+
+function leastWidth({ text, tone, brief }: Phrase, index: number): number {
+  const least = tone === 'detail' && index > 0 ? brief : text
+  return least === undefined ? 0 : widthOf(`${least} `, tone)
 }
 
 /** Details get only the room that the other phrases leave. Each fitted phrase ends with a space. */
 export function fit(phrases: readonly Phrase[], room: number): Fitted {
   let spare = room - neededWidth(phrases)
   let width = 0
-  const fitted = phrases.flatMap(({ text, tone }, index) => {
+  const fitted = phrases.flatMap((phrase, index) => {
+    const { text, tone, brief } = phrase
     const isDetail = tone === 'detail' && index > 0
-    const shown = shortened(`${text} `, isDetail ? spare : room - width, tone)
+    const least = leastWidth(phrase, index)
+    const own = isDetail ? Math.min(least + Math.max(0, spare), room - width + roundingPx) : room - width
+    const isBrief = brief !== undefined && widthOf(`${text} `, tone) > own
+    const shown = shortened(`${isBrief ? brief : text} `, own, tone)
     if (shown === '') return []
     const taken = widthOf(shown, tone)
     width += taken
-    if (isDetail) spare -= taken
+    if (isDetail) spare -= taken - least
     return [{ text: shown, tone }]
   })
   return { phrases: fitted, width }

@@ -11,6 +11,8 @@ export interface Phrase {
   readonly text: string
   /** A class of the style sheet. `detail` is left out first where there is no room. */
   readonly tone: 'plain' | 'detail' | 'outcome' | 'fault' | 'odd'
+  /** Stands in for a detail that does not fit. It claims its room as a name does. */
+  readonly brief?: string
 }
 
 const t = words(
@@ -82,13 +84,18 @@ const t = words(
 export const fateTexts = t.fates
 /** More than fits in the widest row. */
 const lengthMax = 400
+const briefNumbersMax = 2
 const callBookkeeping = ['slot', 'sequence', 'incarnation', 'token', 'port', 'window', 'priority', 'count', 'caller']
 
 /** What stands on the row's arrow. */
 export function labelOf({ event, arrow }: Row): readonly Phrase[] {
   if (arrow === undefined) return []
   const [name, detail] = partsOf(arrow.content, omittedIn(event))
-  return phrases([name, 'plain'], [arrow.isAgain ? t.again : '', 'odd'], [detail, 'detail'])
+  const label = phrases([name, 'plain'], [arrow.isAgain ? t.again : '', 'odd'], [detail, 'detail'])
+  // In the lab, a message's numbers are its sequence number, ballot or time, which the lesson is about.
+  const numbers = Object.values(arrow.content.detail).filter(Number.isInteger).slice(0, briefNumbersMax)
+  if (event.state === undefined || numbers.length === 0) return label
+  return label.map((phrase) => (phrase.tone === 'detail' ? { ...phrase, brief: numbers.join(' ') } : phrase))
 }
 
 /** What stands beside the row's node: its cause unless that is a message, its outcomes, and what it changed. */
