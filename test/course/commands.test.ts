@@ -94,6 +94,13 @@ describe('a student', () => {
     )
   })
 
+  it('tells a failed condition from a passed one without colour', slow, () => {
+    handIn('repair-election.ts', solution('repair-election/right.ts').replace('200', '120'))
+    assert.match(cardumen(['grade', 'repair-election.ts']).text, /^✖ +0\/0 +crashes\/highest-leads$/m)
+    handIn('repair-election.ts', solution('repair-election/right.ts'))
+    assert.match(cardumen(['grade', 'repair-election.ts']).text, /^✔ +0\/0 +crashes\/highest-leads$/m)
+  })
+
   it('repeats the run of a seed in a project that npm init has made CommonJS', slow, () => {
     handIn('project/package.json', '{ "type": "commonjs" }')
     const machine = 'export default { initial: () => ({}), idle() {}, step() { this.idle() } } as Solution'

@@ -64,7 +64,9 @@ function text(students: readonly Student[], language: Language): string {
       const { checks, notGraded } = graded
       const lines = checks.flatMap((check, index) => {
         const { name, cause = name, why, replay } = check
-        const line = `  ${score(check, why === undefined)}  ${name}`
+        // A condition has 0/0 points whether it holds or not, and colours are lost in a file.
+        const mark = why === undefined ? styled('green', '✔') : styled('red', '✖')
+        const line = `${mark} ${score(check, why === undefined)}  ${name}`
         const details = [...(why?.split('\n') ?? []), ...(replay === undefined ? [] : [visible(replay)])].map(
           (each) => `         ${each}`,
         )
