@@ -11,6 +11,7 @@ import { parseVariantName } from '../../src/lab/protocol/variant.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { slow } from '../support/effort.ts'
 import { graded, hasLost, solutionText } from './graded.ts'
+import { floodingCommit, learningBy, skippingWriteBack } from './variations.ts'
 
 const withNow: Edit = [' }, effects) {', ', now }, effects) {']
 
@@ -26,6 +27,11 @@ function afterTenMinutes(code: string): Edit {
 const givesUp = first(
   'if (input.timer && (state.tries = (state.tries ?? 0) + 1) > 100) return; if (input.call) state.tries = 0',
 )
+
+const countsRoundsInMemory: Edit = [
+  'Math.ceil(state.promised / members.length)',
+  '(state.round = (state.round ?? 0) + 1)',
+]
 
 /** By extreme: an exercise, a mistake, and the edits that put it into the right solution. */
 const mistakes: Readonly<Record<string, readonly (readonly [string, string, ...Edit[]])[]>> = {
@@ -108,6 +114,94 @@ const mistakes: Readonly<Record<string, readonly (readonly [string, string, ...E
     ['repair-retries', 'counts its calls in four bits', ['++state.number', '++state.number % 16']],
     ['write-broadcast', 'remembers 50 texts', first('if (known.size > 50) known.delete([...known.keys()][0])')],
   ],
+  'aimed-crashes': [
+    [
+      'write-broadcast',
+      'relays a text at most twice',
+      [
+        'if (unacked.size === 0)',
+        'if (data.hops > 2) return; data = { ...data, hops: (data.hops ?? 0) + 1 }; if (unacked.size === 0)',
+      ],
+    ],
+    ['write-commit', 'floods for two rounds', floodingCommit('2')],
+    [
+      'repair-election',
+      'repeats an election only once',
+      ['else holdElection()', 'else if (!state.hasRetried) { state.hasRetried = true; holdElection() }'],
+      ['state.leader = from', 'state.hasRetried = false'],
+    ],
+    [
+      'write-election',
+      'stops after three leaders',
+      first('if (input.call && state.leaders?.size > 2) return'),
+      ['effects.outcome', 'state.leaders = new Set(state.leaders).add(input.from); effects.outcome'],
+    ],
+    [
+      'repair-retries',
+      'allows ten calls for each life',
+      [
+        'message.life > reply.life…reply.number)',
+        '10 * message.life + message.number > 10 * reply.life + reply.number',
+      ],
+    ],
+    [
+      'repair-commit',
+      'aborts in doubt after a second restart',
+      ['self === coordinator ?', '(self === coordinator || input.records.length > 1) ?'],
+    ],
+  ],
+  'restarted-callers': [
+    ['write-consensus', 'reuses a ballot', countsRoundsInMemory],
+    [
+      'write-consensus',
+      'reuses a ballot, and prefers the last of two equal ones',
+      countsRoundsInMemory,
+      ['accepted.ballot >', 'accepted.ballot >='],
+    ],
+    [
+      'write-consensus',
+      'takes the promises to its last life',
+      countsRoundsInMemory,
+      ["'PREPARE' && ballot >=", "'PREPARE' && ballot >"],
+    ],
+  ],
+  learners: [
+    ['repair-consensus', 'learns from equal values of different ballots', learningBy('value')],
+    [
+      'write-consensus',
+      'chooses a value that all promises have',
+      [
+        'if (attempt.replies.add',
+        `if (accepted) attempt.values = { ...attempt.values, [from]: accepted.value }
+        const equal = Object.values(attempt.values ?? {}).filter((each) => each === accepted?.value)
+        if (equal.length > members.length / 2) return effects.send(members, { ...accepted, kind: 'CHOSEN' })
+        if (attempt.replies.add`,
+      ],
+    ],
+  ],
+  readers: [['write-store', 'does not write back what two members have', ...skippingWriteBack('1')]],
+  'long-visits': [
+    [
+      'write-exclusion',
+      'tells only one successor that it is inside',
+      first('if (input.call) state.hasTold = false'),
+      ['phase: state.phase })', "phase: state.hasTold ? 'outside' : state.phase })"],
+      [
+        'state.coordinator = coordinator',
+        "state.hasTold ||= coordinator !== state.coordinator && state.phase === 'inside'; state.coordinator = coordinator",
+      ],
+    ],
+  ],
+  'late-votes': [
+    [
+      'repair-commit',
+      'says yes when it is asked for the fourth time',
+      [
+        'state.isAsked = true',
+        '{ state.isAsked = true; state.asks = (state.asks ?? 0) + 1; state.isReady ||= state.asks > 3 }',
+      ],
+    ],
+  ],
   'steady-contention': [
     ['write-exclusion', 'serves the newest request first', ['shift()', 'pop()']],
     ['write-exclusion', 'serves the lowest member first', ['shift()', 'sort().shift()']],
@@ -142,3 +236,13 @@ for (const [runs, rows] of Object.entries(mistakes))
       const { violations } = await scenario.run(header.plan, { macrotask: (run) => run() })
       assert.deepEqual(violations, [header.violation])
     })
+
+it('the explorer crashes a second member of a commit', slow, async () => {
+  const exercise = exercises.find(({ name }) => name === 'write-commit')
+  assert.ok(exercise && 'levels' in exercise)
+  const level = exercise.levels.find(({ name }) => name === 'crashes')
+  assert.ok(level)
+  const text = edited(solutionText(exercise.name), [['members.slice(state.round)', 'members.slice(state.round, 2)']])
+  const { checks } = await graded({ ...exercise, levels: [{ ...level, seeds: 0, extremes: [] }] }, text)
+  assert.match(checks.find(({ name }) => name === 'crashes/atomicity')?.flaw?.text ?? '', /crashes[^]*crashes/)
+})

@@ -130,9 +130,59 @@ const consensusMistakes: Files = {
 }
 
 const otherPaxos: Files = {
+  'promises each ballot only once': [["'PREPARE' && ballot >=", "'PREPARE' && ballot >"]],
   'doubles its timeouts': [
     ['200 + 400 * random.next()', '(state.waitMs = 2 * (state.waitMs ?? 25)) * (1 + random.next())'],
   ],
+}
+
+/** Edits the commit so that all tell all their result, for so many rounds. Each round outlasts one more crash. */
+export function floodingCommit(rounds: string): Edit {
+  return [
+    'const { votes, proposals }…\n  },',
+    `const heard = (state.heard ??= Array.from({ length: ${rounds} + 1 }, () => ({})))
+    if (input.call) effects.send(members, { kind: 'VOTE', round: 0, isYes: input.call.vote === 'yes' })
+    if (input.message) heard[input.message.round][input.from] = input.message.isYes
+    for (const said of heard.slice(state.round)) {
+      if (members.some((member) => isUp(member) && !(member in said))) return
+      const isYes = members[state.round === 0 ? 'every' : 'some']((member) => said[member])
+      if (++state.round < heard.length) effects.send(members, { kind: 'RESULT', round: state.round, isYes })
+      else effects.outcome({ kind: isYes ? 'committed' : 'aborted' })
+    }
+  },`,
+  ]
+}
+
+/** Edits the Paxos with learners so that they ask what was accepted, and count the answers with an equal field. */
+export function learningBy(field: 'ballot' | 'value'): Edit {
+  return [
+    '...state.chosen })',
+    `...state.chosen })
+      else if (state.accepted) effects.send(from, { kind: 'TELL', ...state.accepted })
+      return
+    }
+    if (message.kind === 'TELL') {
+      state.told = { ...state.told, [from]: message.${field} }
+      const equal = Object.values(state.told).filter((each) => each === message.${field})
+      if (equal.length > members.length / 2) effects.send(members, { ...message, kind: 'CHOSEN' })`,
+  ]
+}
+
+/** Edits the store so that a read does not write back what more than so many members have. */
+export function skippingWriteBack(count: string): Edit[] {
+  return [
+    ['state.id++', 'state.id++; state.seen = {}'],
+    [
+      'if (copy.version >',
+      "if (kind === 'ANSWER' && id === state.id) state.seen[input.from] = copy.version\nif (copy.version >",
+    ],
+    [
+      'if (!state.chosen)',
+      `const equal = Object.values(state.seen).filter((each) => each === state.copy.version)
+      if (!state.toWrite && equal.length > ${count}) state.chosen ??= state.copy
+      if (!state.chosen)`,
+    ],
+  ]
 }
 
 const persist = 'effects.persist({ promised: state.promised, accepted: state.accepted })'
@@ -251,7 +301,10 @@ export const variations: Readonly<Record<string, Variations>> = {
         ["!== 'message'", "!== 'message' || input.message === 'NOISE'"],
       ],
     },
-    right: { 'waits for just a round trip': [['50', '21']] },
+    right: {
+      'waits for just a round trip': [['50', '21']],
+      'is patient': [['50', '1000']],
+    },
   },
   'repair-commit': {
     failing: {
@@ -277,8 +330,12 @@ export const variations: Readonly<Record<string, Variations>> = {
       ],
     },
     partial: { 'waits for a crashed m1': [['isUp(leader)', "(leader === 'm1' || isUp(leader))"]] },
+    right: { 'floods for as many rounds as there are members': [floodingCommit('members.length')] },
   },
-  'repair-consensus': { failing: consensusMistakes },
+  'repair-consensus': {
+    failing: consensusMistakes,
+    right: { 'learns from a majority with one ballot': [learningBy('ballot')] },
+  },
   'write-consensus': {
     failing: {
       ...consensusMistakes,
@@ -328,6 +385,7 @@ export const variations: Readonly<Record<string, Variations>> = {
       'takes a half for a majority': [['<= n / 2', '< n / 2']],
     },
     right: {
+      'does not write back what a majority has': skippingWriteBack('n / 2'),
       'draws its round numbers, and repeats quickly': [
         ['index }', 'index, random }'],
         ['state.id++', 'state.id = random.next()'],

@@ -4,7 +4,7 @@
  * All work is bounded by counts, never by time, so that a grade is the same on every computer.
  */
 import type { Random } from '../../base/random.ts'
-import type { TraceHook } from '../../platform/trace.ts'
+import type { TraceEvent, TraceHook } from '../../platform/trace.ts'
 import type { Plan, Scenario } from '../../simulator/scenario.ts'
 import type { PlanOptions } from '../../simulator/search/plans.ts'
 import type { AnySolution, Assumptions, Problem } from '../problems/problem.ts'
@@ -47,6 +47,8 @@ export interface Level {
   readonly assumptions: Assumptions & Partial<Pick<Problem, 'client'>>
   /** The most states to explore; with 0 there is no exploration. */
   readonly statesMax: number
+  /** The most states of a second exploration, with two crashes. By default there is none. */
+  readonly twoCrashStatesMax?: number
   readonly seeds: number
   /** Draws the members and faults of a seed. */
   plan(scenario: Scenario, seed: number): Plan
@@ -61,7 +63,7 @@ export interface Level {
   readonly points: Readonly<Record<string, number>>
 }
 
-/** Runs with clocks, delays or clients that a level allows, but that its usual seeds never have. */
+/** Runs with clocks, delays, crashes or clients that a level allows, but that its usual seeds never have. */
 export interface Extreme {
   /** In kebab-case. Saved runs refer to the extreme by this name. */
   readonly name: string
@@ -71,7 +73,12 @@ export interface Extreme {
   /** Changes the clients or the claims. */
   pose?(problem: Problem): Problem
   draw(scenario: Scenario, random: Random): PlanOptions
+  /** Called once for each seed, if a seed has several runs. */
+  sequel?(scenario: Scenario, random: Random): Sequel
 }
+
+/** Derives the next run of a seed from the events of its last one. Undefined ends the seed. */
+export type Sequel = (plan: Plan, events: readonly TraceEvent[]) => Plan | undefined
 
 /**
  * A limit on messages, measured without faults under the assumptions of the first level, up to the last call or outcome of a run.

@@ -13,6 +13,7 @@ import type { PlanOptions } from '../../simulator/search/plans.ts'
 import { type Call, oneInside, type Outcome } from '../exclusion/problem.ts'
 import type { Claim } from '../protocol/claim.ts'
 import type { Extreme } from './exercise.ts'
+import { fewRounds, withLongVisits, withRounds } from './harder-problems.ts'
 import { cutOff, storm, stormMs } from './storms.ts'
 
 const hourMs = 3_600_000
@@ -114,13 +115,7 @@ export function fewCalls(needed?: string): Extreme {
   return {
     name: 'few-calls',
     seeds: 60,
-    pose: (problem) => ({
-      ...problem,
-      client(setup) {
-        const rounds = pick(setup.random, [0, 0, 1, 2])
-        return rounds === 0 && setup.self !== needed ? [] : problem.client({ ...setup, rounds })
-      },
-    }),
+    pose: withRounds(fewRounds, needed),
     draw: (scenario, random) => stormAmong(pick(random, [3, 4]), scenario, random),
   }
 }
@@ -139,6 +134,29 @@ export const manyCalls: Extreme = {
       { kind: 'reorder', atMs: 0, untilMs: stormMs, rate: 0.3, laterMsMax: 4_000 },
     ],
   }),
+}
+
+/** For mutual exclusion: one visit outlasts all crashes of a storm. */
+export const longVisits: Extreme = {
+  name: 'long-visits',
+  seeds: 150,
+  pose: withLongVisits,
+  draw: (scenario, random) => stormAmong(pick(random, [4, 5]), scenario, random),
+}
+
+/** For commit: some members vote only after the crashes and first timeouts, and such a vote is often a no. */
+export const lateVotes: Extreme = {
+  name: 'late-votes',
+  seeds: 150,
+  pose: (problem) => ({
+    ...problem,
+    client(setup) {
+      const { random } = setup
+      const late = { call: { kind: 'vote', vote: pick(random, ['yes', 'no']) }, afterMs: stormMs * random.next() }
+      return problem.client(setup).map((step) => (random.below(3) === 0 ? late : step))
+    },
+  }),
+  draw: (scenario, random) => stormAmong(pick(random, [3, 4]), scenario, random),
 }
 
 /** The ledger counts the entries since each waiting member asked. */

@@ -24,6 +24,69 @@ export function posed(problem: Problem, field = ''): Problem {
   }
 }
 
+export const fewRounds = [0, 0, 1, 2]
+
+/**
+ * Draws the amount of work for each life of each client.
+ * @param needed - a member that makes its essential call even with 0 rounds.
+ */
+export function withRounds(choices: readonly number[], needed?: string): (problem: Problem) => Problem {
+  return (problem) => ({
+    ...problem,
+    client(setup) {
+      const rounds = pick(setup.random, choices)
+      return rounds === 0 && setup.self !== needed ? [] : problem.client({ ...setup, rounds })
+    },
+  })
+}
+
+/**
+ * Some lives make many calls in quick succession, and others none. All take them from the same number of rounds, because
+ * the names of the jobs are unique only then.
+ */
+export function withUnevenLives(problem: Problem): Problem {
+  const rounds = 24
+  return {
+    ...problem,
+    client: (setup) =>
+      problem
+        .client({ ...setup, rounds })
+        .slice(0, pick(setup.random, [0, 1, 1, 2, rounds]))
+        .map((step) => ({ ...step, afterMs: 10 * setup.random.next() })),
+  }
+}
+
+/** A member may stay inside, and the others wait, through several crashes. */
+export function withLongVisits(problem: Problem): Problem {
+  const few = withRounds([0, 1, 1, 2])(problem)
+  return {
+    ...few,
+    client: (setup) =>
+      few.client(setup).map((step) => {
+        const isLeaving = step.until === undefined
+        return isLeaving ? { ...step, afterMs: pick(setup.random, [5, 700, 700]) } : step
+      }),
+  }
+}
+
+/**
+ * Few members call elections, one after another, so that several leaders can crash in one run. The last call, which must
+ * have the right result, comes seconds after the last aimed crash.
+ */
+export function withSpacedElections(problem: Problem): Problem {
+  return {
+    ...problem,
+    client({ index, random }) {
+      if (random.below(4) >= (index === 0 ? 3 : 1)) return []
+      const pausesMs = pick(random, [
+        [0, 7_000],
+        [0, 1_500, 1_500, 4_000],
+      ])
+      return pausesMs.map((ms) => ({ call: { kind: 'elect' }, afterMs: ms + 100 * random.next() }))
+    },
+  }
+}
+
 /** m1 begins with a write, so that there is something to read. Any member may go on writing, so that writes meet. */
 export const busyStore: typeof storeProblem = {
   ...storeProblem,

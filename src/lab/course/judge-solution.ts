@@ -7,6 +7,7 @@
  * All members run in one thread, so a variable of the module would let them agree without a message. The searches give each
  * call a new copy of the module. To name that mistake, a few seeds run again with one copy, which must change nothing.
  */
+import { assert } from '../../base/assert.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { TraceEvent } from '../../platform/trace.ts'
 import { dataKey } from '../../simulator/explorer/canonical-text.ts'
@@ -18,9 +19,10 @@ import { planOf } from '../../simulator/search/plans.ts'
 import { shrink } from '../../simulator/search/shrink.ts'
 import { traced } from '../../simulator/search/traced.ts'
 import { encodeTrace } from '../../simulator/traces/saved-trace.ts'
-import type { Budget, Extreme, Language, Level, MachineExercise } from './exercise.ts'
+import type { Budget, Extreme, Language, Level, MachineExercise, Sequel } from './exercise.ts'
 import { checkName, eventsText, failure, type Flaw, type Verdict } from './grade.ts'
 import type { AnySolution } from '../problems/problem.ts'
+import type { Exploration } from '../protocol/algorithm.ts'
 import { modelOf } from '../protocol/model.ts'
 import { functionsOf, withRules, withValuesMax } from '../protocol/rules.ts'
 import { scenarioOf } from '../protocol/scenario.ts'
@@ -38,10 +40,13 @@ export interface Judging {
 }
 
 type Student = Omit<StudentModule, 'close'>
+type Run = Awaited<ReturnType<typeof traced>>
 
 /** The most events of all public, or all secret, seeds of one level or extreme, and of one seed. */
 const levelEventsMax = 1_000_000
 const seedEventsMax = 50_000
+/** An extreme that derives runs from each other ends after this many events, and that costs no points. */
+const derivedEventsMax = 100_000
 const seedValuesMax = 10_000_000
 const budgetSeeds = 5
 const twinSeeds = 3
@@ -110,7 +115,10 @@ class LevelJudge {
 
   async *verdicts(): AsyncGenerator<Verdict, void, void> {
     this.way = '--explore'
-    if (this.#level.statesMax > 0) yield* this.#explore()
+    const { statesMax, twoCrashStatesMax } = this.#level
+    if (statesMax > 0) yield* this.#explore({})
+    if (statesMax > 0 && twoCrashStatesMax !== undefined)
+      yield* this.#explore({ crashesMax: 2, statesMax: twoCrashStatesMax })
     this.way = '--simulate'
     yield* this.#simulateAll()
     for (const extreme of this.#level.extremes ?? []) {
@@ -144,20 +152,20 @@ class LevelJudge {
     return { checks: ['budget'] }
   }
 
-  *#explore(): Generator<Verdict, void, void> {
+  *#explore(limits: Exploration): Generator<Verdict, void, void> {
     while (this.#open.length > 0) {
       const variant = this.#variant(this.#open, this.#student.solution, this.#student.invoke)
-      const { counterexample } = explore(modelOf(variant), { nowMs: () => 0 })
+      const { counterexample } = explore(modelOf(variant, limits), { nowMs: () => 0 })
       this.#student.endSearch()
       if (counterexample === undefined) return
       const violation = counterexample.violation.replace(/^\S+ threw: /, 'rules: ')
       const [claim = '', text = ''] = violation.split(/: (.*)/s)
-      const { members, bounds } = modelOf(variant)
+      const { members, bounds } = modelOf(variant, limits)
       const settings = { members: members.length, bounds }
       const header = scheduleHeader(labModelPrefix + this.#nameFor(claim), settings, { ...counterexample, violation })
       const trace = encodeTrace({ ...header, module: this.#judging.module }, counterexample.events)
       const { choices } = counterexample
-      const steps = choices.length > toldStepsMax ? [] : [...replay(modelOf(variant), choices)]
+      const steps = choices.length > toldStepsMax ? [] : [...replay(modelOf(variant, limits), choices)]
       yield this.#broken(
         claim,
         { text: [text, ...steps.map((step) => step.text)].join('\n  '), trace },
@@ -173,34 +181,51 @@ class LevelJudge {
   }
 
   async *#simulate(first: number, isSecret: boolean): AsyncGenerator<Verdict, void, void> {
-    const { seeds } = this.#extreme ?? this.#level
-    let eventsLeft = levelEventsMax
-    for (let seed = first; seed < first + seeds && this.#open.length > 0; ) {
-      const eventsMax = Math.min(eventsLeft, seedEventsMax)
-      const scenario = this.#scenario(this.#open, eventsMax)
-      const drawn = this.#plan(scenario, seed)
-      const found = await scenario.run(drawn, surroundings)
-      const [broken] = found.violations
-      if (broken === undefined) {
-        eventsLeft -= found.events
-        seed++
-        continue
-      }
-      this.#student.endSearch()
-      const isCut = found.events > eventsMax
-      const plan = isCut || isEndless(broken) ? drawn : await this.#shrunk(scenario, drawn, found)
-      const { events, report } = await this.#traced(scenario, plan)
-      const [violation = broken] = report.violations
-      const origin = { digest: report.digest, violation, module: this.#judging.module }
-      const header = { kind: 'run', scenario: this.#nameFor(violation.claim), plan, ...origin } as const
-      const trace = isSecret || isCut ? eventsText(events) : encodeTrace(header, events)
-      yield this.#broken(violation.claim, { text: violation.text, trace }, events)
+    const extreme = this.#extreme
+    const { seeds } = extreme ?? this.#level
+    const isDerived = extreme?.sequel !== undefined
+    let eventsSpent = 0
+    for (let seed = first; seed < first + seeds; seed++) {
+      const random = randomStream(seed, extreme?.name ?? 'usual')
+      let plan: Plan | undefined
+      let sequel: Sequel | undefined
+      do {
+        if (this.#open.length === 0 || (isDerived && eventsSpent > derivedEventsMax)) return
+        const eventsMax = Math.min(levelEventsMax - eventsSpent, seedEventsMax)
+        const scenario = this.#scenario(this.#open, eventsMax)
+        plan ??= extreme ? planOf(scenario, seed, extreme.draw(scenario, random)) : this.#level.plan(scenario, seed)
+        const { report, events }: Run = isDerived
+          ? await traced(scenario, plan, surroundings)
+          : { report: await scenario.run(plan, surroundings), events: [] }
+        if (report.violations.length > 0) {
+          // The same plan runs again, for the remaining claims.
+          yield await this.#verdictOn(scenario, plan, report, { isSecret, isCut: report.events > eventsMax })
+        } else {
+          eventsSpent += report.events
+          sequel ??= extreme?.sequel?.(scenario, random)
+          plan = sequel?.(plan, events)
+        }
+      } while (plan !== undefined)
     }
   }
 
-  #plan(scenario: Scenario, seed: number): Plan {
-    if (this.#extreme === undefined) return this.#level.plan(scenario, seed)
-    return planOf(scenario, seed, this.#extreme.draw(scenario, randomStream(seed, this.#extreme.name)))
+  /** Shrinks and saves a run that has broken a claim. */
+  async #verdictOn(
+    scenario: Scenario,
+    drawn: Plan,
+    found: Report,
+    { isSecret, isCut }: { readonly isSecret: boolean; readonly isCut: boolean },
+  ): Promise<Verdict> {
+    const [broken] = found.violations
+    assert(broken !== undefined, 'the run has broken a claim')
+    this.#student.endSearch()
+    const plan = isCut || isEndless(broken) ? drawn : await this.#shrunk(scenario, drawn, found)
+    const { events, report } = await this.#traced(scenario, plan)
+    const [violation = broken] = report.violations
+    const origin = { digest: report.digest, violation, module: this.#judging.module }
+    const header = { kind: 'run', scenario: this.#nameFor(violation.claim), plan, ...origin } as const
+    const trace = isSecret || isCut ? eventsText(events) : encodeTrace(header, events)
+    return this.#broken(violation.claim, { text: violation.text, trace }, events)
   }
 
   /** A smaller run must stay within the level's assumptions: one crash is a minority of three members, but not of two. */
@@ -224,7 +249,7 @@ class LevelJudge {
     }
   }
 
-  async #traced(scenario: Scenario, plan: Plan): ReturnType<typeof traced> {
+  async #traced(scenario: Scenario, plan: Plan): Promise<Run> {
     const run = await traced(scenario, plan, surroundings)
     this.#student.endSearch()
     return run
@@ -253,9 +278,14 @@ class LevelJudge {
 
   /** Each run starts a new count of values. */
   #scenario(claims: readonly string[], eventsMax: number, solution = this.#student.solution): Scenario {
-    const counted = (): Scenario =>
-      scenarioOf(this.#variant(claims, solution, withValuesMax(this.#student.invoke, seedValuesMax)), eventsMax)
-    return { ...counted(), run: (...args) => counted().run(...args) }
+    let counted = this.#student.invoke
+    const variant = this.#variant(claims, solution, (invocation, call) => counted(invocation, call))
+    const scenario = scenarioOf(variant, eventsMax)
+    const run: Scenario['run'] = (...args) => {
+      counted = withValuesMax(this.#student.invoke, seedValuesMax)
+      return scenario.run(...args)
+    }
+    return { ...scenario, run }
   }
 
   #variant(claims: readonly string[], solution: AnySolution, invoke: Student['invoke']): Variant {

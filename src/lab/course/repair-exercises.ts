@@ -6,11 +6,13 @@ import { commitProblem } from '../problems/commit.ts'
 import { consensusProblem } from '../problems/consensus.ts'
 import { electionProblem } from '../problems/election.ts'
 import { rpcProblem } from '../problems/rpc.ts'
+import { aimedCrashes } from './aimed-crashes.ts'
 import { edited } from './edited.ts'
 import type { MachineExercise } from './exercise.ts'
 import {
   delaysUpTo,
   fewCalls,
+  lateVotes,
   manyCalls,
   offsetClocks,
   onLossyLinks,
@@ -18,7 +20,16 @@ import {
   otherSizes,
   steadyContention,
 } from './extremes.ts'
-import { consensusWithLearners, posed, repeatedVisits, twoSnapshots } from './harder-problems.ts'
+import {
+  consensusWithLearners,
+  fewRounds,
+  posed,
+  repeatedVisits,
+  twoSnapshots,
+  withRounds,
+  withSpacedElections,
+  withUnevenLives,
+} from './harder-problems.ts'
 import {
   bullyText,
   chandyLamportText,
@@ -27,7 +38,7 @@ import {
   rpcText,
   twoPhaseCommitText,
 } from './textbook-texts.ts'
-import { inTurns } from './turns.ts'
+import { inTurns, learners } from './turns.ts'
 import { butFirst, calm, level, losses, lossesOnly, reordering, synchronous, threeMembers } from './usual-levels.ts'
 
 export const repairExercises: readonly MachineExercise[] = [
@@ -51,7 +62,7 @@ export const repairExercises: readonly MachineExercise[] = [
             es: 'se pierden o repiten mensajes, y los clientes se reinician',
           },
           seeds: 400,
-          extremes: [...onLossyLinks, fewCalls(), manyCalls],
+          extremes: [...onLossyLinks, fewCalls(), manyCalls, aimedCrashes(20, withUnevenLives)],
         },
         { 'at-most-once': 10, reply: 0, progress: 0 },
         { ...butFirst, restarts: true, exploration: { members: 2, crashesMax: 1 } },
@@ -165,7 +176,10 @@ export const repairExercises: readonly MachineExercise[] = [
     outcomes: ['elected'],
     levels: [
       level(
-        { ...synchronous, extremes: [offsetClocks, delaysUpTo(80), otherSizes, fewCalls()] },
+        {
+          ...synchronous,
+          extremes: [offsetClocks, delaysUpTo(80), otherSizes, fewCalls(), aimedCrashes(60, withSpacedElections)],
+        },
         { agreement: 10, 'highest-leads': 0 },
         { delay: { kind: 'uniform', minMs: 1, maxMs: 79 } },
       ),
@@ -202,7 +216,8 @@ export const repairExercises: readonly MachineExercise[] = [
             es: 'se pierden mensajes, y los miembros caen y se reinician',
           },
           seeds: 300,
-          extremes: onLossyLinks,
+          twoCrashStatesMax: 4_000,
+          extremes: [...onLossyLinks, lateVotes, aimedCrashes(40)],
         },
         { atomicity: 10, veto: 0, termination: 0, 'no-needless-abort': 0 },
         { restarts: true, durationMs: 100, exploration: { members: 2, crashesMax: 1, duplicatesMax: 0 } },
@@ -240,12 +255,17 @@ export const repairExercises: readonly MachineExercise[] = [
           },
           statesMax: 0,
           seeds: 300,
-          extremes: [...onLossyLinks, fewCalls('m2')],
+          extremes: [...onLossyLinks, fewCalls('m2'), aimedCrashes(20, withRounds(fewRounds, 'm2'))],
         },
         { agreement: 10, validity: 0, termination: 0 },
         { ...threeMembers, mortal: () => ['m1'], durationMs: 200, quietMs: 30_000 },
       ),
-      inTurns(posed(consensusProblem, 'value'), { seeds: 600, points: { agreement: 0, validity: 0 }, restarts: false }),
+      inTurns(posed(consensusProblem, 'value'), {
+        seeds: 600,
+        points: { agreement: 0, validity: 0 },
+        restarts: false,
+        extremes: [learners],
+      }),
     ],
     skeleton: edited(paxosText, [
       ['type Message =', "type Message =\n  | { kind: 'ASK' }"],

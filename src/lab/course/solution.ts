@@ -28,16 +28,18 @@ export function forwardingTo({ start, describe }: AnySolution, machine: () => An
 }
 
 export function algorithmAt(
-  { name, problem: usual }: MachineExercise,
+  { name, problem: stated }: MachineExercise,
   solution: AnySolution,
   level: Level,
   claimNames: readonly string[],
   extreme?: Extreme,
 ): AnyAlgorithm {
+  const { client, ...assumptions } = level.assumptions
+  const usual = client === undefined ? stated : { ...stated, client }
   const problem = extreme?.pose?.(usual) ?? usual
   const claims = problem.claims.filter((claim) => claimNames.includes(claim.name))
   const exploration = { ...level.assumptions.exploration, ...(level.statesMax > 0 && { statesMax: level.statesMax }) }
-  return underProblem({ ...problem, claims }, solution, { ...level.assumptions, name, exploration })
+  return underProblem({ ...problem, claims }, solution, { ...assumptions, name, exploration })
 }
 
 /** The settings `level`, `claim` and `runs` are in the variant's name, so that a saved run repeats, but the machine does not see them. */

@@ -6,11 +6,14 @@ import { consensusProblem } from '../problems/consensus.ts'
 import { electionProblem } from '../problems/election.ts'
 import { exclusionProblem } from '../problems/exclusion.ts'
 import { snapshotProblem } from '../problems/snapshot.ts'
+import { aimedCrashes } from './aimed-crashes.ts'
 import type { MachineExercise } from './exercise.ts'
 import {
   delaysUpTo,
   fewCalls,
+  lateVotes,
   longDelays,
+  longVisits,
   manyCalls,
   offsetClocks,
   onLossyLinks,
@@ -18,9 +21,9 @@ import {
   otherSizes,
   steadyContention,
 } from './extremes.ts'
-import { busyStore, posed } from './harder-problems.ts'
+import { busyStore, fewRounds, posed, withLongVisits, withRounds, withSpacedElections } from './harder-problems.ts'
 import { stormOrOutagePlan } from './storms.ts'
-import { inTurns } from './turns.ts'
+import { inTurns, learners, readers, restartedCallers } from './turns.ts'
 import {
   butFirst,
   calm,
@@ -101,8 +104,12 @@ export const writeExercises: readonly MachineExercise[] = [
     skeleton: broadcastSkeleton,
     levels: [
       level(calm, broadcast(3), detector),
-      level({ ...crashes, extremes: [longDelays] }, broadcast(5), detector),
-      level({ ...losses, extremes: [...onLossyLinks, fewCalls(), manyCalls] }, broadcast(7), detector),
+      level({ ...crashes, extremes: [longDelays, aimedCrashes(150, withRounds([0, 0, 1]))] }, broadcast(5), detector),
+      level(
+        { ...losses, extremes: [...onLossyLinks, fewCalls(), manyCalls, aimedCrashes(60, withRounds([0, 0, 1]))] },
+        broadcast(7),
+        detector,
+      ),
     ],
     budget: { members: 5, call: 'send', messagesPerCallMax: 8, points: 5 },
   },
@@ -153,7 +160,11 @@ export const writeExercises: readonly MachineExercise[] = [
         ...butFirst,
       }),
       level(
-        { ...crashes, seeds: 300, extremes: [steadyContention, ...onReliableLinks, fewCalls()] },
+        {
+          ...crashes,
+          seeds: 300,
+          extremes: [steadyContention, ...onReliableLinks, fewCalls(), longVisits, aimedCrashes(100, withLongVisits)],
+        },
         exclusion(7),
         exclusive,
       ),
@@ -175,7 +186,13 @@ export const writeExercises: readonly MachineExercise[] = [
     // Without crashes a fixed leader is right, so that level has no points. The same goes for consensus and the store.
     levels: [
       level(calm, election(0), { exploration: timely }),
-      level({ ...synchronous, extremes: [offsetClocks, delaysUpTo(10), otherSizes, fewCalls()] }, election(14)),
+      level(
+        {
+          ...synchronous,
+          extremes: [offsetClocks, delaysUpTo(10), otherSizes, fewCalls(), aimedCrashes(80, withSpacedElections)],
+        },
+        election(14),
+      ),
     ],
     budget: { members: 9, call: 'elect', messagesPerCallMax: 12, points: 6 },
   },
@@ -205,7 +222,14 @@ export const writeExercises: readonly MachineExercise[] = [
         exploration: timely,
       }),
       level(
-        { ...crashes, plan: stormOrOutagePlan, seeds: 500, statesMax: 30_000, extremes: onReliableLinks },
+        {
+          ...crashes,
+          plan: stormOrOutagePlan,
+          seeds: 500,
+          statesMax: 30_000,
+          twoCrashStatesMax: 15_000,
+          extremes: [...onReliableLinks, lateVotes, aimedCrashes(120)],
+        },
         commit(12),
         {
           ...detector,
@@ -238,7 +262,7 @@ export const writeExercises: readonly MachineExercise[] = [
           },
           statesMax: 0,
           seeds: 300,
-          extremes: [...onLossyLinks, fewCalls()],
+          extremes: [...onLossyLinks, fewCalls(), aimedCrashes(20, withRounds(fewRounds))],
         },
         consensus(10),
         { ...paxosLike, ...minority },
@@ -250,12 +274,17 @@ export const writeExercises: readonly MachineExercise[] = [
           about: { en: 'members also crash and restart', es: 'los miembros además caen y se reinician' },
           statesMax: 0,
           seeds: 300,
-          extremes: [fewCalls()],
+          extremes: [fewCalls(), aimedCrashes(30, withRounds(fewRounds))],
         },
         consensus(12),
         { ...paxosLike, faults: withCrashes, restarts: true },
       ),
-      inTurns(posed(consensusProblem, 'value'), { seeds: 600, points: { agreement: 0, validity: 0 }, restarts: true }),
+      inTurns(posed(consensusProblem, 'value'), {
+        seeds: 600,
+        points: { agreement: 0, validity: 0 },
+        restarts: true,
+        extremes: [restartedCallers, learners],
+      }),
     ],
   },
   {
@@ -277,11 +306,25 @@ export const writeExercises: readonly MachineExercise[] = [
     levels: [
       level({ ...reordering, statesMax: 0, seeds: 40 }, store(0), { durationMs: 200 }),
       level({ ...crashes, about: minorityWords, statesMax: 0, seeds: 40 }, store(8), { durationMs: 200, ...minority }),
-      level({ ...losses, statesMax: 0, seeds: 60, extremes: [...onLossyLinks, fewCalls(), manyCalls] }, store(10), {
-        durationMs: 200,
-        ...minority,
+      level(
+        {
+          ...losses,
+          statesMax: 0,
+          seeds: 60,
+          extremes: [...onLossyLinks, fewCalls(), manyCalls, aimedCrashes(30, withRounds([0, 1, 3]))],
+        },
+        store(10),
+        {
+          durationMs: 200,
+          ...minority,
+        },
+      ),
+      inTurns(posed(busyStore, 'text'), {
+        seeds: 300,
+        points: { 'fresh-reads': 0, linearizable: 0 },
+        restarts: false,
+        extremes: [readers],
       }),
-      inTurns(posed(busyStore, 'text'), { seeds: 300, points: { 'fresh-reads': 0, linearizable: 0 }, restarts: false }),
     ],
   },
   {
