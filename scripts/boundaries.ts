@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
-import { entryPoints, folderOf, folders, isTest, type Layer, layerOf, layers } from './layers.ts'
+import { entryPoints, folderOf, folders, isTest, type Layer, layerOf, layers, runLayers, runsFolder } from './layers.ts'
 import { importsOf, type SourceFile, sourceFiles } from './source-files.ts'
 
 /** Returns one sentence per violation under the root, each with its file; empty if there are none. */
@@ -48,7 +48,12 @@ function layerComplaint(layer: Layer, path: string, target: string): string | un
   if (other === undefined) return packageComplaint(layer, target)
   if (other.name !== layer.name && !layer.mayImport.includes(other.name))
     return `${layer.name} may not import ${other.name} (${target})`
-  return orderComplaint(path, target) ?? neighbourComplaint(layer, path, target) ?? serviceComplaint(path, target)
+  return (
+    orderComplaint(path, target) ??
+    runsComplaint(path, target) ??
+    neighbourComplaint(layer, path, target) ??
+    serviceComplaint(path, target)
+  )
 }
 
 function orderComplaint(path: string, target: string): string | undefined {
@@ -58,6 +63,15 @@ function orderComplaint(path: string, target: string): string | undefined {
   const rankOf = (folder: string | undefined): number =>
     folder === undefined ? folders.length : folders.indexOf(folder)
   return rankOf(other) > rankOf(own) ? `${own} may not import ${other ?? 'an entry point'} (${target})` : undefined
+}
+
+function runsComplaint(path: string, target: string): string | undefined {
+  if (!path.startsWith(runsFolder) || !target.startsWith(runsFolder)) return undefined
+  const order = [...runLayers, 'client.ts']
+  const [own = '', other = ''] = [path, target].map((file) => file.slice(runsFolder.length).split('/')[0])
+  const unknown = [own, other].find((name) => !order.includes(name))
+  if (unknown !== undefined) return `runs/${unknown} is missing in runLayers (scripts/layers.ts)`
+  return order.indexOf(other) > order.indexOf(own) ? `runs/${own} may not import runs/${other} (${target})` : undefined
 }
 
 function packageComplaint(layer: Layer, target: string): string | undefined {

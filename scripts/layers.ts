@@ -60,6 +60,25 @@ export const folders: readonly string[] = [
   'cli',
 ]
 
+export const runsFolder = 'src/services/durable/runs/'
+/** The folders of that one service, from the bottom up. Its `client.ts` is above them all. */
+export const runLayers: readonly string[] = [
+  'state',
+  'decide',
+  'code',
+  'wait',
+  'undos',
+  'create',
+  'end',
+  'read',
+  'control',
+  'start',
+  'output',
+  'execute',
+  'claim',
+  'conversion',
+]
+
 const belowKernel = ['base', 'protocols', 'platform']
 const belowServices = [...belowKernel, 'kernel', 'store']
 const belowSimulator = [...belowServices, 'services']

@@ -186,7 +186,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Attempts of a step in a timeline', 'src/services/durable/runs/read/timeline.ts', 'recordsPerStepMax'],
   [
     'Failed attempts of a whole run whose errors are kept',
-    'src/services/durable/runs/end/decisions.ts',
+    'src/services/durable/runs/decide/decisions.ts',
     'failedAttemptsMax',
   ],
   ['Run of a seed in the console', 'src/console/traces/seed-runs.ts', 'seedRunMsMax'],

@@ -5,7 +5,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-oldest-first',
     breaks: 'Runs go to the oldest live release.',
-    file: 'src/services/durable/runs/code/routing.ts',
+    file: 'src/services/durable/runs/decide/routing.ts',
     find: 'Math.max(...able',
     replace: 'Math.min(...able',
   },
@@ -26,7 +26,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'deployments-pin-not-inherited',
     breaks: 'The child of a pinned run goes to the newest release.',
-    file: 'src/services/durable/runs/wait/children.ts',
+    file: 'src/services/durable/runs/create/children.ts',
     find: 'module === parent.row.module ?',
     replace: 'false ?',
   },

@@ -12,7 +12,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-start-overwrites',
     breaks: 'A second start under a key begins the run again.',
-    file: 'src/services/durable/runs/start/starts.ts',
+    file: 'src/services/durable/runs/create/starts.ts',
     find: 'if (existing === undefined) return creationOf(',
     replace:
       "if (existing !== undefined) await vacate({ ...this.#parts, engine: this.#parts.member.engine }, { ...existing, row: { ...existing.row, state: { kind: 'done', atMs: 0, value: new Uint8Array(0) } } }, {}, 0)\n    return creationOf(",
@@ -34,7 +34,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-taken-from-the-living',
     breaks: 'A run is taken from an owner whose lease has not ended.',
-    file: 'src/services/durable/runs/upkeep.ts',
+    file: 'src/services/durable/runs/claim/upkeep.ts',
     find: 'workers.known(owner) === undefined && (await engine.get(workerKeyOf(owner))) === undefined',
     replace: 'owner !== this.#context.member.address',
   },
@@ -49,7 +49,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-orphans-sought-once',
     breaks: 'Only a new oldest worker looks for the runs of lost workers.',
-    file: 'src/services/durable/runs/upkeep.ts',
+    file: 'src/services/durable/runs/claim/upkeep.ts',
     find: 'if (this.#asOldest === undefined) this.#becomeOldest()',
     replace: 'if (this.#asOldest !== undefined) return\n    this.#becomeOldest()',
   },
@@ -92,7 +92,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-page-forgotten',
     breaks: 'The part of a journal that no longer fits into its row is lost.',
-    file: 'src/services/durable/runs/end/decisions.ts',
+    file: 'src/services/durable/runs/decide/decisions.ts',
     find: 'pages++',
     replace: 'pages',
   },
@@ -113,7 +113,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'durable-message-kept',
     breaks: 'A received message stays in the inbox.',
-    file: 'src/services/durable/runs/end/decisions.ts',
+    file: 'src/services/durable/runs/decide/decisions.ts',
     find: 'arrivals.add(arrival)',
     replace: '',
   },

@@ -13,7 +13,7 @@ export const moveMutants: readonly Mutant[] = [
   {
     name: 'moves-key-taken-by-former-name',
     breaks: 'A start that is repeated under the other name does not find its run.',
-    file: 'src/services/durable/runs/start/starts.ts',
+    file: 'src/services/durable/runs/create/starts.ts',
     find: 'await underNameOf(engine, row, spec)',
     replace: 'spec',
     scenarios: ['moves'],

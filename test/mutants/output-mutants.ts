@@ -5,7 +5,7 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'log-notice-counts-once',
     breaks: 'A removed notice of many lines counts as one line.',
-    file: 'src/services/durable/runs/output/line-counts.ts',
+    file: 'src/services/durable/runs/state/line-counts.ts',
     find: 'surplus += weightOf(line) - 1',
     replace: 'surplus += Math.min(1, weightOf(line)) - 1',
     test: { file: 'test/compute/line-counts.test.ts' },
@@ -13,7 +13,7 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'log-repeats-a-report',
     breaks: 'A report that is sent again is stored twice.',
-    file: 'src/services/durable/runs/output/line-counts.ts',
+    file: 'src/services/durable/runs/state/line-counts.ts',
     find: 'if (place.end <= known) continue',
     replace: '',
     test: { file: 'test/compute/line-counts.test.ts' },

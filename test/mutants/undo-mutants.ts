@@ -49,7 +49,7 @@ export const undoMutants: readonly TestedMutant[] = [
   {
     name: 'undo-choice-ignores-occurrence',
     breaks: 'Waiving one occurrence of a step waives all of them.',
-    file: 'src/services/durable/runs/undos/retry-and-waive.ts',
+    file: 'src/services/durable/runs/control/retry-and-waive.ts',
     find: ' && undo.occurrence === occurrence',
     replace: '',
     test: owed,
@@ -57,7 +57,7 @@ export const undoMutants: readonly TestedMutant[] = [
   {
     name: 'undo-given-to-namesake',
     breaks: "A parent's repeated undos undo a later run under the key of its child.",
-    file: 'src/services/durable/runs/undos/retry-and-waive.ts',
+    file: 'src/services/durable/runs/control/retry-and-waive.ts',
     find: 'if (child.row.startedAtMs > start.atMs) continue',
     replace: '',
     test: owed,

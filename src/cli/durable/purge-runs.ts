@@ -8,13 +8,7 @@ import { stateFolderOf } from '../../node/state-folder.ts'
 import { hostOf } from '../../node/join.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import type { Engine } from '../../platform/engine.ts'
-import {
-  Deletion,
-  type DeletionRules,
-  describeRun,
-  listRuns,
-  movedPrefixOf,
-} from '../../services/durable/runs/read/inspect.ts'
+import { describeRun, listRuns, movedPrefixOf } from '../../services/durable/runs/read/inspect.ts'
 import type { RunDeletion, RunFilter, RunSummary } from '../../services/durable/types.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -24,6 +18,7 @@ import { confirmMany, mayAsk } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
 import { stepLabelOf, undoAdviceFor } from './undos.ts'
+import { Deletion, type DeletionRules } from '../../services/durable/runs/client.ts'
 
 interface PurgeOptions extends StandardOptions, PasswordOptions {
   readonly olderThan?: number

@@ -6,10 +6,10 @@ import { messageOf } from '../../base/thrown.ts'
 import type { Member } from '../../kernel/member.ts'
 import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
-import { Deletion } from '../../services/durable/runs/read/inspect.ts'
 import type { Exclusion } from '../../services/durable/types.ts'
 import type { System } from '../../services/system.ts'
 import { type ChangeAnswer, countUnchanged, type Outcome } from './many-changes.ts'
+import { Deletion } from '../../services/durable/runs/client.ts'
 
 export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos', 'delete'] as const
 

@@ -4,7 +4,7 @@
  * An `await` cannot be seen, but there are two signs of it. The code has started a timer or a request that has not ended. Or
  * there is no step that it could be awaiting. While code works, its run does not sleep, its scope does not settle, and a replay
  * does not get ahead of it. Neither sign proves that the code will go on, so each wait is limited, and ends in a report.
- * A run that only may be working gives up its slot meanwhile (`../runs/wait/parked-executions.ts`).
+ * A run that only may be working gives up its slot meanwhile (`../runs/execute/parked-executions.ts`).
  */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { Activities, awakeMsMax } from './activities.ts'

@@ -71,9 +71,9 @@ import { cancelRuns } from './control/cancellation.ts'
 import { pinProblemOf } from './code/pins.ts'
 import { deleteRuns } from './control/deletion.ts'
 import { judgeAfterReviews } from './control/review.ts'
-import { checkStrictFilter } from './control/strict-filter.ts'
+import { checkStrictFilter } from './read/strict-filter.ts'
 import type { FailureReports } from './end/failure-reports.ts'
-import type { StuckWarnings } from './wait/stuck-warnings.ts'
+import type { StuckWarnings } from './read/stuck-warnings.ts'
 import { removeDamagedRun } from './read/damaged-rows.ts'
 import { Endings, type FinalState } from './end/endings.ts'
 import { readEvents } from './output/event-reader.ts'
@@ -85,10 +85,10 @@ import type { Situation } from './wait/stuck-children.ts'
 import { forkRun } from './start/fork.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { Starter } from './start/starter.ts'
-import { type PlannedStart, type Started, type StartParts, Starts } from './start/starts.ts'
+import { type PlannedStart, type Started, type StartParts, Starts } from './create/starts.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
-import { retryWhileCancelling } from './control/cancelling.ts'
-import { judgeFamily } from './undos/kept-by-retry.ts'
+import { retryWhileCancelling } from './state/cancelling.ts'
+import { judgeFamily } from './control/kept-by-retry.ts'
 import { heldUntilMsOf, type Message, storeMessage } from './wait/messages.ts'
 import {
   existingRun,
@@ -102,7 +102,7 @@ import {
 } from './state/rows.ts'
 import { completeToken } from './wait/tokens.ts'
 import { checkChangeOptions, exclusionOf, type Reason, refusedRetry, unchangedRun } from './control/unchanged.ts'
-import { retryUndos, waiveUndos } from './undos/retry-and-waive.ts'
+import { retryUndos, waiveUndos } from './control/retry-and-waive.ts'
 
 export {
   delayedState,
@@ -135,10 +135,11 @@ export type { LocalWork } from './code/code.ts'
 export type { Declaration, LimitsReview } from './code/declarations.ts'
 export { versionOf } from './code/release-order.ts'
 export { liveScopes, ownScopes, without, type WorkerScope } from './code/scopes.ts'
-export { Slots } from './claim/slots.ts'
+export { Slots } from './code/slots.ts'
 export { cancelQueued, isQueued, keepCancellations } from './control/bulk-changes.ts'
 export { checkChangeOptions, unchangedRun } from './control/unchanged.ts'
 export { cancelRun } from './control/cancel-and-retry.ts'
+export { Deletion, type DeletionRules } from './control/deletion.ts'
 export { purgeRuns } from './end/retention.ts'
 export {
   anyWorkerOf,
@@ -147,11 +148,11 @@ export {
   readWorkerRow,
   KnownWorkers,
 } from './code/workers.ts'
-export type { Declared, Destination, PlannedStart, RunTemplate, Starts } from './start/starts.ts'
+export type { Declared, Destination, PlannedStart, RunTemplate, Starts } from './create/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 export type { RunContext } from './execute/run-record.ts'
 export type { Refusal, RunTable } from './claim/run-table.ts'
-export { untilClaimsSettled } from './claim/fresh-claims.ts'
+export { untilClaimsSettled } from './control/fresh-claims.ts'
 
 /** The limit for the names of steps, and for the names and keys of messages. */
 const nameCharactersMax = 256

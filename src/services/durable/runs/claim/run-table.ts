@@ -28,7 +28,7 @@ import { encodeRow } from '../../../../store/rows.ts'
 import type { OfferedCode } from '../code/code.ts'
 import type { OwnRuns, ToldOutcome, Written } from '../code/workers.ts'
 import { changeOfRun, type ClaimRun, interruptedState, outOfQueue, type RunChange, writeOf } from '../state/changes.ts'
-import { isSuspect } from './crashes.ts'
+import { isSuspect } from '../state/crashes.ts'
 import { suspectRouteOf } from '../state/facts.ts'
 import { inboxPrefix, isCancelAsked, partsBelow } from '../state/parts.ts'
 import {
@@ -45,11 +45,11 @@ import { settingAsideOf } from '../state/set-aside.ts'
 import { enter } from '../state/transitions.ts'
 import { ClaimPause } from './claim-pause.ts'
 import { type ClaimedRun, OwnedRun } from '../execute/owned-run.ts'
-import { ParkedExecutions } from '../wait/parked-executions.ts'
+import { ParkedExecutions } from '../execute/parked-executions.ts'
 import { PeerLoads } from './peer-loads.ts'
 import type { RunContext } from '../execute/run-record.ts'
-import type { Slots } from './slots.ts'
-import { type Trial, Trials } from './trial.ts'
+import type { Slots } from '../code/slots.ts'
+import { type Trial, Trials } from '../execute/trial.ts'
 
 const programsModule = workModuleOf(detachedWork)
 /** The run of a detached program only waits for a process on any host, so spreading a few gains nothing. */

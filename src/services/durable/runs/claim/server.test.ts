@@ -13,7 +13,7 @@ import type { ModuleFactory } from '../../../../simulator/running/virtual-worker
 import { Run, runName } from '../../../compute/interface.ts'
 import type { Step } from '../../replay/step.ts'
 import type { RunState } from '../../types.ts'
-import { lossesMax } from '../end/decisions.ts'
+import { lossesMax } from '../decide/decisions.ts'
 import { readRun } from '../state/rows.ts'
 
 const url = 'file:///work.ts'

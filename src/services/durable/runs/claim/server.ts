@@ -12,13 +12,13 @@ import type { Contents } from '../../../contents/client.ts'
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { CodeOffer, type OfferOptions } from '../code/code-offer.ts'
 import { workerKeyOf } from '../code/workers.ts'
-import type { Starts } from '../start/starts.ts'
-import { WorkerService } from './interface.ts'
+import type { Starts } from '../create/starts.ts'
+import { WorkerService } from '../code/interface.ts'
 import { notificationPrefixOf, type RunRow } from '../state/rows.ts'
 import type { FailureReports } from '../end/failure-reports.ts'
 import type { RunContext } from '../execute/run-record.ts'
 import { RunTable } from './run-table.ts'
-import { RunUpkeep } from '../upkeep.ts'
+import { RunUpkeep } from './upkeep.ts'
 import { WorkerMemory } from '../execute/worker-memory.ts'
 
 /** The interval between samples is well within the time after which an idle thread ends. */
@@ -30,6 +30,7 @@ export interface DurableServerOptions extends OfferOptions {
   readonly starts: Starts
   readonly meter: RunMeter
   readonly reports: FailureReports
+  readonly warnings: RunContext['warnings']
 }
 
 export class DurableServer {

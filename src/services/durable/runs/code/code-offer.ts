@@ -21,8 +21,7 @@ import { request } from '../../../../store/request.ts'
 import type { Retry } from '../../../../store/retry.ts'
 import type { Bundles } from '../../../compute/bundles/client.ts'
 import { runName, type Threads } from '../../../compute/interface.ts'
-import type { StuckWarnings } from '../wait/stuck-warnings.ts'
-import { durableFeature, modulePrefix } from '../claim/interface.ts'
+import { durableFeature, modulePrefix } from './interface.ts'
 import type { Code, LocalWork, OfferedCode } from './code.ts'
 import { Declarer } from './declarer.ts'
 import type { Moves } from './module-moves.ts'
@@ -39,7 +38,7 @@ export interface OfferOptions {
   readonly bundles: Bundles
   readonly versions: Versions
   readonly workers: KnownWorkers
-  readonly warnings: StuckWarnings | undefined
+  readonly warnings: { warnOnce(subject: string, text: string): void; onMissing(module: string): void } | undefined
   /** A confined member has few rights, so it must not take runs that other members could execute. */
   readonly isConfined: boolean
   /** The threads that the member has for its own jobs. */

@@ -5,7 +5,7 @@ import type { RunDeclaration } from '../../../../platform/run-defaults.ts'
 import type { ExpectedVersion } from '../../../compute/client.ts'
 import type { FailedRun, WorkRun } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
-import type { Slots } from '../claim/slots.ts'
+import type { Slots } from './slots.ts'
 import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
 import type { Declaration, LimitsReview } from './declarations.ts'
 

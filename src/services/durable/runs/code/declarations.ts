@@ -18,7 +18,7 @@ import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { scoped } from '../state/rows.ts'
 import type { KnownVersion, ReleaseOrder } from './release-order.ts'
-import type { LiveCode } from './routing.ts'
+import type { LiveCode } from '../decide/routing.ts'
 import type { KnownWorkers } from './workers.ts'
 
 /** Workers of 0.4.0 arrive without touching these keys. So a row that no worker keeps current is trusted only this long. */

@@ -7,7 +7,7 @@ import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../../base/signal.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { scoreOf } from '../../../../store/rendezvous.ts'
-import { preferring } from './routing.ts'
+import { preferring } from '../decide/routing.ts'
 import type { KnownWorker } from './workers.ts'
 
 /** The qualities that a worker needs for a duty, the most important first. A worker without code may be leaving. */

@@ -12,7 +12,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { updateOf } from '../state/changes.ts'
-import { modulePrefix } from '../claim/interface.ts'
+import { modulePrefix } from './interface.ts'
 import { foundPages, pinOf, readableRunsOf, readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { releasesPrefix } from './release-order.ts'
 

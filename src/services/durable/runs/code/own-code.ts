@@ -15,7 +15,7 @@ import type { Member } from '../../../../kernel/member.ts'
 import type { Code, LocalWork } from './code.ts'
 import { laterNamesOf, movedPrefix, type Moves, movesFeature, readMoves, recordMove } from './module-moves.ts'
 import { versionOf } from './release-order.ts'
-import type { LiveCode } from './routing.ts'
+import type { LiveCode } from '../decide/routing.ts'
 import type { LiveCandidate, KnownWorkers } from './workers.ts'
 import type { Files, LastStart, Versions } from './versions.ts'
 

@@ -20,10 +20,10 @@ import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import type { ClaimRun, RunChange } from '../state/changes.ts'
 import { versionRouteOf } from '../state/facts.ts'
-import { WorkerService } from '../claim/interface.ts'
+import { WorkerService } from './interface.ts'
 import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
 import type { ReleaseOrder } from './release-order.ts'
-import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from './routing.ts'
+import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from '../decide/routing.ts'
 
 const workerPrefix = 'durable/runner/'
 

@@ -11,7 +11,7 @@ import { judgeEnd } from '../../journal/judge.ts'
 import { JournalView } from '../../journal/view.ts'
 import { isDelayed, openAttemptsOf } from '../read/backoffs.ts'
 import type { Endings } from '../end/endings.ts'
-import { cancellingRun } from './cancelling.ts'
+import { cancellingRun } from '../state/cancelling.ts'
 import {
   changeOfRun,
   deliveryOf,
@@ -24,10 +24,10 @@ import {
   together,
   updateOf,
 } from '../state/changes.ts'
-import { awaitedChildren, reportToParent, withdrawalFromParent } from '../wait/children.ts'
+import { awaitedChildren, reportToParent, withdrawalFromParent } from '../create/children.ts'
 import type { DeadlineParts } from '../end/deadlines.ts'
-import { appended, commitBytesMax, withNotes } from '../end/decisions.ts'
-import { untilRead } from '../claim/fresh-claims.ts'
+import { appended, commitBytesMax, withNotes } from '../decide/decisions.ts'
+import { untilRead } from './fresh-claims.ts'
 import type { MessageParts } from '../wait/messages.ts'
 import { isCancelAsked, readableJournal, readInbox, readJournal, readPart, childrenPart } from '../state/parts.ts'
 import {

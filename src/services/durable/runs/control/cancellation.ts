@@ -29,7 +29,7 @@ import {
 import { sealedChainsPrefix, sealOf, sealOfChains } from '../state/seals.ts'
 import { cancelRun } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
-import { onlyTagOf } from './strict-filter.ts'
+import { onlyTagOf } from '../read/strict-filter.ts'
 
 const runsAtOnce = 64
 const runsPerPage = 128

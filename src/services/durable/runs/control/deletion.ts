@@ -22,7 +22,7 @@ import { noChange, type RunChange, together } from '../state/changes.ts'
 import { notedForks } from '../state/fork-notes.ts'
 import { firstKeyOf, isChildOf, movedParentOf, movedPrefixOf, runsMovedFrom } from '../state/moved-runs.ts'
 import { holderKeyOf, inboxPrefix, readableJournal, readInbox } from '../state/parts.ts'
-import { freeLeftParts, removeRun } from '../end/retention.ts'
+import { freeLeftParts } from '../end/retention.ts'
 import {
   existingRun,
   firstGenerationOf,
@@ -40,6 +40,7 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 import { keyOfMovedJournal } from '../undos/moves.ts'
+import { removeRun } from '../state/removal.ts'
 
 const attemptsMax = 4
 const childrenAtOnce = 128

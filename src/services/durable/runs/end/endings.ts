@@ -9,7 +9,7 @@ import type { Subject } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { type DeadlineParts, enforceDeadline } from './deadlines.ts'
-import type { ReplacedRow } from './retention.ts'
+import type { ReplacedRow } from '../state/removal.ts'
 import {
   isFinished,
   readRun,

@@ -17,12 +17,12 @@ import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import { keyBelow } from '../../replay/step-requests.ts'
 import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
-import type { RunTemplate, Starts } from '../start/starts.ts'
+import type { RunTemplate, Starts } from '../create/starts.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
 import { lineageBelow } from '../state/lineage.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
 import { type EndedState, generationOf, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
-import { errorOfFailure } from './failure-text.ts'
+import { errorOfFailure } from '../state/failure-text.ts'
 
 const hashBytes = 8
 

@@ -18,7 +18,7 @@ import { type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
 import type { Code, LocalWork } from '../code/code.ts'
 import type { KnownWorkers } from '../code/workers.ts'
-import { errorOfFailure, failureTextOf, withRootCause } from './failure-text.ts'
+import { errorOfFailure, failureTextOf, withRootCause } from '../state/failure-text.ts'
 import { type EndedState, queueOf, type RunRow, stoppedRun } from '../state/rows.ts'
 import { newlyOwed, owingText } from '../undos/owed-undos.ts'
 

@@ -4,16 +4,16 @@ import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { anyOutage, engineOutage } from '../../../../base/temporary-errors.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { asRead } from '../../../../kernel/engine-rows.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
-import { type Engine, type Operation, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import { type Engine, operationsPerTransactionMax } from '../../../../platform/engine.ts'
 import type { RunEntry } from '../../../../platform/run-store.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { Scanner } from '../../../../store/scanner.ts'
-import { changeOfRun, noChange, type RunChange, together, unchanged } from '../state/changes.ts'
-import { type EndedState, foundPages, replacedPrefix, type StoredRun } from '../state/rows.ts'
+import { changeOfRun } from '../state/changes.ts'
+import { foundPages, replacedPrefix, type StoredRun } from '../state/rows.ts'
 import { readableOrSetAside } from '../state/set-aside.ts'
+import { forgetTrigger, removeRun, type ReplacedRow } from '../state/removal.ts'
 
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
@@ -24,11 +24,6 @@ const pauseMsMax = 1_000
 const beforeAnyExpiryMs = -1
 
 type Sweeper = Pick<Member, 'engine' | 'clock'>
-
-export interface ReplacedRow {
-  readonly state: EndedState
-  readonly replacedAtMs: number
-}
 
 /** Sweeps until the signal aborts. A failed removal is left to the next sweep. Does not keep the process alive. */
 export async function removeExpiredRuns(
@@ -101,15 +96,8 @@ async function sweepReplaced(member: Sweeper, untilMs: number): Promise<void> {
       (entry) => !((attempt(() => decodeRow(entry) as ReplacedRow)?.replacedAtMs ?? 0) > untilMs),
     )
     while (due.length > 0)
-      await engine.transact({ then: due.splice(-deletionsAtOnce).map(({ key }) => deletionOf(key)) })
+      await engine.transact({ then: due.splice(-deletionsAtOnce).map(({ key }) => ({ kind: 'delete', key })) })
   }
-}
-
-/** Removes an ended run, and commits `also` with that. Resolves to false if the run has changed since it was read. */
-export async function removeRun(engine: Engine, run: StoredRun, also: RunChange = noChange): Promise<boolean> {
-  if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
-  const removal = changeOfRun({ key: run.key, ifVersion: run.version, removes: true })
-  return (await engine.transact(together(removal, also))).succeeded
 }
 
 /**
@@ -127,21 +115,4 @@ export async function freeLeftParts({ runs }: Engine): Promise<void> {
   // Only the stores on SQL leave any.
   let mayHaveMore = runs.searchBytes !== undefined
   while (mayHaveMore) mayHaveMore = (await runs.removeExpired(beforeAnyExpiryMs, runsAtOnce)) > 0
-}
-
-function deletionOf(key: string): Operation {
-  return { kind: 'delete', key }
-}
-
-/** Deletes the row of a debounced or throttled key if this run is its latest. */
-async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
-  const entry = await engine.get(key)
-  if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
-  try {
-    await engine.transact({ ...unchanged(run), conditions: [asRead(key, entry)], then: [deletionOf(key)] })
-  } catch (error) {
-    if (!isCardumenError(error, 'disk-full') || engine.deleteWhileFull === undefined) throw error
-    // No member can write while the engine is full, so this deletion needs no condition.
-    await engine.deleteWhileFull(key)
-  }
 }

@@ -12,12 +12,12 @@ import type { JobFailure } from '../../../../platform/workers.ts'
 import type { Code, OfferedCode } from '../code/code.ts'
 import { pinProblemOf } from '../code/pins.ts'
 import { versionText } from '../code/release-order.ts'
-import { hasTried, incompatibilityOf } from '../code/routing.ts'
-import { afterLoadFailure, afterObstacle, afterThreadLoss, type ReleaseFields } from '../end/decisions.ts'
+import { hasTried, incompatibilityOf } from '../decide/routing.ts'
+import { afterLoadFailure, afterObstacle, afterThreadLoss, type ReleaseFields } from '../decide/decisions.ts'
 import { enter } from '../state/transitions.ts'
 import type { RunRecord } from './run-record.ts'
-import { setAsideJobsLike } from '../claim/stranded-jobs.ts'
-import { endAsBefore } from '../undos/undo-record.ts'
+import { setAsideJobsLike } from './stranded-jobs.ts'
+import { endAsBefore } from './undo-record.ts'
 
 /** A cleanup waits this long for the version that its run is pinned to, whose process may only be restarting. */
 const pinnedCodeGraceMs = 5_000

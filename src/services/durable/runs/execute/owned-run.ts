@@ -12,20 +12,20 @@ import { unpinnableProblemOf } from '../code/pins.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
 import { unreadStartsOf } from '../start/start-with-message.ts'
 import { noChange } from '../state/changes.ts'
-import { memberLossesOf } from '../claim/crashes.ts'
-import { attemptLimitOf, awaitsAny, hasLostTooOften } from '../end/decisions.ts'
-import { failureTextOf } from '../end/failure-text.ts'
-import { claimFreshMs } from '../claim/fresh-claims.ts'
+import { memberLossesOf } from '../state/crashes.ts'
+import { attemptLimitOf, awaitsAny, hasLostTooOften } from '../decide/decisions.ts'
+import { failureTextOf } from '../state/failure-text.ts'
+import { claimFreshMs } from '../control/fresh-claims.ts'
 import { unreadOf } from '../wait/messages.ts'
 import { type EndedState, generationOf, hasEnded, hasRecords, isUntouched, type StoredRun } from '../state/rows.ts'
 import { openUndosOf, withVerdict } from '../undos/owed-undos.ts'
 import { applyDefaults } from './late-defaults.ts'
 import { bundleOrSetAside, onIncompatible, onLost, postpone, seekUndo, stop } from './obstacles.ts'
-import type { ParkedExecution, ParkedExecutions } from '../wait/parked-executions.ts'
+import type { ParkedExecution, ParkedExecutions } from './parked-executions.ts'
 import { Relay } from './relay.ts'
 import { type RunContext, RunRecord } from './run-record.ts'
-import type { Trial } from '../claim/trial.ts'
-import { endAsBefore, passShared } from '../undos/undo-record.ts'
+import type { Trial } from './trial.ts'
+import { endAsBefore, passShared } from './undo-record.ts'
 
 /**
  * One `differs` is normal: a thread asks to have its computed imports confirmed. More mean that files are being edited.
@@ -59,7 +59,7 @@ export class OwnedRun {
   /** Whether the latest execution knew of a cancellation from its beginning. */
   #knewOfCancel = false
   #differences = 0
-  /** Until this time, the run may begin without checking for a pause or a cancellation (`fresh-claims.ts`). */
+  /** Until this time, the run may begin without checking for a pause or a cancellation (`../control/fresh-claims.ts`). */
   #freshUntilMs: number
   #looks = 0
   /** No step can have begun, although the row may have `hasSteps` already. */

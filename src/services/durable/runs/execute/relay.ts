@@ -14,12 +14,12 @@ import type {
 import type { OutputItem } from '../../../../platform/run-output.ts'
 import { idOf, isNote } from '../../journal/entries.ts'
 import type { Code } from '../code/code.ts'
-import { awaitsAny } from '../end/decisions.ts'
+import { awaitsAny } from '../decide/decisions.ts'
 import { isUntouched } from '../state/rows.ts'
 import type { RunRecord } from './run-record.ts'
-import type { Trial } from '../claim/trial.ts'
+import type { Trial } from './trial.ts'
 import { type JobFailure } from '../../../../platform/workers.ts'
-import { passShared } from '../undos/undo-record.ts'
+import { passShared } from './undo-record.ts'
 
 /** A parked execution keeps this many lines for its next owner. */
 const heldOutputMax = 256

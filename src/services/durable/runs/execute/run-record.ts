@@ -35,7 +35,7 @@ import { type Code, recorderOf } from '../code/code.ts'
 import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
 import type { ReleaseOrder } from '../code/release-order.ts'
 import type { KnownWorkers } from '../code/workers.ts'
-import type { Starts } from '../start/starts.ts'
+import type { Starts } from '../create/starts.ts'
 import {
   asCutOff,
   changeOfRun,
@@ -48,7 +48,7 @@ import {
   unchanged,
   writeOf,
 } from '../state/changes.ts'
-import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../wait/children.ts'
+import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../create/children.ts'
 import {
   afterExecution,
   appended,
@@ -56,8 +56,8 @@ import {
   cancelsChildren,
   commitsOf,
   type ReleaseFields,
-} from '../end/decisions.ts'
-import type { RunStores } from '../start/key-reuse.ts'
+} from '../decide/decisions.ts'
+import type { RunStores } from '../create/key-reuse.ts'
 import { receiptsBefore } from '../wait/messages.ts'
 import {
   bellPart,
@@ -88,8 +88,8 @@ import { isFailedUndo, mayOwe } from '../undos/owed-undos.ts'
 import { asHandled, isUnhandled, startOfHandler } from '../end/failure-handlers.ts'
 import type { FailureReports } from '../end/failure-reports.ts'
 import { OutputRecord } from '../output/output-record.ts'
-import type { StuckWarnings } from '../wait/stuck-warnings.ts'
-import { continueWithUndos, noteUnreadChildren, withOwedUndos } from '../undos/undo-record.ts'
+import type { StuckWarnings } from '../read/stuck-warnings.ts'
+import { continueWithUndos, noteUnreadChildren, withOwedUndos } from './undo-record.ts'
 import type { WarmPosition, WorkerMemory } from './worker-memory.ts'
 
 const cancellationsAtOnce = 64

@@ -18,7 +18,7 @@ export interface WarmPosition {
 
 export class WorkerMemory {
   executionCount = 0
-  /** The searches of `../claim/stranded-jobs.ts` that are under way. */
+  /** The searches of `stranded-jobs.ts` that are under way. */
   readonly strandedSearches = new Set<string>()
   /** By module and version, the functions that have reached a step. */
   readonly #withSteps = new BoundedMap<string, BoundedMap<string, readonly string[]>>(modulesMax)

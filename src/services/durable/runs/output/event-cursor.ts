@@ -6,7 +6,7 @@ import { type EventItem, shownTagOf } from '../../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../../platform/running-job.ts'
 import { request } from '../../../../store/request.ts'
 import type { EventsOptions, RunEvent } from '../../types.ts'
-import { readHead } from './output-rows.ts'
+import { readHead } from '../state/output-rows.ts'
 import { hasEnded, stoppedRun, unlessUnreadable } from '../state/rows.ts'
 import { offsetOf, type OutputSource, pagesOf } from './output-reader.ts'
 

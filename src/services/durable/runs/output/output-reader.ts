@@ -34,7 +34,7 @@ import {
   lastOffsetOf,
   type Stream,
   streamPrefixOf,
-} from './output-rows.ts'
+} from '../state/output-rows.ts'
 
 const chunksPerPage = 32
 

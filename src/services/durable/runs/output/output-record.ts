@@ -25,7 +25,7 @@ import {
   streamPrefixOf,
   streams,
   withItems,
-} from './output-rows.ts'
+} from '../state/output-rows.ts'
 import { partsBelow } from '../state/parts.ts'
 import { generationOf, runIdOf, type RunRow } from '../state/rows.ts'
 import { PendingOutput } from './pending-output.ts'

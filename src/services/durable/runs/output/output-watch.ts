@@ -4,7 +4,7 @@ import { type Signal, signalSource, type SignalSource } from '../../../../base/s
 import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import { headPart } from './output-rows.ts'
+import { headPart } from '../state/output-rows.ts'
 import type { Endings } from '../end/endings.ts'
 
 const retryDelayMs = 200

@@ -1,7 +1,7 @@
 /** The steps and jobs that have failed and will be tried again, as their journals and rows tell. */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RunSummary } from '../../types.ts'
-import { failureTextOf } from '../end/failure-text.ts'
+import { failureTextOf } from '../state/failure-text.ts'
 import { journalParts, readJournal } from '../state/parts.ts'
 import { hasRecords, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { idOf } from './step-pages.ts'

@@ -11,7 +11,7 @@ import { Scanner } from '../../../../store/scanner.ts'
 import type { Values } from '../../../contents/client.ts'
 import { freeLeftParts } from '../end/retention.ts'
 import { changeOfRun, noChange, partUnchanged, type RunChange, together } from '../state/changes.ts'
-import { outcomeFor } from '../wait/children.ts'
+import { outcomeFor } from '../create/children.ts'
 import { recountOf } from '../wait/messages.ts'
 import { inboxItemOf, inboxPrefix, journalPageOf, readPart, rowOfPart } from '../state/parts.ts'
 import {

@@ -10,9 +10,10 @@ import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { System } from '../../../system.ts'
 import { type RunFilter, type RunSearchPage, type RunState, runStates, type RunSummary } from '../../types.ts'
 import { firstRow, retryOf } from '../state/changes.ts'
-import { Deletion, failedRuns, listRuns, stuckRuns } from './inspect.ts'
+import { failedRuns, listRuns, stuckRuns } from './inspect.ts'
 import { existingRun, hasEnded, type RunRow, type StoredState } from '../state/rows.ts'
 import { isInRange } from './listing.ts'
+import { Deletion } from '../control/deletion.ts'
 
 const value = encode([])
 const job = { queue: 'q', group: 'a/"b', priority: 2, order: 0 } as const

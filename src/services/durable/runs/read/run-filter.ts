@@ -12,7 +12,7 @@ import { type RunSelector, type RunState, runStates } from '../../../../platform
 import { pathOf } from '../../../../store/rows.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { RunFilter } from '../../types.ts'
-import { failureTextOf } from '../end/failure-text.ts'
+import { failureTextOf } from '../state/failure-text.ts'
 import { hasEnded, queueOf, type RunRow, type StoredEntry, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { mayBeRetrying, openAttemptsOf, readOpenAttempts } from './backoffs.ts'
 

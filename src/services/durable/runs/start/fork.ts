@@ -12,9 +12,9 @@ import type { Recorded } from '../../journal/records.ts'
 import { warningCode, warningText } from '../../journal/rules.ts'
 import { JournalView } from '../../journal/view.ts'
 import { changeOfRun, firstRow, isSameCall, reservedRow, startOf, together, writeOf } from '../state/changes.ts'
-import { appended } from '../end/decisions.ts'
+import { appended } from '../decide/decisions.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
-import { type Claim, isOver, vacate, withInstance } from './key-reuse.ts'
+import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import type { MessageParts } from '../wait/messages.ts'
 import { holderKeyOf, pagePartOf, readJournal } from '../state/parts.ts'
 import {
@@ -27,8 +27,8 @@ import {
   type StoredRun,
   unknownRun,
 } from '../state/rows.ts'
-import { type KeptUndos, undosKeptByFork } from '../undos/kept-by-fork.ts'
-import type { Started, StartParts } from './starts.ts'
+import { type KeptUndos, undosKeptByFork } from './kept-by-fork.ts'
+import type { Started, StartParts } from '../create/starts.ts'
 
 /** A page has at most 16 KiB and one inline value. */
 const pagesPerCommit = 8

@@ -13,9 +13,9 @@ import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
 import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { withStoredKey } from '../read/short-keys.ts'
-import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../control/cancelling.ts'
+import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../state/cancelling.ts'
 import { noChange } from '../state/changes.ts'
-import { type Claim, isFree, isFreedByCancellation, isPending } from './key-reuse.ts'
+import { type Claim, isFree, isFreedByCancellation, isPending } from '../create/key-reuse.ts'
 import {
   endedRun,
   heldUntilMsOf,
@@ -27,7 +27,7 @@ import {
 } from '../wait/messages.ts'
 import { existingRun, hasEnded, readRun, runLaneOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
-import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from './starts.ts'
+import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from '../create/starts.ts'
 
 type Parts = MessageParts & { readonly starts: Starts }
 

@@ -14,8 +14,8 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
-import { arrivalOf } from '../end/decisions.ts'
-import { type Claim, isFree, isOver, vacate, withInstance } from './key-reuse.ts'
+import { arrivalOf } from '../decide/decisions.ts'
+import { type Claim, isFree, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import {
   deliveryOfMessage,
   hasUnreadMessage,
@@ -26,7 +26,7 @@ import {
   wasSent,
 } from '../wait/messages.ts'
 import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
-import type { RunTemplate, Started, Starts } from './starts.ts'
+import type { RunTemplate, Started, Starts } from '../create/starts.ts'
 
 /** @throws CardumenError `run-exists` for a run of another function; `run-ended` for one that is not to be replaced; `run-cancelling`. */
 export async function startWithMessage(

@@ -11,7 +11,7 @@ import { type Request, request, type WriteGuard } from '../../../../store/reques
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { cancelRun } from '../control/cancel-and-retry.ts'
 import { whileWorker } from '../code/workers.ts'
-import { cancellingRun, retryWhileCancelling } from '../control/cancelling.ts'
+import { cancellingRun, retryWhileCancelling } from '../state/cancelling.ts'
 import { noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
 import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
@@ -27,7 +27,7 @@ import {
   type StartParts,
   type Starts,
   templateFor,
-} from './starts.ts'
+} from '../create/starts.ts'
 
 type Parts = StartParts & { readonly starts: Starts }
 

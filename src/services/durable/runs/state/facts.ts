@@ -2,8 +2,8 @@
 import { priorityOf } from '../../../../platform/job-options.ts'
 import type { RunFacts, RunPut } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { isSuspect } from '../claim/crashes.ts'
-import { failureTextOf, shortLine } from '../end/failure-text.ts'
+import { isSuspect } from './crashes.ts'
+import { failureTextOf, shortLine } from './failure-text.ts'
 import {
   hasEnded,
   isFinished,
@@ -129,7 +129,7 @@ export function versionRouteOf(version: string): string {
   return `version ${version}`
 }
 
-/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../claim/trial.ts`). */
+/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../execute/trial.ts`). */
 export function suspectRouteOf(route: string): string {
   return `suspect ${route}`
 }

@@ -10,8 +10,7 @@ import { attempt } from '../../../../base/thrown.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { changeOfRun, type RunChange } from './changes.ts'
-import { sentPrefix } from '../wait/messages.ts'
-import { partsBelow, rowOfPart } from './parts.ts'
+import { partsBelow, rowOfPart, sentPrefix } from './parts.ts'
 import { runIdOf, type StoredRun } from './rows.ts'
 
 interface Note {

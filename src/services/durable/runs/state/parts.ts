@@ -7,13 +7,13 @@
  *     journal/seal      the run was cancelled with its descendants (`seals.ts`)
  *     inbox/ID          a message, a child's outcome, or a request to cancel
  *
- * `../output/output-rows.ts`, `../wait/tokens.ts`, `../wait/messages.ts`, `fork-notes.ts` and `../undos/shared-steps.ts`
+ * `output-rows.ts`, `../wait/tokens.ts`, `../wait/messages.ts`, `fork-notes.ts` and `../undos/shared-steps.ts`
  * have the others. Each part below `journal/` is a list of items with a `kind`.
  */
 import { malformed } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import { rowNameOf, type RunPart } from '../../../../platform/run-store.ts'
-import { decodeRow, type Row } from '../../../../store/rows.ts'
+import { type PartWrite, rowNameOf, type RunPart } from '../../../../platform/run-store.ts'
+import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
 import {
   cancelItem,
   hasKind,
@@ -33,6 +33,17 @@ export const cancelPart = `${inboxPrefix}${cancelItem.id}`
 export const bellPart = 'journal/bell'
 export const sealPart = 'journal/seal'
 export const childrenPart = 'journal/children'
+export const tokenPrefix = 'journal/token-'
+export const sentPrefix = 'sent/'
+
+export interface TokenRow {
+  readonly kind: 'open' | 'used'
+  readonly runId: string
+}
+
+export function tokenWriteOf(id: string, row: TokenRow): PartWrite {
+  return { name: tokenPrefix + id, value: encodeRow([row]) }
+}
 
 export function pagePartOf(page: number): string {
   return `journal/${String(page).padStart(8, '0')}`

@@ -7,7 +7,7 @@ import { encode } from '../../../../base/codec/codec.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { firstRow } from './changes.ts'
-import { appended } from '../end/decisions.ts'
+import { appended } from '../decide/decisions.ts'
 import { putOf } from './facts.ts'
 import { runOf, type RunRow, type StoredState } from './rows.ts'
 

@@ -26,7 +26,7 @@ import { decodeRow } from '../../../../store/rows.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import { type OwedUndo, runStates } from '../../types.ts'
 
-/** Keys of the engine: the outcomes of runs whose key another has taken (`../start/key-reuse.ts`). */
+/** Keys of the engine: the outcomes of runs whose key another has taken (`../create/key-reuse.ts`). */
 export const replacedPrefix = 'durable/ended/~replaced.'
 /** Keys of the engine, by owner and run: the inbox of a running run has changed. */
 export const notificationPrefix = 'durable/bell/'
@@ -66,7 +66,7 @@ export type StoredState =
       readonly kind: 'running'
       readonly owner: Address
       readonly trouble?: string | undefined
-      /** If the owner ends now, that counts as this run's fault (`trial.ts`). */
+      /** If the owner ends now, that counts as this run's fault (`../execute/trial.ts`). */
       readonly isOnTrial?: true | undefined
       /** The time that orders the run among ready runs, if it differs from `startedAtMs`. */
       readonly sinceMs?: number
@@ -90,7 +90,7 @@ export type StoredState =
       readonly trouble?: string
       /** A warning that the function may still have been busy. Correct programs can cause it, so the run is not stuck. */
       readonly doubt?: string
-      /** A member watches whether the function goes on (`../wait/parked-executions.ts`). */
+      /** A member watches whether the function goes on (`../execute/parked-executions.ts`). */
       readonly isParked?: true
       /** The run is incompatible with all live code that may execute it. */
       readonly isMisfit?: true
@@ -127,7 +127,7 @@ export interface RunSpec extends Retention {
   readonly isOfHandler?: true
   /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
-  /** Set if the key may be reused. The run's generations and offsets count from this number (`../start/key-reuse.ts`). */
+  /** Set if the key may be reused. The run's generations and offsets count from this number (`../create/key-reuse.ts`). */
   readonly instance?: number | undefined
   readonly job?: JobPlacement | undefined
   /** The delay is Infinity while the run is in the backlog of a schedule. */
@@ -142,7 +142,7 @@ export interface RunSpec extends Retention {
   readonly place?: JobSettings['place']
   /** Set beside `given`: the period of a throttle, below which the defaults must not lower the retention. */
   readonly throttledMs?: number | undefined
-  /** The key of the row that leads later triggers to this run (`triggers.ts`). */
+  /** The key of the row that leads later triggers to this run (`../start/triggers.ts`). */
   readonly trigger?: string
   /** For a fork: the source run, and the step before which the copied records end. */
   readonly forkedFrom?: { readonly key: string; readonly step: string; readonly occurrence: number }
@@ -161,7 +161,7 @@ export interface Lineage {
   readonly lacksRoot?: true
 }
 
-/** The only version of the code that may execute a run (`pins.ts`). */
+/** The only version of the code that may execute a run (`../code/pins.ts`). */
 export interface Pin {
   readonly version: string
   readonly release?: string | undefined
@@ -176,7 +176,7 @@ export interface RunRow extends RunSpec {
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
   readonly unpinnedFrom?: string | undefined
-  /** The route of the workers to which another has passed the run on (`../code/routing.ts`). */
+  /** The route of the workers to which another has passed the run on (`../decide/routing.ts`). */
   readonly referredTo?: string | undefined
   /** The time of the journal's last entry, and the last few members that have added entries, in order. */
   readonly recorded?: { readonly atMs: number; readonly members: readonly string[] } | undefined
@@ -195,7 +195,7 @@ export interface RunRow extends RunSpec {
   readonly obstructedAtMs?: number | undefined
   /** The end of the journal when an execution last ended without a report (`journalEndOf`). */
   readonly cutOffAt?: string | undefined
-  /** For a work without a release: the `serve` call that wrote all records, and the end of the journal (`code.ts`). */
+  /** For a work without a release: the `serve` call that wrote all records, and the end of the journal (`../code/code.ts`). */
   readonly recordedBy?: string | undefined
   /** The failed attempts that were retried. `error` is the error of the last attempt, if it is small. */
   readonly failures?:
@@ -211,7 +211,7 @@ export interface RunRow extends RunSpec {
     | undefined
   /** The owner sets this before the first step begins, because a step has no record until it ends. */
   readonly hasSteps?: true | undefined
-  /** The run has events, a log or progress (`../output/output-rows.ts`). */
+  /** The run has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true | undefined
   /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
   readonly continuation?: Continuation | undefined
@@ -231,7 +231,7 @@ export interface RunRow extends RunSpec {
   readonly staysAwake?: true | undefined
   /** The run has created tokens (`../wait/tokens.ts`). */
   readonly hasTokens?: true
-  /** The messages of starts that were unread when the function last began (`start-with-message.ts`). */
+  /** The messages of starts that were unread when the function last began (`../start/start-with-message.ts`). */
   readonly unreadStarts?: string
   /** The run has called a child, whose outcome may arrive while the run fails. */
   readonly hasCalls?: true

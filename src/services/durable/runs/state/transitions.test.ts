@@ -8,7 +8,7 @@ import type { Address } from '../../../../base/identifiers.ts'
 import { encodeRow } from '../../../../platform/keyed-runs/rows.ts'
 import type { RunWrite } from '../../../../platform/run-store.ts'
 import { firstRow, retryOf, writeOf } from './changes.ts'
-import { afterExecution } from '../end/decisions.ts'
+import { afterExecution } from '../decide/decisions.ts'
 import { runOf, type StoredRun, type StoredState } from './rows.ts'
 import { enter, transitions } from './transitions.ts'
 

@@ -14,7 +14,7 @@ import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import type { ContentReference } from '../../../contents/interface.ts'
 import type { Values } from '../../../contents/client.ts'
-import { commitBytesMax } from '../end/decisions.ts'
+import { commitBytesMax } from '../decide/decisions.ts'
 import {
   changeOfRun,
   noChange,

@@ -9,7 +9,7 @@ import { identityOf, idOf } from '../../journal/entries.ts'
 import { type Objection, verdictOf } from '../../journal/rules.ts'
 import { type OpenUndo, UndoLedger } from '../../journal/undo-ledger.ts'
 import type { OwedUndo, RunSummary } from '../../types.ts'
-import { failureTextOf } from '../end/failure-text.ts'
+import { failureTextOf } from '../state/failure-text.ts'
 import { readJournal } from '../state/parts.ts'
 import { type EndedState, hasEnded, readRun, type InboxItem, type RunRow, type StoredEntry } from '../state/rows.ts'
 

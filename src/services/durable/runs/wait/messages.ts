@@ -13,7 +13,7 @@ import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, heldConditions, inlineBytesMax } from '../../../contents/interface.ts'
 import { type KnownWorkers, whileWorker } from '../code/workers.ts'
-import { cancellingRun, isOverdue } from '../control/cancelling.ts'
+import { cancellingRun, isOverdue } from '../state/cancelling.ts'
 import {
   awaitsMessage,
   changeOfRun,
@@ -24,7 +24,7 @@ import {
   type RunChange,
   together,
 } from '../state/changes.ts'
-import { cancelPart, inboxPrefix, partsBelow, readInbox, readPart, rowOfPart } from '../state/parts.ts'
+import { cancelPart, inboxPrefix, partsBelow, readInbox, readPart, rowOfPart, sentPrefix } from '../state/parts.ts'
 import { type EndedState, existingRun, hasEnded, type StoredRun } from '../state/rows.ts'
 
 /** Every execution loads the whole inbox. */
@@ -36,7 +36,7 @@ export interface Message {
   readonly key: string
   readonly name: string
   readonly bytes: Uint8Array
-  /** The message would have started a new run if this run had already ended (`start-with-message.ts`). */
+  /** The message would have started a new run if this run had already ended (`../start/start-with-message.ts`). */
   readonly startsRun?: boolean | undefined
 }
 
@@ -47,7 +47,6 @@ export interface MessageParts {
   readonly contents: Values
 }
 
-export const sentPrefix = 'sent/'
 const unreadPrefix = `${inboxPrefix}m`
 
 export async function hasUnreadMessage(engine: Engine, key: string): Promise<boolean> {

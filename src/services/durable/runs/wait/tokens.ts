@@ -5,26 +5,15 @@
  */
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import type { Engine } from '../../../../platform/engine.ts'
-import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
+import type { RunPart } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
-import { decodeRow, encodeRow } from '../../../../store/rows.ts'
+import { decodeRow } from '../../../../store/rows.ts'
 import { type Token, tokenRefusal } from '../../replay/token-text.ts'
 import { changeOfRun, partUnchanged, type RunChange, together } from '../state/changes.ts'
 import { type MessageParts, storeMessage } from './messages.ts'
 import { runsMovedFrom } from '../state/moved-runs.ts'
-import { partsBelow, readPart, rowOfPart } from '../state/parts.ts'
+import { partsBelow, readPart, rowOfPart, tokenPrefix, type TokenRow, tokenWriteOf } from '../state/parts.ts'
 import { runIdOf, type StoredRun } from '../state/rows.ts'
-
-interface TokenRow {
-  readonly kind: 'open' | 'used'
-  readonly runId: string
-}
-
-const tokenPrefix = 'journal/token-'
-
-export function tokenWriteOf(id: string, row: TokenRow): PartWrite {
-  return { name: tokenPrefix + id, value: encodeRow([row]) }
-}
 
 /**
  * @param answer - its key lets a repeated attempt recognise its own write.

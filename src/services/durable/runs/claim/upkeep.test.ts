@@ -1,13 +1,13 @@
 /** Timers between workers whose clocks differ, in a simulated world. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { notQuick, slow } from '../../../../test/support/effort.ts'
-import { truth } from '../../../kernel/schemas.ts'
-import { step } from '../../../node/jobs/step.ts'
-import { memberScenario } from '../../../simulator/members/member-scenario.ts'
-import type { World } from '../../../simulator/members/world.ts'
-import { nodeSurroundings } from '../../../simulator/node/surroundings.ts'
-import { defineWork, type ServeWorkOptions } from '../work/interface.ts'
+import { notQuick, slow } from '../../../../../test/support/effort.ts'
+import { truth } from '../../../../kernel/schemas.ts'
+import { step } from '../../../../node/jobs/step.ts'
+import { memberScenario } from '../../../../simulator/members/member-scenario.ts'
+import type { World } from '../../../../simulator/members/world.ts'
+import { nodeSurroundings } from '../../../../simulator/node/surroundings.ts'
+import { defineWork, type ServeWorkOptions } from '../../work/interface.ts'
 
 it('a run that is due by a fast clock waits for the clock of its worker, or for a message', notQuick, async () => {
   const work = defineWork('waits', { wait: () => step.receive('note', truth(), { timeoutMs: 30_000 }) })

@@ -20,10 +20,10 @@ import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
 import { moveOfRun } from '../undos/moves.ts'
-import { isOverdue } from '../control/cancelling.ts'
+import { isOverdue } from '../state/cancelling.ts'
 import { firstRow, noChange, type RunChange, writeOf } from '../state/changes.ts'
 import { cancelPart, readableJournal } from '../state/parts.ts'
-import { removeRun, type ReplacedRow } from '../end/retention.ts'
+import { removeRun, type ReplacedRow } from '../state/removal.ts'
 import {
   type EndedState,
   hasEnded,

@@ -7,7 +7,7 @@ import { JournalView, type ReachedChild } from '../../journal/view.ts'
 import { isChildOf } from '../state/moved-runs.ts'
 import { isCancelAsked, readableJournal } from '../state/parts.ts'
 import { endOf, readableRunOf, type StoredRun } from '../state/rows.ts'
-import { unreadUndoneChildren } from '../wait/children.ts'
+import { unreadUndoneChildren } from '../create/children.ts'
 
 /** Why a retry needs `force`. */
 export interface RetryRefusal {

@@ -29,7 +29,7 @@ import { KnownDeclarations } from '../code/declarations.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import type { Versions } from '../code/versions.ts'
 import type { KnownWorkers } from '../code/workers.ts'
-import { cancellingRun, isBeingCancelled } from '../control/cancelling.ts'
+import { cancellingRun, isBeingCancelled } from '../state/cancelling.ts'
 import { firstRow, isSameCall, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import {
   cannotCancel,

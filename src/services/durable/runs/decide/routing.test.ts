@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Address } from '../../../../base/identifiers.ts'
 import { checkRelease } from '../../../../base/name.ts'
-import { rankAmong } from './release-order.ts'
+import { rankAmong } from '../code/release-order.ts'
 import { type LiveCode, routeAmong } from './routing.ts'
 
 describe('releases that appear in this order', () => {

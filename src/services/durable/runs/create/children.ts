@@ -16,10 +16,10 @@ import { encodeRow } from '../../../../store/rows.ts'
 import { idOf } from '../../journal/entries.ts'
 import { JournalView } from '../../journal/view.ts'
 import { underNameOf } from '../code/module-moves.ts'
-import type { Starts } from '../start/starts.ts'
+import type { Starts } from './starts.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
 import { listOfOwed, notesOf, owingText } from '../undos/owed-undos.ts'
-import { isOverdue } from '../control/cancelling.ts'
+import { isOverdue } from '../state/cancelling.ts'
 import {
   changeOfRun,
   type ClaimRun,
@@ -36,10 +36,17 @@ import {
   unchanged,
   updateOf,
 } from '../state/changes.ts'
-import { withNotes } from '../end/decisions.ts'
-import { type Claim, isOver, type RunStores, vacate, withInstance } from '../start/key-reuse.ts'
-import { sentPrefix } from './messages.ts'
-import { inboxAmong, inboxPrefix, partsBelow, readableJournal, readPart, childrenPart } from '../state/parts.ts'
+import { withNotes } from '../decide/decisions.ts'
+import { type Claim, isOver, type RunStores, vacate, withInstance } from './key-reuse.ts'
+import {
+  inboxAmong,
+  inboxPrefix,
+  partsBelow,
+  readableJournal,
+  readPart,
+  childrenPart,
+  sentPrefix,
+} from '../state/parts.ts'
 import {
   cancelItem,
   type EndedState,

@@ -8,7 +8,7 @@ import { together, updateOf } from '../state/changes.ts'
 import { isCancelAsked } from '../state/parts.ts'
 import { foundPages, type Pin, readableRunsOf, type RunRow, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
-import type { RunContext } from '../execute/run-record.ts'
+import type { RunContext } from './run-record.ts'
 
 /** Never rejects. A job that it misses is set aside after its own claim. */
 export async function setAsideJobsLike(context: RunContext, { module, job, pin }: RunRow): Promise<void> {

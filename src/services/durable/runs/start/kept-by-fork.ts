@@ -8,9 +8,9 @@ import { type Fate, rulingOn } from '../../journal/rules.ts'
 import type { JournalView } from '../../journal/view.ts'
 import { noChange, type RunChange, together, unchanged } from '../state/changes.ts'
 import { endOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
-import { notesOf, openUndosOf } from './owed-undos.ts'
-import { changeWithNotes } from './retry-and-waive.ts'
-import { sharingOf } from './shared-steps.ts'
+import { notesOf, openUndosOf } from '../undos/owed-undos.ts'
+import { changeWithNotes } from '../control/retry-and-waive.ts'
+import { sharingOf } from '../undos/shared-steps.ts'
 
 /** Other code may give a step an undo, and records from before 0.4.0 name none. So this many further steps are shared. */
 const unmarkedStepsMax = 256

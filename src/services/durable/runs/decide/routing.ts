@@ -1,5 +1,5 @@
 /**
- * Which of the live versions of a module gets a run. These functions only choose; `workers.ts` knows what is alive.
+ * Which of the live versions of a module gets a run. These functions only choose; `../code/workers.ts` knows what is alive.
  *
  * A run goes to the newest version. If it is incompatible with that version, it goes to the newest version that it has
  * not tried. It goes to a version older than the last that executed it only if all live versions are older.
@@ -10,16 +10,16 @@ import { workNameOf } from '../../../../platform/work-targets.ts'
 /** The version of one module that a member has. It is stored: fields may be added, never renamed. */
 export interface LiveCode {
   readonly version: string
-  /** The rank is greater for newer versions, and 0 if the version's place is unknown (`release-order.ts`). */
+  /** The rank is greater for newer versions, and 0 if the version's place is unknown (`../code/release-order.ts`). */
   readonly rank: number
   readonly release?: string | undefined
-  /** The id of a work's declaration (`declarations.ts`). Workers of 0.4.0 have none. */
+  /** The id of a work's declaration (`../code/declarations.ts`). Workers of 0.4.0 have none. */
   readonly declaration?: string | undefined
   /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
   /** The member leaves the runs to members that offer threads, unless no other member has this version. */
   readonly isStandby?: boolean | undefined
-  /** Set under a former name: the module to which the runs have moved, and whose code this is (`module-moves.ts`). */
+  /** Set under a former name: the module to which the runs have moved, and whose code this is (`../code/module-moves.ts`). */
   readonly movedTo?: string | undefined
   /** The module recently failed to load on the member. */
   readonly isFailing?: boolean | undefined

@@ -12,10 +12,10 @@ import { isOfFunction } from '../../journal/entries.ts'
 import { concernsUndo } from '../../journal/undo-ledger.ts'
 import { awakeMsMax } from '../../replay/activities.ts'
 import { delayedState, interruptedState } from '../state/changes.ts'
-import { crashesDefault, crashesLeftOf, crashesOf, isSuspect, memberLossesOf } from '../claim/crashes.ts'
-import { failureTextOf } from './failure-text.ts'
+import { crashesDefault, crashesLeftOf, crashesOf, isSuspect, memberLossesOf } from '../state/crashes.ts'
+import { failureTextOf } from '../state/failure-text.ts'
 import { encodePage } from '../state/journal-page.ts'
-import { inboxPrefix, pagePartOf } from '../state/parts.ts'
+import { inboxPrefix, pagePartOf, tokenWriteOf } from '../state/parts.ts'
 import {
   type DraftRow,
   hasRecords,
@@ -27,7 +27,6 @@ import {
   type StoredEntry,
   type StoredState,
 } from '../state/rows.ts'
-import { tokenWriteOf } from '../wait/tokens.ts'
 import { enter } from '../state/transitions.ts'
 
 /** SQLite reads a row whole to compare its key, so a large page slows down the reads of its neighbours. */
@@ -275,7 +274,7 @@ export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, rand
   return { ...counts, state: enter.waiting('release', nowMs + delayMs, { trouble: message }) }
 }
 
-/** Decides a run's state after its owner has died. A crash counts against a suspect only on trial (`trial.ts`). */
+/** Decides a run's state after its owner has died. A crash counts against a suspect only on trial (`../execute/trial.ts`). */
 export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
   const isCharged = !isSuspect(row) || (row.state.kind === 'running' && row.state.isOnTrial === true)
   const counts = { losses: crashesOf(row) + Number(isCharged), memberLosses: memberLossesOf(row) + 1 }

@@ -13,11 +13,11 @@ import type { Execution, ExecutionEnd, Suspension } from '../../../../platform/j
 import { executionsMax } from '../../../../platform/workers.ts'
 import type { Code } from '../code/code.ts'
 import { updateOf } from '../state/changes.ts'
-import { parkedMsMax, waitingState } from '../end/decisions.ts'
+import { parkedMsMax, waitingState } from '../decide/decisions.ts'
 import { journalIdOf, readRun, type RunRow } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
-import type { Relay } from '../execute/relay.ts'
-import type { RunContext } from '../execute/run-record.ts'
+import type { Relay } from './relay.ts'
+import type { RunContext } from './run-record.ts'
 
 const parkedMax = executionsMax / 2
 

@@ -1,32 +1,32 @@
 /**
- * The duties of the oldest worker (`code/duties.ts`): it releases the runs of lost owners, acts on deadlines, and
+ * The duties of the oldest worker (`../code/duties.ts`): it releases the runs of lost owners, acts on deadlines, and
  * removes what has expired. All writes are conditional, so two members with one duty cost only some failed writes.
  * The oldest worker of a work with failure handlers also looks for failures that lack theirs. A worker that serves
  * a work several times moves its backlog to the declared queues.
  */
-import { reportAs } from '../../../base/background-errors.ts'
-import { coalesced } from '../../../base/coalesced.ts'
-import { type Address, memberOf } from '../../../base/identifiers.ts'
-import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
-import { entriesOf } from '../../../kernel/engine-rows.ts'
-import type { RunPage } from '../../../platform/run-store.ts'
-import { retryInBackground, retryWhile } from '../../../store/retry.ts'
-import { atWallTime } from '../../../store/wall-timer.ts'
-import { dutySetter, oldestAmong } from './code/duties.ts'
-import { resumeIncompatibleRuns } from './code/incompatible-runs.ts'
-import { workerKeyOf } from './code/workers.ts'
-import { outOfQueue, updateOf } from './state/changes.ts'
-import { enforceDeadline } from './end/deadlines.ts'
-import { afterMemberLoss } from './end/decisions.ts'
-import { isCancelAsked } from './state/parts.ts'
-import { removeExpiredRuns } from './end/retention.ts'
-import { handleFailuresOf } from './end/unhandled-failures.ts'
-import { notificationPrefix, type RunRow, type StoredRun } from './state/rows.ts'
-import { readableOrSetAside, restoreSetAside } from './state/set-aside.ts'
-import { enter } from './state/transitions.ts'
-import { takeOwedNotices } from './undos/notices.ts'
-import { moveToQueues } from './execute/late-defaults.ts'
-import type { RunContext } from './execute/run-record.ts'
+import { reportAs } from '../../../../base/background-errors.ts'
+import { coalesced } from '../../../../base/coalesced.ts'
+import { type Address, memberOf } from '../../../../base/identifiers.ts'
+import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../../../base/signal.ts'
+import { entriesOf } from '../../../../kernel/engine-rows.ts'
+import type { RunPage } from '../../../../platform/run-store.ts'
+import { retryInBackground, retryWhile } from '../../../../store/retry.ts'
+import { atWallTime } from '../../../../store/wall-timer.ts'
+import { dutySetter, oldestAmong } from '../code/duties.ts'
+import { resumeIncompatibleRuns } from '../code/incompatible-runs.ts'
+import { workerKeyOf } from '../code/workers.ts'
+import { outOfQueue, updateOf } from '../state/changes.ts'
+import { enforceDeadline } from '../end/deadlines.ts'
+import { afterMemberLoss } from '../decide/decisions.ts'
+import { isCancelAsked } from '../state/parts.ts'
+import { removeExpiredRuns } from '../end/retention.ts'
+import { handleFailuresOf } from '../end/unhandled-failures.ts'
+import { notificationPrefix, type RunRow, type StoredRun } from '../state/rows.ts'
+import { readableOrSetAside, restoreSetAside } from '../state/set-aside.ts'
+import { enter } from '../state/transitions.ts'
+import { takeOwedNotices } from '../undos/notices.ts'
+import { moveToQueues } from '../execute/late-defaults.ts'
+import type { RunContext } from '../execute/run-record.ts'
 
 const runsAtOnce = 256
 const retryDelayMs = 500

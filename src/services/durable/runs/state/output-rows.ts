@@ -14,7 +14,7 @@ import type { Entry as JournalEntry } from '../../../../platform/journal.ts'
 import { type OutputItem, startTagOf, stepTagOf } from '../../../../platform/run-output.ts'
 import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
 import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
-import { readPart, rowOfPart } from '../state/parts.ts'
+import { readPart, rowOfPart } from './parts.ts'
 import { countedRow, type LineCounts } from './line-counts.ts'
 
 /** These limits keep the head small. */

@@ -1,9 +1,9 @@
 /** Counts the crashes of members against a run, and tells whether it is a suspect. */
-import type { RunRow } from '../state/rows.ts'
+import type { RunRow } from './rows.ts'
 
 export const crashesDefault = 5
 
-/** A run goes on trial (`trial.ts`) when it has at most this many crashes left. */
+/** A run goes on trial (`../execute/trial.ts`) when it has at most this many crashes left. */
 export const trialsBeforeStop = 3
 
 /** The number of member crashes that count against the run. */

@@ -8,11 +8,11 @@ import { judgeEnd } from '../../journal/judge.ts'
 import { JournalView } from '../../journal/view.ts'
 import type { OwedUndoOptions } from '../../types.ts'
 import { changeOfRun, outOfQueue, type RunChange, together, updateOf } from '../state/changes.ts'
-import { withNotes } from '../end/decisions.ts'
+import { withNotes } from '../decide/decisions.ts'
 import { readableJournal, readJournal } from '../state/parts.ts'
 import { existingRun, hasEnded, readRun, type RunRow, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
-import type { Reason } from '../control/unchanged.ts'
+import type { Reason } from './unchanged.ts'
 import {
   listed,
   listOfOwed,
@@ -22,7 +22,7 @@ import {
   owedIn,
   type StoredUndo,
   withObjection,
-} from './owed-undos.ts'
+} from '../undos/owed-undos.ts'
 
 type Choice = Pick<OwedUndoOptions, 'step' | 'occurrence'>
 type Journal = readonly StoredEntry[]

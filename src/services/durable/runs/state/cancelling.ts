@@ -7,8 +7,8 @@ import { sleep } from '../../../../kernel/sleep.ts'
 import type { Clock } from '../../../../platform/clock.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
-import { isCancelAsked } from '../state/parts.ts'
-import { hasEnded, type RunRow, type StoredRun } from '../state/rows.ts'
+import { isCancelAsked } from './parts.ts'
+import { hasEnded, type RunRow, type StoredRun } from './rows.ts'
 
 const pauseMsMin = 20
 const pauseMsMax = 1_000

@@ -6,12 +6,12 @@ import { judgeEnd } from '../../journal/judge.ts'
 import { JournalView } from '../../journal/view.ts'
 import type { Code } from '../code/code.ts'
 import { changeOfRun, noChange, type RunChange, together } from '../state/changes.ts'
-import { arrivalOf, type ReleaseFields, withNotes } from '../end/decisions.ts'
-import type { RunStores } from '../start/key-reuse.ts'
+import { arrivalOf, type ReleaseFields, withNotes } from '../decide/decisions.ts'
+import type { RunStores } from '../create/key-reuse.ts'
 import { readableJournal } from '../state/parts.ts'
 import { type EndedState, hasEnded, type RunRow, type StoredEntry } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
-import { keyOfMovedJournal, moveOfJournal } from './moves.ts'
+import { keyOfMovedJournal, moveOfJournal } from '../undos/moves.ts'
 import {
   carriedOver,
   listOfOwed,
@@ -20,8 +20,8 @@ import {
   owedIn,
   unreadChildrenOf,
   withObjection,
-} from './owed-undos.ts'
-import { passingOf } from './shared-steps.ts'
+} from '../undos/owed-undos.ts'
+import { passingOf } from '../undos/shared-steps.ts'
 import type { FailureReports } from '../end/failure-reports.ts'
 
 /** What these functions need of `RunRecord`, which calls them. */

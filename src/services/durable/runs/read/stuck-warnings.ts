@@ -9,8 +9,8 @@ import type { Member } from '../../../../kernel/member.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import type { KnownWorkers } from '../code/workers.ts'
-import { storedProblemOf } from '../read/inspect.ts'
-import { holdupOf } from './stuck-children.ts'
+import { storedProblemOf } from './inspect.ts'
+import { holdupOf } from '../wait/stuck-children.ts'
 import { hasEnded, readRun, type RunRow, unlessUnreadable } from '../state/rows.ts'
 
 /** Members that are just starting get this long to take a module. */

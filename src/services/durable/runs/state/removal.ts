@@ -1,0 +1,34 @@
+/** Removes one ended run, for its retention, a deletion, or a start that takes its key. */
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
+import { decodeRow } from '../../../../store/rows.ts'
+import { changeOfRun, noChange, type RunChange, together, unchanged } from './changes.ts'
+import type { EndedState, StoredRun } from './rows.ts'
+
+/** The outcome of a run whose key another has taken, for callers that still wait. */
+export interface ReplacedRow {
+  readonly state: EndedState
+  readonly replacedAtMs: number
+}
+
+/** Removes an ended run, and commits `also` with that. Resolves to false if the run has changed since it was read. */
+export async function removeRun(engine: Engine, run: StoredRun, also: RunChange = noChange): Promise<boolean> {
+  if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
+  const removal = changeOfRun({ key: run.key, ifVersion: run.version, removes: true })
+  return (await engine.transact(together(removal, also))).succeeded
+}
+
+/** Deletes the row of a debounced or throttled key if this run is its latest. */
+export async function forgetTrigger(engine: Engine, run: StoredRun, key: string): Promise<void> {
+  const entry = await engine.get(key)
+  if (entry === undefined || attempt(() => decodeRow(entry) as { readonly run?: string })?.run !== run.key) return
+  try {
+    await engine.transact({ ...unchanged(run), conditions: [asRead(key, entry)], then: [{ kind: 'delete', key }] })
+  } catch (error) {
+    if (!isCardumenError(error, 'disk-full') || engine.deleteWhileFull === undefined) throw error
+    // No member can write while the engine is full, so this deletion needs no condition.
+    await engine.deleteWhileFull(key)
+  }
+}
