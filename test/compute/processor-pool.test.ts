@@ -78,7 +78,10 @@ describe('the processor pool', slow, () => {
     await submit('g0', '--resource gpu')
     await submit('g1', '--resource gpu')
     const script = 'echo "$CARDUMEN_CORES $CARDUMEN_RESOURCE_GPU $CUDA_VISIBLE_DEVICES"'
-    assert.match(await submit('g2', '--resource gpu', script), /waiting. Other programs use what it needs: 1 gpu\./)
+    assert.match(
+      await submit('g2', '--resource gpu', script),
+      /waiting. Other programs use what this program needs: 1 gpu\./,
+    )
     assert.match(await submit('g3', '--resource gpu'), /behind g2/)
     assert.match(await submit('cpu', '--cores 1'), /running/)
     assert.match(await submit('plain', '--memory 2G'), /reserves nothing.*running/s)

@@ -28,7 +28,7 @@ export function memberProblems(reports: readonly MemberReport[]): Problem[] {
       const why = `Process ${pid}: ${detail}.`
       if (mayBeSlow !== true) return problem('member-silent', { subject, why, commands: [killOf(subject)] })
       const next =
-        'It still has its lease, so it may only be slow. Look for code that blocks its event loop, or give it more CPU.'
+        'The member still has its lease, so it may only be slow. Look for code that blocks its event loop, or give it more CPU.'
       return problem('member-silent', { subject, why, next, commands: ['cardumen status'] })
     }
     if (isUnreachable === undefined) return []
@@ -42,7 +42,7 @@ export function clockProblems(reports: readonly MemberReport[]): Problem[] {
   const offsets = Array.from(byHost, ([subject, clock]) =>
     problem('clock-offset', {
       subject,
-      why: `It differs from the database's by ${offsetText(clock)}.`,
+      why: `The clock differs from the database's by ${offsetText(clock)}.`,
       commands: ['cardumen doctor'],
     }),
   )
@@ -91,7 +91,7 @@ export async function deathProblems(system: System, nowMs: number): Promise<Foun
         : problem('certificate', {
             subject: name,
             sinceMs: certifiedUntilMs - renewalMs,
-            why: `It is valid until ${new Date(certifiedUntilMs).toISOString().slice(0, 10)}.`,
+            why: `The certificate is valid until ${new Date(certifiedUntilMs).toISOString().slice(0, 10)}.`,
             next: `On ${name}, run "cardumen host leave", and then "cardumen join" with a new token.`,
             commands: ['cardumen token create'],
           }),
@@ -102,7 +102,7 @@ export async function deathProblems(system: System, nowMs: number): Promise<Foun
         problem('member-dead', {
           subject,
           sinceMs: atMs,
-          why: `It ended on ${host} without leaving: it was killed, crashed, or lost its lease.`,
+          why: `The member ended on ${host} without leaving: it was killed, crashed, or lost its lease.`,
           commands: isDaemon ? ['cardumen up'] : [],
         }),
       ),
@@ -129,7 +129,9 @@ export async function deadlockProblems(system: System): Promise<Problem[]> {
       ({ member, task, holds, waitsFor }) =>
         `${member} ${holds === undefined ? `(${task}) ` : `holds ${holds} and `}waits for ${waitsFor}`,
     )
-    const doubt = isSuspected(cycle) ? ' It is real if the code that holds is also the code that waits.' : ''
+    const doubt = isSuspected(cycle)
+      ? ' The deadlock is real if the code that holds the lock is also the code that waits.'
+      : ''
     return problem('deadlock', {
       subject: members.join(', '),
       severity: doubt === '' ? 'error' : 'warning',

@@ -38,11 +38,19 @@ function many({ count = 1, isCut }: Facts, noun: string, plural?: string): strin
 
 /** In the order of the list, within each severity. Causes come before what they cause. */
 const kinds = {
-  unchecked: ['error', ({ subject }) => `Cannot check ${subject}`, 'Problems there stay hidden until this is mended.'],
+  unchecked: [
+    'error',
+    ({ subject }) => `Cannot check ${subject}`,
+    'Problems there stay hidden until the cause is fixed.',
+  ],
   'engine-space': ['warning', () => 'The engine is short of space', 'Make room.'],
   'engine-health': ['warning', () => 'The engine needs attention', 'Look at its server.'],
   certificate: ['warning', ({ subject }) => `The certificate of ${subject} is near its end`, 'Renew it.'],
-  'host-address': ['error', ({ subject }) => `The host ${subject} has lost its address`, 'Give it the new one.'],
+  'host-address': [
+    'error',
+    ({ subject }) => `The host ${subject} has lost its address`,
+    'Give the host its new address.',
+  ],
   'host-down': [
     'error',
     ({ subject }) => `The host ${subject} is down`,
@@ -56,7 +64,7 @@ const kinds = {
   'lending-failed': [
     'warning',
     ({ subject }) => `The workstation ${subject} cannot be lent`,
-    'Mend its idle command or its disk. Lending then continues by itself.',
+    'Fix its idle command or its disk. Lending then continues by itself.',
   ],
   'state-older': [
     'warning',
@@ -142,7 +150,7 @@ const kinds = {
   'runs-stuck': [
     'error',
     (facts) => `Stuck: ${many(facts, 'run')} of ${facts.subject}`,
-    'They continue by themselves when code that fits them is alive. After any other cause, retry or cancel them.',
+    'A run that waits for code continues as soon as you deploy code that matches its recorded steps. After any other cause, retry or cancel them.',
   ],
   'undos-owed': [
     'warning',
@@ -162,7 +170,7 @@ const kinds = {
   'queue-paused': [
     'warning',
     ({ subject }) => `Jobs wait in the paused queue ${subject}`,
-    'Resume it when they may run.',
+    'Resume the queue when its jobs may run.',
   ],
   'queue-behind': [
     'warning',
@@ -177,22 +185,22 @@ const kinds = {
   'schedule-late': [
     'error',
     ({ subject }) => `The schedule ${subject} is late`,
-    'It catches up by itself once the cause has passed.',
+    'The schedule catches up by itself once the cause has passed.',
   ],
   'alarm-late': [
     'error',
     ({ subject }) => `An alarm of the service ${subject} is late`,
-    'It is tried again by itself. Serve the service, or mend its operation.',
+    'It is tried again by itself. Serve the service, or fix its operation.',
   ],
   'subscription-stalled': [
     'error',
     ({ subject, example }) => `The subscription ${example} of ${subject} stands still`,
-    'Start or mend its consumer. If it is no longer needed, remove it.',
+    'Start or fix its consumer. If it is no longer needed, remove it.',
   ],
   'messages-failed': [
     'warning',
     (facts) => `Failed: ${many(facts, 'message')} of ${facts.subject} for ${facts.example}`,
-    'Mend the consumer and retry them, or give them up.',
+    'Fix the consumer and retry the messages, or give them up.',
   ],
   'programs-waiting': [
     'warning',

@@ -15,7 +15,7 @@ export async function tupleProblems(system: System, nowMs: number): Promise<Prob
       const sinceMs = Math.min(...failed.map(({ failedAtMs }) => failedAtMs))
       const show = `cardumen work tuples ${shellWord(subject)}`
       const commands = [show, `${show} --retry`, `${show} --cancel`]
-      const why = 'They were set aside after their last attempt.'
+      const why = 'The tuples were set aside after their last attempt.'
       problems.push(problem('tuples-failed', { subject, count: failed.length, sinceMs, why, commands }))
     }
     if (dropped[0] !== undefined) {

@@ -201,7 +201,7 @@ export async function subscriptionProblems(system: System, nowMs: number): Promi
             sinceMs: failedMs,
             count: failed,
             commands: [own, `${own} --retry`, `${own} --cancel`],
-            why: 'They were set aside after their last attempt, or because they could not be read.',
+            why: 'The messages were set aside after their last attempt, or because they could not be read.',
           }),
         )
     }
@@ -283,7 +283,7 @@ export async function fileProblems(system: System): Promise<Problem[]> {
 }
 
 export async function segmentProblems(system: System): Promise<Problem[]> {
-  const why = 'The member that owned it ended before it had flushed its last writes.'
+  const why = 'The member that owned the segment ended before it had flushed its last writes.'
   return (await lostSegments(system.internals.member.engine)).map((subject) =>
     problem('segment-lost', {
       subject,

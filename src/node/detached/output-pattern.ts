@@ -25,7 +25,10 @@ export async function prepareOutput(system: System, program: Program, isSweep: b
   const hasSeveral = isSweep || (gang !== undefined && gang.isMpi !== true)
   if (/(?:^|\/)\.{0,2}$/.test(output)) refuse('does not name a file', "Add the file's name.")
   if (hasSeveral && !posix.normalize(output).includes('{}'))
-    refuse('would be the same file for all', 'Put {} where the number of the item or rank belongs, as in out/{}.txt.')
+    refuse(
+      'would be the same file for all items or ranks',
+      'Put {} where the number of the item or rank belongs, as in out/{}.txt.',
+    )
   if (!isSweep && gang === undefined && output.includes('{}'))
     refuse('has {}, but a single program has no number', 'Remove it, or add -n, --lines or --gang.')
   if (origin.folder === undefined && !output.startsWith('/'))

@@ -44,7 +44,7 @@ export async function sweep(program: Program, plan: Sweep, given: Tally): Promis
     }
     if (!isOver(plan, tally)) await step.continueAs(sweep, program, plan, tally)
     // A repeated step may stop before it has found all the items that it had submitted, so this needs the cleanup too.
-    if (!isComplete(tally)) throw failureOf(tally, `It has stopped at --max-failures ${plan.failuresMax}. `)
+    if (!isComplete(tally)) throw failureOf(tally, `The sweep has stopped at --max-failures ${plan.failuresMax}. `)
   } catch (error) {
     await step.cleanup(() => step('stop', ({ system }) => stopItems(system, plan, tally), persistently))
     throw error

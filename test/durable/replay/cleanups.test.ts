@@ -280,13 +280,13 @@ describe('a step that a cancellation skips', () =>
       events: ['cancel'],
       log: 'charge cancelled',
       problem: /^A cancellation skipped "refund"\./,
-      error: /It did not begin "pack", "all.a.ship"\.$/,
+      error: /The run did not begin "pack", "all.a.ship"\.$/,
     },
     'is only in the error if it may be ordinary work': {
       main: ({ act }) => act('work', 2_000).finally(() => act('unlock')),
       events: ['cancel'],
       log: 'work cancelled',
-      error: /It did not begin "unlock"\.$/,
+      error: /The run did not begin "unlock"\.$/,
     },
     'is no problem in a branch that has only waited for its turn': {
       main({ act, flaky }) {

@@ -435,7 +435,7 @@ describe('the rules of a run', () => {
       await run.finish()
       run.inbox.push(message('packed'))
       const unfinished =
-        'Its function returned without awaiting step "forgotten", which failed; step.call "invoice", which failed.'
+        'The function returned without awaiting step "forgotten", which failed; step.call "invoice", which failed.'
       assert.partialDeepStrictEqual(await run.finish(), { kind: 'done', unfinished })
     })
   })

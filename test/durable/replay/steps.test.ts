@@ -228,7 +228,7 @@ describe('a cancelled run', () => {
       for (let round = 1; ; round++) await step.sleep(`tick ${round}`, 10).catch(codeOf)
     })
     const { message } = errorOf(await run.finish({ deadlineAtMs: 25 }))
-    assert.match(message, /missed its deadline. It was ended at step.sleep "tick 4"/)
+    assert.match(message, /missed its deadline. The run was ended at step.sleep "tick 4"/)
   })
 
   it('says so if its cleanup fails', async () => {
@@ -300,7 +300,7 @@ describe('a function that returns without awaiting', () => {
       return 'returned'
     })
     const unfinished =
-      'Its function returned without awaiting step "bad", which failed; step.call "part", which goes on by itself; step.sleep "late", which was cut short.'
+      'The function returned without awaiting step "bad", which failed; step.call "part", which goes on by itself; step.sleep "late", which was cut short.'
     for (const _ of [1, 2]) assert.partialDeepStrictEqual(await run.finish(), { kind: 'done', unfinished })
     assert.deepEqual(ran.toSorted(), ['a', 'b', 'c', 'd'])
     assert.partialDeepStrictEqual(run.journal, [{ kind: 'child', key: 'run/part' }])

@@ -57,12 +57,12 @@ export function allocate(demand: Demand, pool: Pool): Allocation | undefined {
 /** Why `allocate` has found no room. */
 export function waitReasonOf(demand: Demand, pool: Pool): string {
   const alone = { ...pool, ahead: [] }
-  if (allocate(demand, alone) !== undefined) return 'The free room is kept for an earlier request.'
+  if (allocate(demand, alone) !== undefined) return 'The free resources are kept for an earlier request.'
   const lacking = Object.entries(demand.needs).filter(
     ([name, amount]) => allocate({ ...demand, needs: { [name]: amount } }, alone) === undefined,
   )
   const needs = lacking.length > 0 ? Object.fromEntries(lacking) : demand.needs
-  return `Other programs use what it needs: ${demandText({ ...demand, needs })}.`
+  return `Other programs use what this program needs: ${demandText({ ...demand, needs })}.`
 }
 
 export function demandText({ needs, hosts, perHost }: Demand): string {

@@ -243,7 +243,7 @@ function handlerSystem(own: HandlerParts, isRunning: () => boolean): System {
         if (id !== own.id || !isRunning())
           return await (client as Record<string, Call>)[use.operation]?.(input, options)
         const message = `A handler of ${own.path} called ${use.refusal.subject} on its own object.`
-        const hint = 'Use the state in its context, or setAlarm to call an operation afterwards.'
+        const hint = 'Use the state from the context of the handler, or use setAlarm to call an operation afterwards.'
         throw new CardumenError('deadlock', message, { executed: 'no', hint })
       }
       return [use.operation, call] as const

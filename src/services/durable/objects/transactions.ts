@@ -209,9 +209,10 @@ function givenUp(
   const { awaited } = attempt
   const sentences = [
     `The transaction did not end within ${timeoutMs} ms; ${outcome}.`,
-    attempt.isQueued && `It was waiting for one of this member's ${attemptsAtOnceMax} other transactions to end.`,
+    attempt.isQueued &&
+      `The transaction was waiting for one of this member's ${attemptsAtOnceMax} other transactions to end.`,
     awaited &&
-      `It was waiting for ${awaited.resource.path}: that is busy, or no member serves ${awaited.service.name}.`,
+      `The transaction was waiting for ${awaited.resource.path}: that is busy, or no member serves ${awaited.service.name}.`,
   ]
   return new CardumenError('timed-out', sentences.filter(Boolean).join(' '), { executed })
 }

@@ -459,7 +459,7 @@ export async function describeQueue(
       path,
       isPaused: false,
       ...counts,
-      problem: `It starts no jobs until its limits are declared again. ${settings.message}`,
+      problem: `The queue starts no jobs until its limits are declared again. ${settings.message}`,
     }
   const { limits, groupLimits, pausedUntilMs } = settings[0] as QueueSettings
   return {

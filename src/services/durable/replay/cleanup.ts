@@ -58,7 +58,7 @@ export class Cleanup {
     this.repeated ??= step
     if (++this.#repetitions !== repetitionsReported) return
     this.#report(
-      `It was cancelled, but asks for ${labelOf(step)} again and again: throw the error on, or cancel the run with force.`,
+      `The run was cancelled, but asks for ${labelOf(step)} again and again: rethrow the error, or cancel the run with force.`,
     )
   }
 
@@ -68,7 +68,7 @@ export class Cleanup {
     if (code.length > 0 && this.#stopping === 'overdue') {
       this.#stopping = 'reported'
       this.#report(
-        `It was cancelled, but ${listOf(code)} has not ended: pass the signal to what it awaits, or cancel the run with force.`,
+        `The run was cancelled, but ${listOf(code)} has not ended: pass the signal to what it awaits, or cancel the run with force.`,
       )
     }
     if (code.length > 0) return true

@@ -188,7 +188,7 @@ export function afterCleanup(situation: Situation, whyLeft: string | undefined):
 export function afterMismatch(situation: Situation, message: string): ReplayEnd {
   const stop = stopForUndos(situation, message)
   if (stop !== undefined) return stop
-  if (situation.cancelReason !== undefined) return cancelledEndOf(situation, `It could not clean up. ${message}`)
+  if (situation.cancelReason !== undefined) return cancelledEndOf(situation, `The run could not clean up. ${message}`)
   if (situation.history.code === 'same') return failedEndOf(situation, divergenceOf(message))
   return { kind: 'stopped', entries: situation.writer.takeUnsent(), message }
 }

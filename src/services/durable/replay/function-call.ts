@@ -177,7 +177,8 @@ export class FunctionCall {
   async call(target: DurableFunction, input: Uint8Array): Promise<void> {
     wrapRaces()
     try {
-      if (isGeneratorFunction(target)) throw new TypeError('A generator cannot be a durable function.')
+      if (isGeneratorFunction(target))
+        throw new TypeError('A generator cannot be a durable function: use an async function.')
       this.onReturned({ result: await withStep(this.step, () => callDurableFunction(target, input)) })
     } catch (error) {
       this.onReturned({ error })
@@ -227,7 +228,7 @@ export class FunctionCall {
     const labels = steps.filter(hasEffect).map(labelOf)
     if (labels.length === 0 || !this.live.areCleanupsDeclared) return
     this.remarks.push(
-      `It did not repeat ${listOf(labels)}, which ran after an earlier failure: give the steps in catch names of their own, and put those in finally into step.cleanup.`,
+      `The run did not repeat ${listOf(labels)}, which ran after an earlier failure: give the steps in catch names of their own, and put those in finally into step.cleanup.`,
     )
   }
 
@@ -410,7 +411,9 @@ export class FunctionCall {
    */
   #refuse(name: string, cancellation: Error): Promise<never> {
     if (++this.#refusals === entriesMax)
-      this.remarks.push(`It was left at "${name}", in a loop that kept catching its cancellation: throw that error on.`)
+      this.remarks.push(
+        `The run was left at "${name}", in a loop that kept catching its cancellation: rethrow that error.`,
+      )
     if (this.#refusals >= entriesMax) return never()
     this.#expectRejections()
     const refusal = Promise.reject(cancellation)
@@ -586,7 +589,7 @@ export class FunctionCall {
 
   #resolve(step: PendingStep, value: Uint8Array, standIns: StandIns | undefined): void {
     const onIncomplete = (problem: string): unknown =>
-      this.remarks.push(`It went on with an incomplete result. ${problem}`)
+      this.remarks.push(`The run continued with an incomplete result. ${problem}`)
     let result: unknown
     try {
       result = this.#resultOf(step, value, onIncomplete)

@@ -215,7 +215,7 @@ function anything(): unknown {
 function incompatibilityOf(replay: Replay, key: string, journal: readonly Entry[]): Incompatibility | undefined {
   const { end, firstStandIn } = replay
   const label = firstStandIn && labelOf(firstStandIn)
-  const problem = `The run "${key}" may not ask for all its records: that depends on what ${label ?? 'a step that is under way'} returns. Put the change behind step.patched.`
+  const problem = `The run "${key}" may not ask for all its records: that depends on what ${label ?? 'a step that is in progress'} returns. Put the change behind step.patched.`
   if (end === 'complete') return undefined
   if (end === 'stuck') return { verdict: 'unsure', problem }
   if (end.kind === 'stopped' || end.kind === 'threw early') {

@@ -364,7 +364,7 @@ export class Replayer {
     if (this.#cancelReason !== undefined || this.#isFinished) return
     this.#exceeded = limit
     if (this.#call.askedCount === 0) {
-      const remark = 'Its function was still running, and ignores jobSignal().'
+      const remark = 'The function was still running, and ignores jobSignal().'
       this.#cancelGrace = this.#thread.clock.after(graceMs, () => this.#endTimedOut(remark))
       this.#abortJob()
     } else if (limit.isLast) this.#cancelReason = 'timed-out'
@@ -832,7 +832,7 @@ export class Replayer {
     const repeated = this.#cleanup?.repeated
     if (repeated === undefined || hasEffect(step.identity) || isCleanup(step)) return false
     this.#abandon(
-      `It was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: throw the error on, and give the steps of a cleanup names of their own.`,
+      `The run was ended at ${labelOf(step.identity)}, because it had taken up ${labelOf(repeated)} again: rethrow the error, and give the steps of a cleanup names of their own.`,
     )
     return true
   }
@@ -872,7 +872,9 @@ export class Replayer {
     if (this.#cancelReason === undefined) return
     const isListening = hasSteps && this.#call.hasSignal && this.#recorded.isEmpty
     if (isListening && this.#cancelIfAsked()) return this.#turns.soon()
-    const remark = hasSteps ? 'Its function awaited something that is not a step, and was left there.' : undefined
+    const remark = hasSteps
+      ? 'The function awaited something that is not a step, and was left there: move that wait into a step.'
+      : undefined
     const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : graceMs
     this.#turns.afterIdle(timeoutMs, () => this.#abandon(remark))
     if (hasSteps) return
@@ -903,7 +905,7 @@ export class Replayer {
     if (this.#isStopping()) return this.#awaitStop()
     if (this.#call.phase.kind === 'abandoning') return this.#leaveOnceStopped()
     if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
-      const message = `The run "${this.#history.key}" has reached ${entriesMax} records: let it go on with step.continueAs.`
+      const message = `The run "${this.#history.key}" has reached ${entriesMax} records: continue it with step.continueAs.`
       return this.#end(failedEndOf(this.#situation, new CardumenError('too-large', message, { executed: 'yes' })))
     }
     if (this.#residency.mustLeaveThread()) return this.#executeAgain()
@@ -1037,7 +1039,7 @@ export class Replayer {
     const mustUndo = this.#call.undos?.latest !== undefined || this.#live.stoppingBodies.some(hasUndo)
     const isNeeded = mustUndo || this.#history.isAwaited === true || this.#live.stoppingChildren.length > 0
     if (code.length > 0 && cleanup.isOverdue && !isNeeded)
-      return this.#endCancelled(`It ended while ${listOf(code)} was still running, which ignores its signal.`)
+      return this.#endCancelled(`The run ended while ${listOf(code)} was still running, which ignores its signal.`)
     if (this.#isStopping()) return this.#advance()
     this.#follow(afterCleanup(this.#situation, remarkOf(this.#call.phase)))
   }

@@ -53,7 +53,7 @@ function unawaitedOf({ failed, pending }: FunctionCall): string | undefined {
     if (type === 'receive' || type === 'start' || (type === 'step' ? hasLost : mayHaveLost)(tracked)) continue
     if (tracked.wasRaced !== true) labels.push(`${labelOf(identity)}, which ${fates[type]}`)
   }
-  return labels.length === 0 ? undefined : `Its function returned without awaiting ${listOf(labels, '; ')}.`
+  return labels.length === 0 ? undefined : `The function returned without awaiting ${listOf(labels, '; ')}.`
 }
 
 /** A remark about a failed cleanup. The run ends as cancelled whatever it throws, which would hide the failure. */
@@ -99,7 +99,7 @@ export function staleStepError(key: string, step: StepIdentity): CardumenError {
 
 /** A function without steps has returned what cannot be stored. No record would keep a retry from repeating its effects. */
 export function unstoredJobEndOf({ code, message }: CardumenError): Outcome {
-  const hint = 'Its function has succeeded, so only a retry with force calls it again. Let it return plain data.'
+  const hint = 'The function has succeeded, so only a retry with force calls it again. Let it return plain data.'
   const value = encode(new CardumenError(code, message, { executed: 'yes', hint }))
   return { kind: 'failed', entries: [], value, mayBeUndone: true }
 }
@@ -116,7 +116,7 @@ export function failureOf(
   const cure = areCleanupsDeclared
     ? 'To keep its attempts, give them to its steps, or replace step.cleanup by the option undo of a step.'
     : "If those steps undo nothing, give its work the option cleanups: 'declared'."
-  const hint = `It is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force. ${objection?.reason === 'unknown' ? cureText(objection.step) : cure}`
+  const hint = `The run is not tried again, since later steps may have undone earlier ones. Start a new run, or retry it with force. ${objection?.reason === 'unknown' ? cureText(objection.step) : cure}`
   const needsForce = rulingOn('retry', objection) === 'refuse'
   const details = { executed: 'yes', cause: record, ...(needsForce && { hint }) } as const
   // The frames below the function are the same for all runs, and would be most of the row.

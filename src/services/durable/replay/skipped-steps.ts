@@ -38,7 +38,7 @@ export class SkippedSteps {
 
   /** A sentence for the error of a cancelled run. */
   get remark(): string | undefined {
-    return this.#others.size === 0 ? undefined : `It did not begin ${listOf([...this.#others])}.`
+    return this.#others.size === 0 ? undefined : `The run did not begin ${listOf([...this.#others])}.`
   }
 
   /** The problem of a cancelled run, or of its child, is seldom read. */

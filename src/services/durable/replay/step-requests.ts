@@ -280,7 +280,7 @@ function checkName(name: unknown): void {
   if (typeof name === 'string' && name !== '' && name.length <= nameLengthMax && name.isWellFormed()) return
   throw new CardumenError(
     'name-invalid',
-    `The step name "${textOf(name).slice(0, 40)}" is not valid: use a text of 1 to ${nameLengthMax} characters.`,
+    `The step name "${textOf(name).slice(0, 40)}" is not valid: use a string of 1 to ${nameLengthMax} characters.`,
   )
 }
 

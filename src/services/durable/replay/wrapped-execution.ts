@@ -205,13 +205,13 @@ class WrappedExecution implements Executing {
         end === undefined || this.#mayStillFail(end) ? this.#endWithoutCode(outcome()) : this.#end(end),
       )
     }
-    const remark = 'Its middleware was still running.'
+    const remark = 'The middleware was still running.'
     if (reason !== undefined && end === undefined && untouched !== undefined)
       giveUpAfter(0, () => outcomeOfCancellation(key, reason))
     else if (reason !== undefined && this.#wrapping.around !== undefined)
       this.#cancelTimer = this.#thread.clock.after(wrapperMsMax, this.#overdue.resolve)
     else if (reason !== undefined)
-      giveUpAfter(wrapperMsMax, () => outcomeOfCancellation(key, reason, `It could not clean up. ${remark}`))
+      giveUpAfter(wrapperMsMax, () => outcomeOfCancellation(key, reason, `The run could not clean up. ${remark}`))
     else if (attemptLimit !== undefined && this.#wrapping.around === undefined)
       giveUpAfter(attemptLimit.timeoutMs, () => outcomeOfTimeout(key, attemptLimit, remark))
   }
@@ -219,7 +219,7 @@ class WrappedExecution implements Executing {
   #fail(error: unknown): void {
     const { key } = this.#history
     if (this.#cancelReason !== undefined) {
-      const remark = `It could not clean up. Its middleware threw: ${messageOf(error)}`
+      const remark = `The run could not clean up. Its middleware threw: ${messageOf(error)}`
       return this.#endWithoutCode(outcomeOfCancellation(key, this.#cancelReason, remark))
     }
     this.#endWithoutCode({ kind: 'failed', entries: [], ...this.#failureOf(error) })

@@ -761,13 +761,13 @@ export class DurableClient implements Runs {
     const work = workNameOf(module)
     if (work !== undefined)
       return workers.candidatesOf(module).length === 0
-        ? `No live member can take it: none serves the work ${work}.`
-        : `No live member can take it: none that serves the work ${work} has its queue in "queues".`
+        ? `No live member can take the run: none serves the work ${work}.`
+        : `No live member can take the run: none that serves the work ${work} has its queue in "queues".`
     try {
       await versions.lastStart(module)
-      return `No live member can take it: none runs the functions of ${module}.`
+      return `No live member can take the run: none runs the functions of ${module}.`
     } catch (error) {
-      if (isUnreadable(error)) return `No live member can take it. ${error.message}`
+      if (isUnreadable(error)) return `No live member can take the run. ${error.message}`
       throw error
     }
   }

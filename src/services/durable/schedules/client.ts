@@ -78,7 +78,8 @@ const unreadable = {
   upcomingAtMs: [],
   backlog: 0,
   skipped: 0,
-  problem: 'Its row is damaged, or a newer version wrote it. Declare a damaged schedule again, or remove it.',
+  problem:
+    'The row of the schedule is damaged, or a newer version wrote it. Declare a damaged schedule again, or remove it.',
 } as const
 
 export interface ScheduleParts {

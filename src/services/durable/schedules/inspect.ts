@@ -44,7 +44,7 @@ export async function conditionOf(
     const { template, refusal } = await declaredOf(starts, row)
     const condition = await readCondition(member, id, { ...row, template })
     if (refusal === undefined || row.nextAtMs === Infinity) return condition
-    const problem = `Its runs fail under the current defaults: ${refusal.message} Declare the schedule again with options and arguments that fit.`
+    const problem = `The runs of the schedule fail under the current defaults: ${refusal.message} Declare the schedule again with options and arguments that fit.`
     return { ...condition, problems: new Map([...condition.problems, ['defaults', problem]]) }
   } catch (error) {
     if (!isUnreadable(error)) throw error
@@ -70,14 +70,15 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
   if (nextAtMs !== undefined && lastAtMs > clock.wallMs() + clockSkewMsMax)
     problems.set(
       'clock',
-      `It has had a run for ${instantText(lastAtMs)}, which by this clock is still to come. It waits until then, unless it is removed and declared again.`,
+      `The schedule has had a run for ${instantText(lastAtMs)}, which by this clock is still to come. It waits until then, unless it is removed and declared again.`,
     )
   if (job !== undefined && queue === undefined)
     problems.set(
       'queue',
-      'Its queue was destroyed, so its runs have no limits. Declare the queue and the schedule again.',
+      'The queue of the schedule was destroyed, so its runs have no limits. Declare the queue and the schedule again.',
     )
-  if (queue?.isPaused === true) problems.set('paused', `Its runs wait, because the queue ${queue.path} is paused.`)
+  if (queue?.isPaused === true)
+    problems.set('paused', `The runs of the schedule wait, because the queue ${queue.path} is paused.`)
   const obstacle = current && storedProblemOf(current.row)
   const last = lastRun === undefined ? undefined : await readRun(engine, lastRun).catch(unlessUnreadable)
   if (obstacle !== undefined) problems.set('run', `Its run ${current?.key} cannot continue: ${obstacle}`)
@@ -89,7 +90,7 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
       held.first < held.replacedBefore
         ? 'That run was cancelled and has not ended; cancelling it with force ends it.'
         : "If runs take longer than the time between two instants, fire less often or set overlap: 'skip'."
-    problems.set('backlog', `It has a backlog of ${backlog} runs that wait ${cause}. ${advice}`)
+    problems.set('backlog', `The schedule has a backlog of ${backlog} runs that wait ${cause}. ${advice}`)
   }
   const ambiguity =
     row.timing !== undefined

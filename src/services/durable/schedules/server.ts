@@ -184,6 +184,6 @@ async function problemsOf(
     }
   } catch (error) {
     if (!isUnreadable(error)) throw error
-    return { path: id, problems: new Map([['rows', `It cannot fire: ${error.message}`]]) }
+    return { path: id, problems: new Map([['rows', `The schedule cannot fire: ${error.message}`]]) }
   }
 }

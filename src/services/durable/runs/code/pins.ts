@@ -11,9 +11,9 @@ export function pinProblemOf(module: string, pin: Pin): string {
   const work = workNameOf(module)
   const cause =
     work === undefined
-      ? `and no live member has that version of ${module} or may execute its bundle. It continues when one does, such as "cardumen up"`
-      : `and no live member serves that version of the work ${work}. It continues when one does`
-  return `It is pinned to ${versionText(pin)}, ${cause}, or when you unpin it.`
+      ? `and no live member has that version of ${module} or may execute its bundle. The run continues when one does, such as "cardumen up"`
+      : `and no live member serves that version of the work ${work}. The run continues when one does`
+  return `The run is pinned to ${versionText(pin)}, ${cause}, or when you unpin it.`
 }
 
 export function unpinnableProblemOf(module: string, obstacle: string): string {

@@ -14,18 +14,18 @@ import { readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 export type Reason = UnchangedRun['reason']
 
 const messages: Readonly<Record<Reason, string>> = {
-  cancelled: 'It was cancelled, or its parent or child was.',
-  forked: 'It was already started again as a fork, or its parent or child was.',
+  cancelled: 'The run was cancelled, or its parent or child was.',
+  forked: 'The run was already started again as a fork, or its parent or child was.',
   ended: 'It has already ended.',
-  'under-way': 'It is already under way.',
-  'no-worker': 'No live member can take it: start one that has its code.',
-  'cleaned-up': 'It has cleaned up, which may have undone its earlier steps. Start a new run if it has.',
-  'child-cleaned-up': 'It has a child that has cleaned up: retry that child first.',
-  'ends-again': 'It was replayed, and failed or stopped again: fix its code, or fork it at an earlier step.',
-  'not-delayed': 'It is not waiting for a delay or for its next attempt.',
-  'not-pinned': 'It is done, or has no pin.',
-  'nothing-owed': 'It owes no such undo.',
-  'cannot-undo': 'The records of that step are gone: take it back by hand, and waive its undo.',
+  'under-way': 'The run is already in progress.',
+  'no-worker': 'No live member can take the run: start one that has its code.',
+  'cleaned-up': 'The run has cleaned up, which may have undone its earlier steps. Start a new run if it has.',
+  'child-cleaned-up': 'The run has a child that has cleaned up: retry that child first.',
+  'ends-again': 'The run was replayed, and failed or stopped again: fix its code, or fork it at an earlier step.',
+  'not-delayed': 'The run is not waiting for a delay or for its next attempt.',
+  'not-pinned': 'The run is done, or has no pin.',
+  'nothing-owed': 'The run owes no such undo.',
+  'cannot-undo': 'The records of that step are gone: undo it by hand, and waive its undo.',
 }
 
 export function unchangedRun(key: string, reason: Reason): UnchangedRun {
@@ -36,7 +36,7 @@ export function unchangedRun(key: string, reason: Reason): UnchangedRun {
 export function refusedRetry(key: string, cause: RetryRefusal, isOfChild: boolean): UnchangedRun {
   const refusal = unchangedRun(key, isOfChild ? 'child-cleaned-up' : 'cleaned-up')
   if (cause.run === undefined) {
-    const message = `Its child ${JSON.stringify(cause.key)} has been removed, so steps that it has undone would run again under their old keys. Fork the run, or start a new one.`
+    const message = `The child ${JSON.stringify(cause.key)} has been removed, so steps that it has undone would run again under their old keys. Fork the run, or start a new one.`
     return { ...refusal, message }
   }
   const sentences = [refusal.message]

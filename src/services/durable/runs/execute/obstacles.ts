@@ -32,16 +32,18 @@ export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Pro
     if (pin !== undefined && execute !== undefined) return { ...pin, kind: 'bundle', url: module, terms: '', execute }
   } catch (error) {
     if (!isCardumenError(error)) throw error
-    return await postpone(record, `The bundle that it is pinned to cannot be opened. ${error.message}`)
+    return await postpone(record, `The bundle that the run is pinned to cannot be opened. ${error.message}`)
   }
   void setAsideJobsLike(record.context, record.row)
-  const problem = pin ? pinProblemOf(module, pin) : `No live member can take it: none runs the functions of ${module}.`
+  const problem = pin
+    ? pinProblemOf(module, pin)
+    : `No live member can take the run: none runs the functions of ${module}.`
   if (record.cancelReason === undefined)
     return await setAside(record, {
       state: enter.waiting('release', deadlineAtMs, { trouble: problem, isMisfit: true }),
     })
   if (pin === undefined || own.kind === 'absent') return await postpone(record, problem, Infinity)
-  await postpone(record, `It is pinned to ${versionText(pin)}, which no live member has.`, pinnedCodeGraceMs)
+  await postpone(record, `The run is pinned to ${versionText(pin)}, which no live member has.`, pinnedCodeGraceMs)
 }
 
 export async function onLost(record: RunRecord, failure: JobFailure, used: Code): Promise<void> {
@@ -91,7 +93,7 @@ export async function onIncompatible(record: RunRecord, message: string, code: C
     newest.version !== code.version &&
     workers.candidatesOf(module).every(({ version }) => version !== newest.version)
   const cause = isRollback ? `Only older code than ${versionText(newest)} is alive. ` : ''
-  const problem = `${cause}It continues when code is deployed that it fits. ${message}`
+  const problem = `${cause}The run waits, because no live code matches its recorded steps. Deploy code that does, and the run continues. ${message}`
   const state =
     (isRollback || isWaiting) && record.cancelReason === undefined
       ? enter.waiting('release', deadlineAtMs, { trouble: problem, isMisfit: true })
@@ -137,7 +139,7 @@ async function setAside(record: RunRecord, release: ReleaseFields): Promise<void
   else if (endedAs !== undefined && state.kind === 'waiting' && state.isMisfit === true)
     await endAsBefore(record, endedAs, { entries: [] }, state.trouble)
   else if (reason !== undefined && state.kind === 'stopped')
-    await record.settle(outcomeOfCancellation(record.key, reason, `It could not clean up. ${state.message}`), true)
+    await record.settle(outcomeOfCancellation(record.key, reason, `The run could not clean up. ${state.message}`), true)
   else if (!(await record.write([], release))) {
     await record.refreshInbox()
     await record.release()

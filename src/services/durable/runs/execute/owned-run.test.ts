@@ -142,7 +142,7 @@ for (const options of [{}, { queue: '/queues/q' }])
     assert.partialDeepStrictEqual(await run.describe(), {
       input: [3, 0],
       continued: { count: 3, functionName: 'ledger', input: [0, 7] },
-      problem: 'It ended with 1 message that it had not received: "other".',
+      problem: 'The run ended with 1 message that it had not received: "other".',
     })
     const parts = await partsBelow(system.internals.member.engine, 'k', 'journal/')
     assert.deepEqual(

@@ -146,7 +146,7 @@ export class OwnedRun {
     if (cancelReason !== undefined && this.#isUntouched)
       return record.settle(outcomeOfCancellation(record.key, cancelReason))
     if (cancelReason !== undefined && hasLostTooOften(row))
-      return stop(record, `It lost its thread or member ${row.losses} times in a row.`)
+      return stop(record, `The run lost its thread or member ${row.losses} times in a row.`)
     if (this.#freeSlot === undefined) return record.release()
     if (row.given !== undefined && own.kind === 'work' && !hasRecords(row) && row.continuation === undefined) {
       const defaults = own.defaultsOf(row.functionName)
@@ -438,7 +438,7 @@ export class OwnedRun {
       if (text !== undefined)
         context.warnings?.warnOnce(
           `${kind} ${row.functionName} ${row.module}`,
-          `The run "${key}" of ${row.functionName} has left something over. ${text} Further runs say this only in describe.`,
+          `The run "${key}" of ${row.functionName} has left something over. ${text} For further runs, only describe() reports this.`,
         )
   }
 }

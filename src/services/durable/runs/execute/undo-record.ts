@@ -90,7 +90,7 @@ export async function endAsBefore(
   // Only a review executes an ended run that owes nothing.
   const isReview = record.row.owedUndos === undefined
   await record.write(end.entries)
-  const unfinished = obstacle === undefined ? end.unfinished : `Its undos could not be repeated. ${obstacle}`
+  const unfinished = obstacle === undefined ? end.unfinished : `The undos of the run could not be repeated. ${obstacle}`
   const fields = isReview
     ? fieldsAfterReview(record.row, state)
     : { state: { ...state, atMs: record.nowMs }, endedAs: undefined, unfinished }

@@ -69,7 +69,7 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
   const names = [...inbox].flatMap(({ kind, name }) => (kind === 'message' ? [JSON.stringify(name)] : []))
   if (names.length === 0) return undefined
   const count = names.length === 1 ? '1 message' : `${names.length} messages`
-  return `It ended with ${count} that it had not received: ${[...new Set(names)].slice(0, 3).join(', ')}.`
+  return `The run ended with ${count} that it had not received: ${[...new Set(names)].slice(0, 3).join(', ')}.`
 }
 
 /** Rewrites the message counter, so that the next message sorts after all unread messages. */
