@@ -72,13 +72,13 @@ async function refusalOf(run: RunHandle): Promise<string> {
 
 describe('a refund in catch', () => {
   const doubt = /keeps the result of step "charge", which step "refund" may have undone/
-  const refunding = (work: Main, ownError?: Error) => async () => {
+  const refunding = (work: Main) => async () => {
     await step('charge', noted)
     try {
       await work()
     } catch (error) {
       await step('refund', noted)
-      throw ownError ?? error
+      throw error
     }
   }
   async function warningOf(run: RunHandle): Promise<string> {
@@ -97,10 +97,28 @@ describe('a refund in catch', () => {
     assert.equal(mock.calls.filter((call) => doubt.test(String(call.arguments[0]))).length, 1)
   })
 
-  it('warns of a fork if the catch throws an error of its own', () =>
-    play({ main: refunding(ship, new Error('Refunded.')) }, async ({ run }) => {
-      assert.match(await warningOf(await run.fork('ship')), doubt)
-    }))
+  const sequels: Record<string, Main> = {
+    'throws an error of its own': () => Promise.reject(new Error('Refunded.')),
+    returns: () => Promise.resolve('refunded'),
+    waits: pack,
+    'fails at another step': () => step('mail', () => assert.fail()),
+  }
+  for (const [title, sequel] of Object.entries(sequels))
+    it(`warns of a fork if the function then ${title}`, () =>
+      play({ main: () => refunding(ship)().catch(sequel) }, async ({ run }) => {
+        assert.match(await warningOf(await run.fork('ship')), doubt)
+        assert.equal(await warningOf(await run.fork('refund')), '')
+      }))
+
+  it('is not suspected in the step that follows a race', () => {
+    async function main(): Promise<void> {
+      await step('charge', noted)
+      await step('label', noted)
+      await step.race('race', { slow: pack, fast: () => step('quote', noted) })
+      await step('mail', noted)
+    }
+    return play({ main }, async ({ run }) => assert.equal(await warningOf(await run.fork('label')), ''))
+  })
 
   it('is an ordinary step if cleanups are declared', () =>
     play(
@@ -219,6 +237,14 @@ describe('a repeatable step', () => {
       await deploy({ main: quoting(true) })
       pause()
       assert.match(await refusalOf(run), /may have taken effect/)
+      assert.equal(await run.retry({ force: true }), true)
+    }))
+
+  it('leaves the run to force if the retry has given up before newer code answered', () =>
+    play({ main: quoting(false) }, async ({ run, deploy, pause }) => {
+      await deploy({ main: quoting(true) })
+      pause()
+      await assert.rejects(run.retry({ timeoutMs: 500 }), { code: 'timed-out' })
       assert.equal(await run.retry({ force: true }), true)
     }))
 

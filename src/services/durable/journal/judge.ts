@@ -6,6 +6,9 @@
  * dependencies between steps, so the judge is asked as an execution ends, and its verdict is stored. A later retry or fork
  * starts from that verdict and the journal.
  */
+import { isCardumenError } from '../../../base/cardumen-error.ts'
+import { decodeCopy } from '../../../base/codec/codec.ts'
+import { attempt } from '../../../base/thrown.ts'
 import type {
   Outcome,
   RetryObstacle,
@@ -290,8 +293,14 @@ function cleanupAfter(kept: readonly Recorded[], rest: readonly EntryWith[]): Fa
 
 /** A step in `catch` or `finally` matters if the fork would repeat what has led there. */
 function reactionAfter(view: JournalView, end: StoredEnd | undefined, kept: readonly Recorded[]): Fate | undefined {
-  const cause = view.sinceCancellation.length > 0 ? cancellationIn(view) : doubtfulFailureIn(view, end)
-  return cause === undefined || kept.includes(cause) ? undefined : reactionTo(cause, view, lastingEffectAmong(kept))
+  const effect = lastingEffectAmong(kept)
+  const keptRecords = new Set(kept)
+  const thrownIds = new Set(view.thrownIds)
+  const failures = view.records.filter((record) => record.entry.kind === 'failed' && !keptRecords.has(record))
+  // A replay has judged the failures that ended the run. Only the author knows what has followed a caught one.
+  const thrown = end?.mayBeUndone === true ? failures.find(({ id }) => thrownIds.has(id)) : undefined
+  const caught = failures.find(({ id, entry }) => !thrownIds.has(id) && isOwnFailure(entry))
+  return [cancellationIn(view), thrown, caught].map((cause) => cause && reactionTo(cause, view, effect)).find(Boolean)
 }
 
 /** Undefined if cleanups are declared, since no other step can then begin after a cancellation. */
@@ -301,14 +310,12 @@ function cancellationIn(view: JournalView): Recorded | undefined {
   return view.records.findLast(({ entry }) => entry === cancellation)
 }
 
-/** The failure that has ended the run, unless a replay has found that nothing was undone after it. */
-function doubtfulFailureIn(view: JournalView, end: StoredEnd | undefined): Recorded | undefined {
-  if (end?.kind !== 'failed') return undefined
-  const [thrownId] = view.thrownIds
-  // A `catch` that throws an error of its own leaves no `threw`.
-  if (thrownId === undefined)
-    return view.records.findLast(({ entry }) => entry.kind === 'failed' && entry.undoes === undefined)
-  return end.mayBeUndone === true ? view.records.findLast(({ id }) => id === thrownId) : undefined
+/** False for an undo, and for a step that was cancelled, such as the loser of a race. */
+function isOwnFailure(entry: EntryWith): boolean {
+  if (entry.kind !== 'failed' || (entry.undoes ?? entry.isCancelled) !== undefined) return false
+  const { value } = entry
+  const error = value instanceof Uint8Array ? attempt(() => decodeCopy(value)) : undefined
+  return !isCardumenError(error, 'cancelled')
 }
 
 /** Objects to keeping `effect` if the function has asked for an ordinary step after it learnt of `cause`. */

@@ -70,7 +70,7 @@ import {
 import { cancelRuns } from './control/cancellation.ts'
 import { pinProblemOf } from './code/pins.ts'
 import { deleteRuns } from './control/deletion.ts'
-import { judgeAfterReviews } from './control/review.ts'
+import { judgeAfterReviews, withoutReview } from './control/review.ts'
 import { checkStrictFilter } from './read/strict-filter.ts'
 import type { FailureReports } from './end/failure-reports.ts'
 import type { StuckWarnings } from './read/stuck-warnings.ts'
@@ -699,6 +699,7 @@ export class DurableClient implements Runs {
       run ??= await withStoredKey(member.engine, key, (stored) =>
         options.skipUnasked === true ? afterTrial(member, stored) : existingRun(member.engine, stored),
       )
+      if (options.force === true) run = await withoutReview(member, run, guard)
       const { state, module } = run.row
       const hasFailed = state.kind === 'failed' || state.kind === 'cancelled'
       if (state.kind === 'done' || (run.row.movedFrom !== undefined && !run.row.keepsMessages)) return 'ended'

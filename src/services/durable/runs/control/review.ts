@@ -72,10 +72,19 @@ async function review({ member, workers }: ReviewParts, run: StoredRun, guard: W
   if (!(await mayGetOtherCode(workers, run.row))) return false
   await guard.transact(updateOf(run, { ...fields, state: enter.ready('undo', member.clock.wallMs()), endedAs: state }))
   const later = await whileUnderWay(member, run.key, reviewMsMax, ({ endedAs }) => endedAs !== undefined)
-  // No worker has had time. The refused run must be ended again, or a retry with force would find it in progress.
-  if (later.row.endedAs?.atMs === state.atMs && later.row.owedUndos === undefined)
-    await guard.transact(updateOf(later, { state: enter.ended('abort', state.atMs, state), endedAs: undefined }))
+  if (later.row.endedAs?.atMs === state.atMs) await withoutReview(member, later, guard)
   return true
+}
+
+/** Ends a review that no worker has answered, and resolves to the run. The retry that began it may be gone. */
+export async function withoutReview({ engine }: Participant, asked: StoredRun, guard: WriteGuard): Promise<StoredRun> {
+  let run = asked
+  while (run.row.endedAs !== undefined && run.row.owedUndos === undefined) {
+    const { endedAs } = run.row
+    await guard.transact(updateOf(run, { state: enter.ended('abort', endedAs.atMs, endedAs), endedAs: undefined }))
+    run = await existingRun(engine, run.key)
+  }
+  return run
 }
 
 async function mayGetOtherCode(workers: KnownWorkers, row: RunRow): Promise<boolean> {
