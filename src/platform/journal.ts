@@ -116,6 +116,8 @@ export interface EntryBase {
   readonly reached?: number
   /** The ids of the steps of which two attempts have returned different results since the previous entry. */
   readonly discarded?: readonly string[]
+  /** By the id of a step that has succeeded: whether another attempt of it still runs. Only changes are listed. */
+  readonly unanswered?: Readonly<Record<string, boolean>>
 }
 
 /** The fields of an entry that ends an attempt of a step's body. */

@@ -288,6 +288,12 @@ describe('a step that a cancellation skips', () =>
       log: 'work cancelled',
       error: /The run did not begin "unlock"\.$/,
     },
+    'is only in the error if it is a pause after an error': {
+      main: ({ wait }) => wait().catch(() => step.sleep('back off', 1_000)),
+      events: ['cancel'],
+      log: 'cancelled',
+      error: /The run did not begin "back off"\.$/,
+    },
     'is no problem in a branch that has only waited for its turn': {
       main({ act, flaky }) {
         const { promise: turn, resolve } = Promise.withResolvers<void>()

@@ -60,3 +60,21 @@ for (const [attempts, fact] of [
     await run.pass(2_000)
     assert.match(String(mock.calls[0]?.arguments[0]), fact)
   })
+
+for (const [title, installMs, hasFailed, isNamed] of [
+  ['is a problem if the run fails after a replay', 10, true, true],
+  ['is no problem if the run succeeds', 10, false, false],
+  ['is no problem once it has returned the same result', 10_000, true, false],
+] as const)
+  it(`an attempt that outlasts its grace ${title}`, async () => {
+    const run = new VirtualRun(async (work) => {
+      await step('rent', ({ attempt }) => work(attempt === 1 ? 9_000 : 10, 'a'), { ...options, undo: () => 0 })
+      await step('install', () => work(installMs, 0))
+      await step.sleep('replay', 60_000)
+      if (hasFailed) throw new Error('The mirror is down.')
+    })
+    assert.equal((await run.executeFor(30_000))?.kind, 'suspended')
+    const end = await run.finish()
+    assert.ok(end?.kind === 'done' || end?.kind === 'failed')
+    assert.match(end.unfinished ?? '', isNamed ? /^An attempt of step "rent" ignored its signal/ : /^$/)
+  })

@@ -17,7 +17,7 @@ export function identityOf(id: string): StepIdentity {
   return { type: type as StepIdentity['type'], name: words.join(' '), occurrence: Number(occurrence) }
 }
 
-export function hasEffect({ type }: StepIdentity): boolean {
+export function hasEffect({ type }: Pick<StepIdentity, 'type'>): boolean {
   return type !== 'sleep' && type !== 'receive'
 }
 

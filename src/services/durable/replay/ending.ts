@@ -204,7 +204,9 @@ export function afterRequestedUndos(situation: Situation, requested: RequestedUn
   if (verdict === undefined) return undefined
   const entries = writer.takeUnsent()
   const { missing } = requested
-  const unfinished = listOf(call.remarksOnRestartedUndos, ' ') || undefined
+  const hasSucceeded = situation.cleanup === undefined && call.returned !== undefined && !('error' in call.returned)
+  const unfinished =
+    listOf([...call.remarksOnDiscarded(hasSucceeded), ...call.remarksOnRestartedUndos], ' ') || undefined
   if (missing.length === 0)
     return { kind: 'done', entries, value: encode(undefined), isUndoOnly: true, unfinished, ...verdict }
   return { kind: 'stopped', entries, message: missingUndoText(history.key, missing), lacksUndo: true, verdict }

@@ -11,7 +11,7 @@ import { precedes, type StepPosition } from '../journal/dependencies.ts'
 import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
 import { graceMs } from './cleanup.ts'
-import { discardedText } from './discarded-results.ts'
+import { discardedTexts } from './discarded-results.ts'
 import type { RecordedSteps } from './recorded-steps.ts'
 import { FailedSteps } from './failed-steps.ts'
 import {
@@ -249,9 +249,8 @@ export class FunctionCall {
     this.remarks.push(...this.remarksOnRestartedUndos)
   }
 
-  get remarkOnDiscarded(): string | undefined {
-    const { discarded } = this.#caller.writer
-    return discarded && discardedText(discarded)
+  remarksOnDiscarded(hasSucceeded: boolean): string[] {
+    return discardedTexts(this.#caller.writer, hasSucceeded)
   }
 
   /** The body of a transaction need not be idempotent, so its author may expect the same of its plain `undo`. */
@@ -372,7 +371,7 @@ export class FunctionCall {
     if (cancellation !== undefined) {
       if (this.undeclared === undefined) {
         this.#cancellableOf(site).hasLateSuccess = false
-        this.#noteRefused(name, cancelled[0] as Cancellable)
+        this.#noteRefused(name, request, cancelled[0] as Cancellable)
         return this.#refuse(name, cancellation)
       }
       if (this.undeclared.refuses(name, site.branch) || isStale) return this.#refuse(name, cancellation)
@@ -393,9 +392,9 @@ export class FunctionCall {
     return promise
   }
 
-  #noteRefused(name: string, cancelled: Cancellable): void {
+  #noteRefused(name: string, { type }: StepRequest, cancelled: Cancellable): void {
     this.skipped ??= new SkippedSteps()
-    const isFirstReaction = this.skipped.add(name, cancelled)
+    const isFirstReaction = this.skipped.add({ name, type }, cancelled)
     if (isFirstReaction && this.#caller.thread().standIns === undefined) this.skipped.warn(this.name, this.#run.key)
   }
 

@@ -28,6 +28,9 @@ export class JournalWriter {
   /** The ids of the steps that have discarded a result, and those of them that the next entry takes with it. */
   discarded: Set<string> | undefined
   #newlyDiscarded: readonly string[] | undefined
+  /** Likewise, the steps with an undo that have succeeded while another attempt still ran. */
+  unanswered: Record<string, boolean> | undefined
+  #newlyUnanswered: Entry['unanswered']
   readonly #send: (message: FromReplayer) => void
   readonly #unsent: Entry[] = []
 
@@ -45,7 +48,9 @@ export class JournalWriter {
   append(entry: Entry): void {
     const placed = this.reached === undefined ? entry : { ...entry, reached: this.reached }
     const whole = this.patches === undefined ? placed : { ...placed, patches: this.patches }
-    this.#push(this.#newlyDiscarded === undefined ? whole : { ...whole, discarded: this.#newlyDiscarded })
+    const noted = this.#newlyDiscarded === undefined ? whole : { ...whole, discarded: this.#newlyDiscarded }
+    this.#push(this.#newlyUnanswered === undefined ? noted : { ...noted, unanswered: this.#newlyUnanswered })
+    this.#newlyUnanswered = undefined
     this.#newlyDiscarded = undefined
     if (entry.kind === 'child' || this.patches !== undefined) this.barrier = this.length
     this.patches = undefined
@@ -61,6 +66,13 @@ export class JournalWriter {
     this.discarded.add(id)
   }
 
+  noteUnanswered(id: string, isUnanswered: boolean): void {
+    if ((this.unanswered?.[id] ?? false) === isUnanswered) return
+    this.#newlyUnanswered = { ...this.#newlyUnanswered, [id]: isUnanswered }
+    this.unanswered ??= {}
+    this.unanswered[id] = isUnanswered
+  }
+
   #push(entry: Entry): void {
     if (this.ledger === undefined && concernsUndo(entry)) this.ledger = new UndoLedger([])
     this.#unsent.push(entry)
@@ -73,6 +85,7 @@ export class JournalWriter {
     this.length++
     if (entry.kind !== 'undo') this.recordCount++
     this.ledger?.add(entry)
+    if (entry.unanswered !== undefined) this.unanswered = Object.assign(this.unanswered ?? {}, entry.unanswered)
     if (entry.discarded !== undefined) for (const id of entry.discarded) (this.discarded ??= new Set()).add(id)
   }
 

@@ -321,7 +321,9 @@ export class LiveSteps {
   }
 
   /** The function gets this outcome now. */
-  onDelivered(step: PendingStep, { arrival }: Outcome): void {
+  onDelivered(step: PendingStep, { kind, arrival }: Outcome): void {
+    // Only one attempt of a transaction can commit.
+    if (step.results !== undefined && kind === 'done' && hasUndo(step) && !isTransaction(step)) step.results.onKept()
     this.ended.delete(step)
     this.#announced?.delete(step)
     if (arrival !== undefined) this.#messages.delete(arrival)
@@ -546,6 +548,7 @@ export class LiveSteps {
       if (isInDoubt || (isLatest && request.isTransaction === true)) this.noteDoubt(step, isInDoubt)
       if (this.#stop(step, activity) && activity.isCutOff !== true) this.#onAttemptFailed(step, request, attempt, error)
     }
+    step.results?.onEnded(activity)
     this.#forget(activity)
   }
 
@@ -581,6 +584,7 @@ export class LiveSteps {
     if (this.running.get(activity.step) !== activity) return false
     activity.step.abortedCount++
     activity.step.results ??= new AttemptResults(activity.step.identity, this.#key, this.#context.writer)
+    activity.step.results.onAborted(activity)
     this.#aborted.set(
       activity,
       this.#context.clock.after(graceMs, () => {
@@ -850,6 +854,10 @@ export function isWithheld(step: PendingStep, outcome: Outcome): boolean {
   const { branch, cancellation } = step
   if (branch?.cancellation === undefined || cancellation === undefined || cancellation.isOfRun === true) return false
   return outcome.kind === 'done' && isFailure(outcome) && !hasUndo(step)
+}
+
+function isTransaction({ request }: Located): boolean {
+  return request.type === 'step' && request.isTransaction === true
 }
 
 export function isOnce({ request }: Located): boolean {

@@ -17,7 +17,7 @@ const remarkLengthMax = 1_000
 /** What the run reports as its problem after its end. */
 export function unfinishedOf(call: FunctionCall, hasSucceeded: boolean): string | undefined {
   const unawaited = hasSucceeded ? unawaitedOf(call) : undefined
-  const sentences = [unawaited, call.remarkOnDiscarded, call.skipped?.problem].filter(
+  const sentences = [unawaited, ...call.remarksOnDiscarded(hasSucceeded), call.skipped?.problem].filter(
     (sentence) => sentence !== undefined,
   )
   if (call.scopes === undefined && call.remarks.length === 0) return sentences.join(' ') || undefined

@@ -4,8 +4,11 @@
  *
  * Code that knows of its cancellation asks for a step only in reaction, as in `catch`: that is a problem. Code whose body has
  * just succeeded does not know. Its next step is usually ordinary work, but may be in a `finally`, so the run's error names it.
+ * So it does a wait, which has no effect: a loop that pauses after any error is sound.
  */
 import { warnOnce } from '../../../base/options.ts'
+import type { StepIdentity } from '../../../platform/journal.ts'
+import { hasEffect } from '../journal/entries.ts'
 import type { Cancellable } from './cancellable.ts'
 import type { Branch } from './live-steps.ts'
 import { listOf } from './step-requests.ts'
@@ -20,8 +23,9 @@ export class SkippedSteps {
    * @param cancelled - the innermost cancelled branch around the step, or the run.
    * @returns whether this is the first reaction.
    */
-  add(name: string, cancelled: Cancellable | Branch): boolean {
-    const isReaction = knowsOfCancellation(cancelled)
+  add(step: Pick<StepIdentity, 'name' | 'type'>, cancelled: Cancellable | Branch): boolean {
+    const { name } = step
+    const isReaction = hasEffect(step) && knowsOfCancellation(cancelled)
     const isFirst = isReaction && this.#reactions.size === 0
     if (isReaction) this.#reactions.add(`"${name}"`)
     else {
