@@ -186,7 +186,7 @@ describe('a repeatable step', () => {
 
   it('may still have released an earlier effect', () =>
     play({ main: () => step('rent', noted).then(charge).then(tidy) }, async ({ run }) => {
-      assert.match(await refusalOf(run), /cleanup includes step "quote"\.$/)
+      assert.match(await refusalOf(run), /cleanup of the run includes step "quote"\.$/)
     }))
 
   it('is named by the refusal, and can be declared after the failure', () =>
@@ -290,7 +290,7 @@ it('a retry waits for the verdict of a child that is still cleaning up', () => {
   const child: Main = () => step('rent', noted).then(pack).finally(release)
   return play({ child, main: () => Promise.all([step.call('child', child), ship()]) }, async ({ system, run }) => {
     await system.runs.get('k/child').cancel()
-    assert.match(await refusalOf(run), /cleanup includes step "release"/)
+    assert.match(await refusalOf(run), /cleanup of the run includes step "release"/)
   })
 })
 
