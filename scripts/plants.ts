@@ -224,6 +224,11 @@ export const boundaryPlants: readonly Plant[] = [
     'naming may not import services/files',
   ),
   importing('src/console/planted-up.ts', 'src/cli/shell/planted-target.ts', 'console may not import cli/shell'),
+  importing(
+    'src/services/durable/runs/state/planted-up.ts',
+    'src/services/durable/runs/claim/planted-target.ts',
+    'runs/state may not import runs/claim',
+  ),
   plant(
     'two files that import each other',
     'src/base/planted-one.ts',
