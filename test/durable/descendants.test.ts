@@ -13,7 +13,7 @@ it('a program, the command and the console cancel the descendants of a run that 
   const system = await box.member('m1')
   const { ask } = await openConsole(box)
   const functions = {
-    async link(): Promise<void> {
+    async link(this: void): Promise<void> {
       await step.sleep('pause', 100)
       await step.start('next', functions.link)
     },

@@ -29,7 +29,6 @@ export class Fields {
     return this.#bytes.readInt32BE(this.#at - 4)
   }
 
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- Only the statement knows the type.
   value<Value>(): Value {
     const type = this.#bytes.readInt32BE(this.#at)
     const start = this.#skip()

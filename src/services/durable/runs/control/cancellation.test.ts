@@ -35,7 +35,7 @@ it('no link of a growing chain escapes, and no other run is cancelled', slow, as
       const functions = {
         idle: (): Promise<void> => step.sleep('long', 1e9),
         spawn: (): Promise<string> => step.start('idle', functions.idle),
-        async link(depth: number): Promise<void> {
+        async link(this: void, depth: number): Promise<void> {
           reached = Math.max(reached, depth)
           const random = seededRandom(seed * 1_000 + depth)
           const { link, spawn } = random.below(2) === 0 ? left : right

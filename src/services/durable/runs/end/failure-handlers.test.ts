@@ -19,7 +19,7 @@ function newShop() {
   /** By the key of each handler's run, since a crash may repeat its step. */
   const calls = new Map<string, FailedRun & { readonly code: string }>()
   const functions = {
-    fail(text: string): void {
+    fail(this: void, text: string): void {
       throw new Error(text)
     },
     sleep: (_: string): Promise<void> => step.sleep('long', 1e9),
