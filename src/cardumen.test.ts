@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
 import { temporaryFolder } from '../test/support/temporary-folder.ts'
 import { defineService, isCardumenError, join, type Parameter, type ParameterValue, type System } from './cardumen.ts'
+import { slow } from '../test/support/effort.ts'
 
 const Probe = defineService('probe', { look: {} })
 
@@ -54,7 +55,7 @@ describe('the entry point cardumen', () => {
   })
 
   for (const option of ['memoryMegabytesMax', 'heapMegabytesMax']) {
-    it(`limits the memory of jobs with ${option}`, async () => {
+    it(`limits the memory of jobs with ${option}`, slow, async () => {
       await using _offer = await system.offerRun({ threads: 1, [option]: 48 })
       const jobs = system.import<{ fill(): void }>(new URL('./services/fixtures/fill-memory.ts', import.meta.url))
       await assert.rejects(jobs.fill(), { code: 'worker-exited', message: /48 MB/ })

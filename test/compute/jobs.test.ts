@@ -143,7 +143,7 @@ describe('a call of a function elsewhere', () => {
     ['allocates without end', () => jobs.allocateForEver(), /ran out of memory \(64 MB\)/],
   ]
   for (const [what, call, text] of endings) {
-    it(`fails as unknown when the function ${what}, and its worker is replaced and reported`, async () => {
+    it(`fails as unknown when the function ${what}, and its worker is replaced and reported`, slow, async () => {
       const before = await replacedCount()
       const error = await failureOf(call())
       assert.equal(error.code, 'worker-exited')
@@ -154,14 +154,14 @@ describe('a call of a function elsewhere', () => {
     })
   }
 
-  it('survives that an earlier job throws after its answer', async () => {
+  it('survives that an earlier job throws after its answer', slow, async () => {
     const before = await replacedCount()
     assert.equal(await jobs.failAfterwards(), 'answered')
     while ((await replacedCount()) === before) await jobs.addLater(1, 1).catch(() => undefined)
     assert.equal(await jobs.add(2, 2), 4)
   })
 
-  it('that loops forever times out, and its worker is replaced', async () => {
+  it('that loops forever times out, and its worker is replaced', slow, async () => {
     const before = await replacedCount()
     await withTimeToBegin(async (timeoutMs) => {
       const { code, executed } = await failureOf(jobs.loopForEver.with({ timeoutMs })())
@@ -224,7 +224,7 @@ describe('a call of a function elsewhere', () => {
     assert.equal((await failureOf(run.prepare({ module: broken }))).code, 'module-failed')
   })
 
-  it('carries large arguments and results', async () => {
+  it('carries large arguments and results', slow, async () => {
     const bytes = new Uint8Array(5_000_000).fill(7)
     assert.deepEqual(await jobs.echo(bytes), bytes)
   })

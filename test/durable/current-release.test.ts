@@ -6,7 +6,7 @@ import { workerKeyOf, type WorkerRow } from '../../src/services/durable/runs/cod
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../src/simulator/members/world.ts'
 import { decodeRow, encodeRow } from '../../src/store/rows.ts'
-import { isThorough } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
 
 const queue = '/queues/q'
@@ -48,7 +48,7 @@ const events = fc.array(fc.tuple(fc.constantFrom('m1', 'm2', 'm3'), fc.integer({
   maxLength: 14,
 })
 
-it('workers of several releases come and go', () =>
+it('workers of several releases come and go', slow, () =>
   fc.assert(
     fc.asyncProperty(events, (toggles) =>
       play(async (world, web) => {
@@ -77,7 +77,8 @@ it('workers of several releases come and go', () =>
       }),
     ),
     { numRuns: isThorough ? 40 : 3 },
-  ))
+  ),
+)
 
 it('a canary that crashes is withdrawn too', () =>
   play(async (world, web) => {

@@ -112,7 +112,7 @@ describe('the TCP server', () => {
     kept.destroy()
   })
 
-  it('carries TLS', async () => {
+  it('carries TLS', slow, async () => {
     const psk = randomBytes(32)
     const settings = { ciphers: 'PSK-AES128-GCM-SHA256', maxVersion: 'TLSv1.2' } as const
     await using net = await offering(
@@ -207,7 +207,7 @@ describe('the TCP server', () => {
     assert.equal(await failureOf(socket), 'connection-failed')
   })
 
-  it('hands a connection on without losing a byte, and closes it when its holder is gone', async () => {
+  it('hands a connection on without losing a byte, and closes it when its holder is gone', slow, async () => {
     await using net = await offering(echo())
     const [giver, taker] = [await box.member('giver'), await box.member('taker')]
     const first = (await openNetwork(giver, net.path)).connect('it')

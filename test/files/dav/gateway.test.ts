@@ -107,7 +107,7 @@ describe('a WebDAV gateway', () => {
     assert.deepEqual(await client.list('/names-moved/'), foreignNames.toSorted())
   })
 
-  it('lists a folder that takes several pieces', async () => {
+  it('lists a folder that takes several pieces', slow, async () => {
     const names = Array.from({ length: 130 }, (_, at) => `f${at}`)
     await put('/many/f0')
     await enterAll(system, '/shared/many', names.slice(1), await capabilityOf('/many/f0'))
@@ -418,7 +418,7 @@ describe('a WebDAV gateway', () => {
     assert.equal(await client.status('DELETE', '/objects'), 403)
   })
 
-  it('lists an object that does not answer, and answers 503 for it', async () => {
+  it('lists an object that does not answer, and answers 503 for it', slow, async () => {
     await put('/away/own')
     const away = await system.serve(defineService('away', {}), {})
     await system.directory.enter('/shared/away/export', away.capability)

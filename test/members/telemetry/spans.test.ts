@@ -154,7 +154,7 @@ describe('spans', () => {
     }
   })
 
-  it('cover a stream until it ends or its reader leaves, and a generator on a thread', async () => {
+  it('cover a stream until it ends or its reader leaves, and a generator on a thread', slow, async () => {
     const shop = caller.open(Shop)
     const traceId = await request(async () => {
       await Array.fromAsync(shop.marks())
@@ -173,7 +173,7 @@ describe('spans', () => {
     )
   })
 
-  it('follow a request that is cut into cells', async () => {
+  it('follow a request that is cut into cells', slow, async () => {
     const traceId = await request(async () =>
       assert.deepEqual([...(await caller.open(Shop).size(new Uint8Array(251_007)))], [7]),
     )
@@ -253,7 +253,7 @@ describe('spans', () => {
     await until(() => count() === contexts.length, 'a trace for each call')
   })
 
-  it('leave no context in a run that a member without a tracer has stored, and it executes', async () => {
+  it('leave no context in a run that a member without a tracer has stored, and it executes', slow, async () => {
     const run = await untraced.import<typeof Work>(workUrl).mark.start('untraced')
     assert.equal(await run.result(longTimeout), 'untraced')
     const [row] = await untraced.internals.member.engine.runs.read([run.key])
