@@ -148,6 +148,6 @@ describe('the queue of a schedule', () => {
     const schedule = await declare(0, undefined, { queue: '/queues/sync' })
     await schedule.pause()
     await system.internals.queues.remove((await system.internals.resources.existing('/queues/sync', ['queue'])).id)
-    assert.match((await schedule.describe()).problem ?? '', /queue was destroyed/)
+    assert.match((await schedule.describe()).problem ?? '', /queue of the schedule was destroyed/)
   })
 })
