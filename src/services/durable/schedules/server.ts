@@ -150,10 +150,8 @@ export class ScheduleServer {
     })
     const { succeeded } = await engine.transact(together(check, advance, runs))
     if (succeeded) return true
-    durable.starts.declarations.distrust(check.conditions)
-    const current = await declaredOf(durable.starts, row)
-    const isRedeclared = current.check.conditions[0]?.key !== check.conditions[0]?.key
-    return isRedeclared && (await this.#startDue(stored, row, dueAtMs))
+    const isCurrent = await durable.starts.isCurrent({ template, check })
+    return isCurrent ? false : await this.#startDue(stored, row, dueAtMs)
   }
 
   /** Warns of each problem once, and again only after it has gone away. */

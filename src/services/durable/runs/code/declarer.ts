@@ -1,9 +1,9 @@
 /**
- * Keeps the stored declaration of each work that this member serves (`declarations.ts`) that of the current release,
- * and with it the limits of its queues.
+ * Keeps the stored declarations (`declarations.ts`) of this member's works, and the limits of their queues, in line with
+ * the current release.
  *
- * A worker reviews it when it begins to serve. Whenever the work's workers change, so do the worker whose lease marks it as
- * served, and the oldest worker of each declaration. So a release takes over again when a newer one has been withdrawn.
+ * A worker reviews a declaration when it begins to serve. When the work's workers change, the holder of the key `served` and
+ * the oldest worker of each declaration review it too. So a release takes over again when a newer one is withdrawn.
  */
 import { equalBytes } from '../../../../base/bytes.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
