@@ -75,6 +75,7 @@ const LONG_PARTS = new Set(SUITES.filter(({ isLong }) => isLong).flatMap(partsOf
 const PAGES: Pages = {
   manual: fileURLToPath(new URL('../docs/reference/benchmarks.md', import.meta.url)),
   baselines: fileURLToPath(new URL('baselines.json', import.meta.url)),
+  readme: fileURLToPath(new URL('../README.md', import.meta.url)),
 }
 
 /** In a folder that no tool looks into and git ignores. */

@@ -5,6 +5,7 @@ import { type Bounded, ratiosOf, type Row, type Run } from './suite.ts'
 
 const SIGNIFICANT_DIGITS = 6
 const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
+export const RELEASE = manifest.version
 
 /** Our own figure in its `unit`, or its ratio to the floor or the peer that `dividedBy` names. */
 type Baseline = Bounded & { readonly what: string } & ({ readonly unit: string } | { readonly dividedBy: string })
@@ -28,7 +29,7 @@ export function withBaselines(text: string, run: Run, names: readonly string[]):
   for (const { name, rows, skipped } of run.suites) {
     if (rows.length === 0) continue
     parts.set(name, {
-      release: manifest.version,
+      release: RELEASE,
       date: run.machine.date,
       rounds: run.effort.rounds,
       machine: machineLine(run.machine),

@@ -7,6 +7,7 @@ import { cardumenVersion } from '../../src/base/version.ts'
 import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { parseBaselines, withBaselines } from './baselines.ts'
 import { figure, withBoundOnWorst } from './figure.ts'
+import { HEADLINES, headlinesIn, withHeadlines } from './headlines.ts'
 import { compare } from './losses.ts'
 import { parseOptions } from './options.ts'
 import { recordFigures } from './record.ts'
@@ -16,6 +17,7 @@ import { withFigures } from './table.ts'
 
 const manual = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8')
 const baselines = readFileSync(new URL('../baselines.json', import.meta.url), 'utf8')
+const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8')
 const rounds = new Map(Object.entries({ ours: [10, 40, 30], bare: [20, 50, 100], peer: [5, 20, 15] }))
 const calls = figure(rounds, 'ours', {
   what: 'calls',
@@ -85,7 +87,7 @@ describe('the table', () => {
   it('replaces the parts that ran, keeps the others and drops those that are gone', () => {
     const before = page('**b**', '| kept |', '**a**', '| stale |', '**gone**', '| stale |')
     const after = page(
-      '**a** (2026-01-02, `--rounds 7`, Small)',
+      `**a** (2026-01-02, \`--rounds 7\`, Small, release ${cardumenVersion})`,
       [
         '| measured | Cardumen | ÷ floor (bare) | ÷ peer |',
         '|---|---|---|---|',
@@ -109,13 +111,62 @@ describe('the table', () => {
 
   it('keeps the parts of benches that record at once, each in one file', async () => {
     using folder = temporaryFolder()
-    const pages = { manual: join(folder.path, 'manual.md'), baselines: join(folder.path, 'baselines.json') }
-    const names = ['a', 'b', 'c']
+    const pages = {
+      manual: join(folder.path, 'manual.md'),
+      baselines: join(folder.path, 'baselines.json'),
+      readme: join(folder.path, 'README.md'),
+    }
+    const names = ['a', 'b', 'day/steps']
+    writeFileSync(pages.readme, readme)
     writeFileSync(pages.manual, page('**b**', '| stale |'))
     writeFileSync(pages.baselines, '{}')
     await Promise.all(names.map((name) => recordFigures(pages, runOf(name, [calls]), names)))
     assert.deepEqual(readFileSync(pages.manual, 'utf8').match(/^\*\*.\*\*(?= \(2026)/gm), ['**b**'])
-    assert.deepEqual([...parseBaselines(readFileSync(pages.baselines, 'utf8')).keys()], ['a', 'c'])
+    assert.deepEqual([...parseBaselines(readFileSync(pages.baselines, 'utf8')).keys()], ['a', 'day/steps'])
+    assert.match(readFileSync(pages.readme, 'utf8'), /three steps \| not measured/)
+  })
+
+  it("renews the README's lines of a part, with each peer at its best and the best of all in bold", () => {
+    const medians = {
+      PostgreSQL: [1500.4],
+      SQLite: [2.04],
+      'Graphile Worker': [1.96],
+      'Graphile Worker with batching': [3000],
+      'bare tables': [9000],
+    }
+    const samples = new Map(Object.entries(medians))
+    const peers = [...samples.keys()].slice(2)
+    const rows = ['PostgreSQL', 'SQLite'].flatMap((engine) => [
+      figure(samples, engine, { what: `${engine}: end to end`, unit: '/s', value: Number, peers }),
+      figure(samples, engine, {
+        what: `${engine}: CPU time for a job, at that pace`,
+        unit: 'ms',
+        value: Number,
+        peers,
+      }),
+    ])
+    const after = withHeadlines(readme, { ...runOf('day/jobs', rows), machine: { ...machine, cores: 8 } })
+    const lines = headlinesIn(after)
+    assert.equal(lines[0], `| ${HEADLINES[0]?.label} | 1,500 | 2 | **3,000** | not measured | |`)
+    assert.equal(lines[6], `| ${HEADLINES[6]?.label} | 1500.4 | **2.0** | **2.0** | not measured | |`)
+    assert.equal(lines[2], headlinesIn(readme)[2])
+    assert.match(after, /^\| on 8 cores; /m)
+    assert.equal(after.split('\n').length, readme.split('\n').length)
+    assert.throws(() => withHeadlines('Notes.', runOf('day/jobs', rows)), /has no table/)
+  })
+
+  it("has the manual's figures of Cardumen in the README, and no contender is missing there", () => {
+    const numberIn = (cell = ''): number => Number.parseFloat(cell.replace(/[*,]/g, ''))
+    for (const [at, { label, part, what }] of HEADLINES.entries()) {
+      const [, shownLabel, ...cells] = headlinesIn(readme)[at]?.split('|') ?? []
+      assert.equal(shownLabel?.trim(), label)
+      assert.ok(!cells.includes(' not measured '), `Record ${part} again, with all of its contenders.`)
+      for (const [column, engine] of ['PostgreSQL', 'SQLite'].entries()) {
+        const recorded = numberIn(manual.split(`\n**${part}**`)[1]?.split(`| ${engine}: ${what} |`)[1])
+        const rounding = label.endsWith(', ms') ? 0.051 : 0.51
+        assert.ok(Math.abs(numberIn(cells[column]) - recorded) < rounding, `${part}, ${engine}: ${what}`)
+      }
+    }
   })
 
   it('is data among the baselines, where other parts stay unless they are gone', () => {
@@ -145,6 +196,7 @@ describe('the table', () => {
   it('leaves our documents as they are if a part measured nothing', () => {
     const shown = Array.from(manual.matchAll(/^\*\*(.+?)\*\*/gm), ([, name = '']) => name)
     assert.equal(withFigures(manual, runOf('day/jobs', [], ['no PostgreSQL']), shown), manual)
+    assert.equal(withHeadlines(readme, runOf('day/jobs', [], ['no PostgreSQL'])), readme)
     const others = [...parseBaselines(baselines).keys()].filter((name) => !shown.includes(name))
     assert.equal(withBaselines(baselines, runOf('hosts/etcd', [], ['no etcd']), others), baselines)
   })

@@ -82,7 +82,8 @@ Options:
   --fraction F    in the suite scale, use F times the runs or the duration, such as 0.1
   --json FILE     also write machine, options, rows and every round as JSON
   --compare FILE  report the ratios that got worse since the run that wrote FILE
-  --record        write the figures of the parts that ran to docs/reference/benchmarks.md or bench/baselines.json
+  --record        write the figures of the parts that ran to docs/reference/benchmarks.md or bench/baselines.json;
+                  day/jobs and day/steps also renew the table in README.md
   --no-fail       do not fail for a broken bound
   --help          this text
 

@@ -2,6 +2,7 @@
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { withBaselines } from './baselines.ts'
+import { withHeadlines } from './headlines.ts'
 import type { Run } from './suite.ts'
 import { withFigures } from './table.ts'
 
@@ -12,10 +13,15 @@ const HELD_MS_MAX = 10_000
 export interface Pages {
   readonly manual: string
   readonly baselines: string
+  readonly readme: string
 }
 
-/** A part goes to the manual if that has its table, and otherwise to the baselines. */
-export async function recordFigures({ manual, baselines }: Pages, run: Run, names: readonly string[]): Promise<void> {
+/** A part goes to the manual if that has its table, and otherwise to the baselines. The README repeats a few rows. */
+export async function recordFigures(
+  { manual, baselines, readme }: Pages,
+  run: Run,
+  names: readonly string[],
+): Promise<void> {
   let others: readonly string[] = []
   await rewrite(manual, (text) => {
     const shown = names.filter((name) => text.includes(`\n**${name}**`))
@@ -23,6 +29,7 @@ export async function recordFigures({ manual, baselines }: Pages, run: Run, name
     return withFigures(text, run, shown)
   })
   await rewrite(baselines, (text) => withBaselines(text, run, others))
+  await rewrite(readme, (text) => withHeadlines(text, run))
 }
 
 async function rewrite(file: string, change: (text: string) => string): Promise<void> {

@@ -2,6 +2,7 @@
  * Rewrites the figures of a page. Each part has a table there, under its name in bold, and a run
  * replaces only the tables that it measured.
  */
+import { RELEASE } from './baselines.ts'
 import { machineLine } from './machine.ts'
 import { boundText, format } from './report.ts'
 import { type Bounded, type Row, type Run, type Verdict, verdict } from './suite.ts'
@@ -23,7 +24,7 @@ export function withFigures(document: string, run: Run, names: readonly string[]
   const machine = machineName(before, machineLine(run.machine))
   for (const { name, rows, skipped } of run.suites) {
     if (rows.length === 0) continue
-    const heading = `**${name}** (${run.machine.date}, \`--rounds ${run.effort.rounds}\`, ${machine})`
+    const heading = `**${name}** (${run.machine.date}, \`--rounds ${run.effort.rounds}\`, ${machine}, release ${RELEASE})`
     const paragraphs = [heading, tableOf(rows), ...skipped.map((reason) => `Skipped: ${reason}`)]
     sections.set(name, `${paragraphs.join('\n\n')}\n\n`)
   }
