@@ -351,14 +351,14 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/naming/resources/unprotected.test.ts': ['a reader from two names that look alike within one script'],
   },
 
-  // Locks and leaders
-  'Creating, holding and observing need their rights': {
+  // Locks, leaders, queues, topics and durable objects
+  'Creating, holding and observing a lock': {
     'src/services/naming/resources/resources.test.ts': [
       'follows the masks and rights of the directory',
       'follows the restrictions of its capability',
     ],
   },
-  'A revoked capability starts no wait after one second': {
+  'A revoked capability starts no wait': {
     'src/services/naming/resources/resources.test.ts': [
       'can be revoked and destroyed, which members notice within a second',
     ],
@@ -375,20 +375,18 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'src/kernel/ownership.test.ts': ['follows earlier ones, and tells its own condition from the fence'],
   },
 
-  // Topics
-  'Publishing, subscribing and managing need their rights': {
+  'Publishing, subscribing and managing a topic': {
     'src/services/coordination/topics/client.test.ts': [
       'follows its capability, and ends a loop whose capability is revoked',
     ],
   },
 
-  // Durable objects
-  'Each operation needs its right': {
+  'Each operation of a durable object': {
     'src/services/durable/objects/client.test.ts': [
       'needs the right of its operation, and the rights of the directory to create it',
     ],
   },
-  'A revocation or a new mask applies to new calls within a second': {
+  'A revocation or a new mask applies': {
     'src/services/durable/objects/client.test.ts': [
       'is not looked up again until its path changes or its capability is revoked',
     ],
