@@ -5,7 +5,7 @@ import { apiPages } from './api.ts'
 import { readNavigation } from './navigation.ts'
 import { collectPages } from './pages.ts'
 import { searchDocuments } from './search/documents.ts'
-import { type Queries, tunedQuestions, untunedQuestions } from './search/questions.ts'
+import { furtherQuestions, type Queries, tunedQuestions, untunedQuestions } from './search/questions.ts'
 import { createSearch } from './search/ranking.ts'
 
 const essential: Queries = {
@@ -171,6 +171,7 @@ test('the wanted page is first for every essential query, and for 9 of 10 in all
 
 for (const [kind, questions, hitsMin] of [
   ['tuned', tunedQuestions, 32],
+  ['further', furtherQuestions, 23],
   ['untuned', untunedQuestions, 5],
 ] as const)
   test(`the right page is first for at least ${hitsMin} ${kind} questions of other tools' users`, (context) => {
@@ -189,6 +190,11 @@ test('a name from code leads to its own heading', () => {
 test("of two translations, the reader's comes first", () => {
   assert.match(first('paxos', 'es'), /\.es\.html/)
   assert.doesNotMatch(first('paxos', 'en'), /\.es\.html/)
+})
+
+test('an irregular form finds what its word finds', () => {
+  assert.equal(first('frozen program'), first('freeze program'))
+  assert.equal(first('children'), first('child'))
 })
 
 test('a query without a known word finds nothing', () => {

@@ -51,8 +51,8 @@ export const tunedQuestions: Queries = {
   'shared filesystem like nfs': ['files/mount'],
 }
 
-/** Written after that tuning. Do not tune for them: they show how the search does on questions that are new to it. */
-export const untunedQuestions: Queries = {
+/** A second round of tuning used these. */
+export const furtherQuestions: Queries = {
   'job ran twice': ['durable/queues', 'durable/durable-functions', 'durable/rules', 'durable/runs'],
   'obliterate a queue': ['durable/queues'],
   'promote a delayed job': ['durable/runs'],
@@ -68,4 +68,48 @@ export const untunedQuestions: Queries = {
   'set a walltime limit': ['compute/exec', 'detached-programs', 'compute/sweeps'],
   'checkpoint and restart after a node failure': ['detached-programs'],
   'use idle desktops at night': ['idle-machines'],
+  'exponential backoff between attempts': ['durable/queues', 'durable/durable-functions'],
+  'parent job waits for its children': ['durable/durable-functions', 'recipes/fan-out'],
+  'cpu heavy processor blocks the event loop': ['durable/bad-jobs', 'functions-by-name'],
+  'too many database connections': ['operations/postgres'],
+  'third party api returns 429': ['durable/queues', 'durable/durable-functions', 'tenant-limits'],
+  'read the state of a running workflow': ['queries-and-updates', 'durable/runs', 'durable/events'],
+  'stub an activity in a unit test': ['durable/testing'],
+  'long activity should resume where it left off': ['recipes/heartbeats'],
+  'list workflows by customer': ['durable/runs'],
+  'send events from a vercel function': ['durable/serverless'],
+  'human in the loop': ['recipes/approval', 'durable/messages', 'recipes/agent'],
+  'only handle the last of many rapid events': ['recipes/debounce', 'durable/runs'],
+  'extend a lock before it expires': ['coordination/locks'],
+  'try to acquire a mutex without waiting': ['coordination/locks'],
+  'cron fires on every instance': ['durable/schedules', 'nightly-job'],
+  'last day of the month': ['reference/cron'],
+  'remove a repeatable job': ['durable/schedules'],
+  'job pending for resources': ['processor-pool', 'operations/problems'],
+  'rerun only the failed array tasks': ['compute/sweeps'],
+  'allocate several nodes at once': ['compute/gangs', 'run-together', 'mpi-and-snakemake'],
+}
+
+/** Set aside at random before that round. Do not tune for them: they show how the search does on questions that are new to it. */
+export const untunedQuestions: Queries = {
+  'pause and resume all workers': ['durable/queues'],
+  'count waiting and active jobs': ['durable/queues', 'durable/runs', 'recipes/sql-queries'],
+  'fail a job without retrying': ['durable/durable-functions', 'durable/queues'],
+  'put the admin ui behind authentication': ['console-in-production'],
+  'urgent jobs should jump the line': ['durable/queues'],
+  'change workflow code while executions are in flight': ['deploying-your-code', 'pinned-functions'],
+  'can i use math.random or uuid in a workflow': ['durable/durable-functions', 'durable/rules'],
+  'keep old executions on the old build': ['pinned-functions', 'deploying-your-code'],
+  'remove pii from workflow history': ['personal-data'],
+  'run steps concurrently': ['durable/durable-functions', 'recipes/fan-out'],
+  'collect events and process them together': ['recipes/batches'],
+  'one event triggers multiple handlers': ['recipes/one-event', 'coordination/topics'],
+  'lock not released after the process crashed': ['coordination/locks'],
+  'elect a master among replicas': ['coordination/leadership'],
+  'skip a tick if the previous one is still running': ['durable/schedules'],
+  'cron ran an hour late after dst': ['reference/cron'],
+  'repeat every 30 seconds': ['durable/schedules', 'reference/cron'],
+  'run on a specific node': ['compute/exec', 'compute/run-work'],
+  'peak memory and cpu time of a finished job': ['detached-programs'],
+  'reserve cpus and ram per task': ['processor-pool'],
 }

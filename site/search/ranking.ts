@@ -38,7 +38,6 @@ interface Form {
   readonly weight: number
 }
 
-const root = 0.7
 const hitsMax = 12
 const termsMax = 12
 const excerptWords = 28
@@ -122,23 +121,18 @@ export function createSearch(
     const name = query.toLowerCase().replace(/\(\)$/, '')
     const isIdentifier = /^\S*[a-z](?:[A-Z]|[.-]\w)\S*$/.test(query)
     // A heading that is the whole query is the answer to a name from code, and a good sign otherwise.
-    const exactWeight = isIdentifier ? 4 : parts.length > 1 ? 1.4 : 1
+    const exactWeight = isIdentifier ? 8 : parts.length > 1 ? 1.4 : 1
     const ranked = pages
       .map(({ document, passages }, at) => {
         const total = (read: (score: { page: number; passages: number[] } | undefined) => number | undefined): number =>
-          // The root favours a page with all parts of the query over one with much of a single part.
-          sum(
-            scored.map(({ scores, rarity }) => rarity * Math.max(...scores.map((each) => read(each[at]) ?? 0)) ** root),
-          )
+          sum(scored.map(({ scores, rarity }) => rarity * Math.max(...scores.map((each) => read(each[at]) ?? 0))))
         const each = passages.map(
           (passage, index) => total((score) => score?.passages[index]) * (passage.name === name ? exactWeight : 1),
         )
         const best = Math.max(0, ...each)
         const isOwnLanguage = document.address.includes('.es.') === (language === 'es')
         const score =
-          (total((found) => found?.page) + best) ** (1 / root) *
-          document.weight *
-          (isOwnLanguage ? 1 : weights.otherLanguage)
+          (total((found) => found?.page) + best) * document.weight * (isOwnLanguage ? 1 : weights.otherLanguage)
         return { document, passage: passages[each.indexOf(best)]?.source, score }
       })
       .filter(({ score }) => score > 0)

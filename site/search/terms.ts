@@ -6,6 +6,35 @@ const stopWords = new Set(
    use using vs what when where which why with you your
    al como con cual de del e el en es la las lo los mi o para por que se su un una y`.split(/\s+/),
 )
+/** Forms that no rule about endings leads back to their word. */
+const irregular = new Map(
+  Object.entries({
+    began: 'begin',
+    begun: 'begin',
+    broken: 'break',
+    caught: 'catch',
+    children: 'child',
+    chosen: 'choose',
+    died: 'die',
+    dies: 'die',
+    failure: 'fail',
+    failures: 'fail',
+    found: 'find',
+    frozen: 'freeze',
+    held: 'hold',
+    hidden: 'hide',
+    hung: 'hang',
+    kept: 'keep',
+    lost: 'lose',
+    ran: 'run',
+    sent: 'send',
+    threw: 'throw',
+    thrown: 'throw',
+    undone: 'undo',
+    written: 'write',
+    wrote: 'write',
+  }),
+)
 const stems = new Map<string, string>()
 
 /** A name such as `timeoutMs` counts as its words. */
@@ -20,7 +49,7 @@ function wordsOf(text: string): readonly string[] {
 export function termsOf(text: string): readonly string[] {
   return wordsOf(text)
     .filter((word) => !stopWords.has(word))
-    .map(stemOf)
+    .map((word) => stemOf(irregular.get(word) ?? word))
 }
 
 /** Porter's rules for English also remove Spanish plurals. British and American spellings get one stem. */
