@@ -112,7 +112,7 @@ export class Invocation implements ChangeContext<unknown> {
   get start(): ChangeContext<unknown>['start'] {
     return (fn, ...args) => {
       this.#checkMayChange('start')
-      const plan = this.#parts.starts.plan(fn, args)
+      const plan = this.#parts.starts.planner.plan(fn, args)
       // A start that may replace a waiting run writes up to five times as many rows.
       const weights = [...this.#plans, plan].map(
         ({ replace, settings }) => (replace?.includes('pending') === true ? 5 : 1) + (settings.tags?.length ?? 0) / 2,

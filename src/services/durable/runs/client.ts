@@ -85,7 +85,8 @@ import type { Situation } from './wait/stuck-children.ts'
 import { forkRun } from './start/fork.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { Starter } from './start/starter.ts'
-import { type PlannedStart, type Started, type StartParts, Starts } from './create/starts.ts'
+import type { PlannedStart } from './create/planner.ts'
+import { type Started, type StartParts, Starts } from './create/starts.ts'
 import { startTriggered, type Trigger, triggerOf } from './start/triggers.ts'
 import { retryWhileCancelling } from './state/cancelling.ts'
 import { judgeFamily } from './control/kept-by-retry.ts'
@@ -148,7 +149,8 @@ export {
   readWorkerRow,
   KnownWorkers,
 } from './code/workers.ts'
-export type { Declared, Destination, PlannedStart, RunTemplate, Starts } from './create/starts.ts'
+export type { PlannedStart } from './create/planner.ts'
+export type { Declared, Destination, RunTemplate, Starts } from './create/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
 export type { RunContext } from './execute/run-record.ts'
 export type { Refusal, RunTable } from './claim/run-table.ts'
@@ -215,7 +217,7 @@ export class DurableClient implements Runs {
   }
 
   async #start(target: RemoteTarget, args: readonly unknown[], span?: Span): Promise<StartedRun> {
-    let plan = this.starts.planOf(target, args)
+    let plan = this.starts.planner.planOf(target, args)
     const options: StartOptions & RunCallOptions = target.options
     const trigger = triggerOf(options)
     const hasUnkeyedMessage = options.message !== undefined && options.message?.key === undefined
@@ -258,7 +260,7 @@ export class DurableClient implements Runs {
     args: readonly unknown[],
     options: StartOptions & RemoteTarget['options'],
   ): Promise<StartedRun> {
-    const plan = this.starts.planOf({ url: module, functionName, options }, args)
+    const plan = this.starts.planner.planOf({ url: module, functionName, options }, args)
     return await this.#store({ ...plan, isIdentified: true }, undefined, undefined)
   }
 
@@ -318,7 +320,7 @@ export class DurableClient implements Runs {
     noteWrite('runs', 'completeToken')
     const token = parseToken(text)
     if (token === undefined) throw tokenRefusal('callback-unknown')
-    const answer = { key: this.starts.drawKey(), bytes: encodeAs('completeToken: value', value) }
+    const answer = { key: this.starts.planner.drawKey(), bytes: encodeAs('completeToken: value', value) }
     const { member } = this.#parts
     const heldUntilMs = heldUntilMsOf(member, options)
     await request(member, { ...options, subject: 'complete token' }, (guard) =>
@@ -649,7 +651,7 @@ export class DurableClient implements Runs {
 
   #messageOf({ name, value, key }: StartMessage): Message {
     checkText('The name of the message', name, nameCharactersMax)
-    const message = { key: key ?? this.starts.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
+    const message = { key: key ?? this.starts.planner.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
     checkText('The key of the message', message.key, nameCharactersMax)
     return message
   }
@@ -674,7 +676,7 @@ export class DurableClient implements Runs {
   async #fork(source: string, step: string, options: ForkOptions, input?: Uint8Array): Promise<StartedRun> {
     checkOptionNames('fork', options, ['key', 'occurrence', 'force', 'signal', 'timeoutMs'])
     if (input === undefined) checkText('The name of the step', step, nameCharactersMax)
-    const startId = this.starts.drawKey()
+    const startId = this.starts.planner.drawKey()
     const { key: text = startId, occurrence = 1 } = options
     if (options.key === undefined) noteWrite('run', 'fork')
     const key = keyOfText(text)

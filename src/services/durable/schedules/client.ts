@@ -122,8 +122,8 @@ export class ScheduleClient implements Schedules {
     if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
     // A framework may declare a schedule during any request, whose user the runs must not get.
-    const plan = durable.starts.plan(remote, args, { middleware: undefined })
-    const bare = durable.starts.plan(remote, args, { middleware: undefined, defaults: undefined })
+    const plan = durable.starts.planner.plan(remote, args, { middleware: undefined })
+    const bare = durable.starts.planner.plan(remote, args, { middleware: undefined, defaults: undefined })
     if (!plan.isKeyDrawn)
       throw new CardumenError('option-invalid', 'Each run of a schedule gets its own key; leave out the option "key".')
     if (plan.settings.runAtMs !== undefined)
@@ -265,7 +265,7 @@ export class ScheduleClient implements Schedules {
   #runNow(target: ResourceTarget, options: RunCallOptions): Promise<RunHandle> {
     const { member, durable } = this.#parts
     // The key is generated once, so that a repeated attempt finds the run that an earlier attempt started.
-    const suffix = `now-${durable.starts.drawKey()}`
+    const suffix = `now-${durable.starts.planner.drawKey()}`
     let atMs: number | undefined
     return this.#request(target, 'runNow', options, async ({ id }, guard) => {
       atMs ??= member.clock.wallMs()

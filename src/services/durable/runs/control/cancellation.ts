@@ -30,6 +30,7 @@ import { sealedChainsPrefix, sealOf, sealOfChains } from '../state/seals.ts'
 import { cancelRun } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
 import { onlyTagOf } from '../read/strict-filter.ts'
+import type { Starts } from '../create/starts.ts'
 
 const runsAtOnce = 64
 const runsPerPage = 128
@@ -37,7 +38,7 @@ const runsPerPage = 128
 const overlapMs = 5_000
 
 type Parts = Parameters<typeof cancelRun>[0] & {
-  readonly starts: { drawKey(): string }
+  readonly starts: Starts
   /** Reads a run as its handle does. @throws CardumenError `run-unknown`. */
   find(key: string): Promise<StoredRun>
 }
@@ -184,7 +185,7 @@ class Cancellation {
     const ancestors = new Set(runs.flatMap(({ row }) => (row.lineage?.isCut === true ? allAncestorsOf(row) : [])))
     const digests = [...ancestors].filter((digest) => descendants.has(digest))
     if (digests.length === 0) return
-    this.#chainsKey ??= sealedChainsPrefix + starts.drawKey()
+    this.#chainsKey ??= sealedChainsPrefix + starts.planner.drawKey()
     await this.#guard.transact({
       then: await sealOfChains(member.engine, this.#chainsKey, digests, member.clock.wallMs()),
     })

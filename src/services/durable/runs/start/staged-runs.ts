@@ -27,7 +27,8 @@ import {
 } from '../wait/messages.ts'
 import { existingRun, hasEnded, readRun, runLaneOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
-import { checkSameCall, type PlannedStart, type RunTemplate, type Starts } from '../create/starts.ts'
+import type { PlannedStart } from '../create/planner.ts'
+import { checkSameCall, type RunTemplate, type Starts } from '../create/starts.ts'
 
 type Parts = MessageParts & { readonly starts: Starts }
 

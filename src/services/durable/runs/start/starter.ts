@@ -17,11 +17,11 @@ import { enforceDeadline } from '../end/deadlines.ts'
 import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
 import { ResendOrder, type Turn } from './resend-order.ts'
 import { StartOrder, type Ticket } from './start-order.ts'
+import type { PlannedStart } from '../create/planner.ts'
 import {
   creationOf,
   type Declared,
   type Destination,
-  type PlannedStart,
   type RunTemplate,
   type Started,
   type StartParts,

@@ -24,7 +24,8 @@ import { delayedState, firstRow, type RunChange, startOf, together, updateOf } f
 import { isPending } from '../create/key-reuse.ts'
 import type { MessageParts } from '../wait/messages.ts'
 import { readRun, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
-import type { PlannedStart, RunTemplate, Starts } from '../create/starts.ts'
+import type { PlannedStart } from '../create/planner.ts'
+import type { RunTemplate, Starts } from '../create/starts.ts'
 
 export interface Trigger {
   readonly kind: 'debounce' | 'throttle'
