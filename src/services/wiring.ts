@@ -276,6 +276,7 @@ export class Wiring {
       beforeStart: (module, url) => this.durableServer.offer.beforeStart(module, url),
       root: ownRootOf(root),
       queueIdOf: (queue, options) => this.queues.idOf(queue, options),
+      existingQueueIdOf: (path) => this.queues.existingIdOf(path),
       staged: () => this.staged(),
       latest: () => system.internals.runs,
       gate: () => system.memberships.gate,

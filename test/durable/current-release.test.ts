@@ -136,3 +136,15 @@ it('no declaration counts while a newer worker declares nothing, as one of 0.4.0
     await world.sleep(6_000)
     assert.equal(await priorityAtStart(web), 1)
   }))
+
+it('describing a schedule does not create the queue that a later release declares', () =>
+  play(async (world, web) => {
+    const schedule = await web.schedule('/yearly', { every: 3e10 }, web.open(named).job)
+    await world.on('m1', (system) => system.serve(defineWork('jobs', functions, { defaults: { queue } })))
+    // This start makes the member read the new declaration.
+    await web.open(named).job.with({ queue: '/queues/other' }).start()
+    assert.equal((await schedule.describe()).problem, undefined)
+    assert.equal(await web.internals.queues.existingIdOf(queue), undefined)
+    await web.queue(queue).pause()
+    assert.match((await schedule.describe()).problem ?? '', /queue \/queues\/q is paused/)
+  }))

@@ -154,13 +154,18 @@ export class Queues {
     return (this.#cached(named, enqueue) ?? (await this.#findDeclared(named, enqueue, options))).id
   }
 
+  /** Unlike `idOf`, it creates no queue. */
+  async existingIdOf(path: string): Promise<string | undefined> {
+    return (await this.#parts.resources.existing(path, ['queue']).catch(recoverWith(undefined, 'name-unknown')))?.id
+  }
+
   /** See `DeclaredLimits.review`. Only `system.serve` creates a queue, so a removed one does not come back by itself. */
   async reviewLimits(path: string, review: LimitsReview): Promise<boolean> {
-    const resource =
+    const id =
       review.occasion === 'workers-change'
-        ? await this.#parts.resources.existing(path, ['queue']).catch(recoverWith(undefined, 'name-unknown'))
-        : await this.#findDeclared(path, steer, {})
-    return resource !== undefined && (await this.#limits.review(resource.id, review))
+        ? await this.existingIdOf(path)
+        : (await this.#findDeclared(path, steer, {})).id
+    return id !== undefined && (await this.#limits.review(id, review))
   }
 
   /** For the command line: every queue, including queues whose name was removed. */

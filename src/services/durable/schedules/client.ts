@@ -209,7 +209,10 @@ export class ScheduleClient implements Schedules {
   async checkUnused(queueId: string): Promise<void> {
     for await (const entry of entriesOf(this.#parts.member.engine, schedulePrefix)) {
       const row = scheduleTable.read(entry)
-      if (isReadable(row) && (await declaredOf(this.#parts.durable.starts, row)).template.job?.queue === queueId)
+      if (
+        isReadable(row) &&
+        (await declaredOf(this.#parts.durable.starts, row, 'read')).template.job?.queue === queueId
+      )
         throw new CardumenError('queue-in-use', `The schedule ${row.path} puts its runs into the queue.`, {
           hint: 'Declare the schedule without this queue, or remove it with "cardumen work schedules PATH --remove".',
         })

@@ -41,7 +41,7 @@ export async function conditionOf(
   row: ScheduleRow,
 ): Promise<ScheduleCondition> {
   try {
-    const { template, refusal } = await declaredOf(starts, row)
+    const { template, refusal } = await declaredOf(starts, row, 'read')
     const condition = await readCondition(member, id, { ...row, template })
     if (refusal === undefined || row.nextAtMs === Infinity) return condition
     const problem = `The runs of the schedule fail under the current defaults: ${refusal.message} Declare the schedule again with options and arguments that fit.`

@@ -128,11 +128,14 @@ export function lastRunOf(row: ScheduleRow): string | undefined {
   return row.lastAtMs === undefined ? undefined : runKeyAt(row, row.lastAtMs)
 }
 
-/** The template of a run that the schedule starts now. */
-export async function declaredOf(starts: Starts, { template, asGiven }: ScheduleRow): Promise<Declared> {
-  const declared = await starts.declared(
-    asGiven === undefined ? template : { ...asGiven, module: template.module, input: template.input },
-  )
+/** The template of a run that the schedule starts now. Only a start may create the declared queue. */
+export async function declaredOf(
+  starts: Starts,
+  { template, asGiven }: ScheduleRow,
+  purpose: 'start' | 'read' = 'start',
+): Promise<Declared> {
+  const given = asGiven === undefined ? template : { ...asGiven, module: template.module, input: template.input }
+  const declared = await (purpose === 'read' ? starts.preview(given) : starts.declared(given))
   const isUndeclared = declared.template.given !== undefined && declared.refusal === undefined
   return isUndeclared ? { ...declared, template } : declared
 }

@@ -144,6 +144,11 @@ export class KnownDeclarations {
     return reading.promise
   }
 
+  /** Like `of`, for a caller that commits nothing. It is up to date, and writes nothing. */
+  async preview(module: string): Promise<KnownDeclaration> {
+    return await this.#knownFrom(module, await readDeclaration(this.#member.engine, module))
+  }
+
   /** Undefined if `of` would have to wait. */
   cached(module: string): KnownDeclaration | undefined {
     const known = this.#readings.get(module)?.known
@@ -160,8 +165,21 @@ export class KnownDeclarations {
   }
 
   async #read(module: string): Promise<KnownDeclaration> {
-    const { engine, clock } = this.#member
-    const { row, entries, unchanged } = await readDeclaration(engine, module)
+    const { engine } = this.#member
+    const stored = await readDeclaration(engine, module)
+    const { row, entries, unchanged } = stored
+    const keys = declarationKeysOf(module, row?.declaration.id)
+    // If the row has changed meanwhile, the key stays absent, and the start that requires it reads again.
+    if (!entries.has(keys.is))
+      await engine.transact({
+        conditions: [unchanged],
+        then: [{ kind: 'put', key: keys.is, value: new Uint8Array(0) }],
+      })
+    return await this.#knownFrom(module, stored)
+  }
+
+  async #knownFrom(module: string, { row, entries }: StoredDeclaration): Promise<KnownDeclaration> {
+    const { clock } = this.#member
     const keys = declarationKeysOf(module, row?.declaration.id)
     const root = row?.declaration.root
     if (row !== undefined && entries.has(keys.served))
@@ -171,12 +189,6 @@ export class KnownDeclarations {
         condition: { kind: 'present', key: keys.served },
         trustedUntilMs: Infinity,
       }
-    // If the row has changed meanwhile, the key stays absent, and the start that requires it reads again.
-    if (!entries.has(keys.is))
-      await engine.transact({
-        conditions: [unchanged],
-        then: [{ kind: 'put', key: keys.is, value: new Uint8Array(0) }],
-      })
     const condition = { kind: 'present', key: keys.is } as const
     if (row === undefined) return { functions: new Map(), condition, trustedUntilMs: Infinity }
     const functions = (await this.#isCurrent(module, row)) ? functionsOf(row) : new Map<string, RunDeclaration>()

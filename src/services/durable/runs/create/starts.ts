@@ -103,6 +103,8 @@ export interface StartParts {
   beforeStart(this: void, module: string, url: string): Promise<void>
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
   queueIdOf(this: void, queue: QueueTarget, options: RunCallOptions): Promise<string>
+  /** Creates nothing. Unset for a thin client, which previews no start. */
+  existingQueueIdOf?(this: void, path: string): Promise<string | undefined>
 }
 
 export class Starts {
@@ -145,10 +147,21 @@ export class Starts {
    * @param hasCaller - a mistake in the options is thrown. Otherwise the run fails with it at its first claim.
    * @throws CardumenError `option-invalid`, and what the engine throws.
    */
-  async declared(template: RunTemplate, hasCaller = false, keying: Keying = 'own'): Promise<Declared> {
+  declared(template: RunTemplate, hasCaller = false, keying: Keying = 'own'): Promise<Declared> {
+    return this.#declared(template, hasCaller, keying, false)
+  }
+
+  /** Like `declared`, for a reader: it writes nothing. The template has no `job` if the declared queue does not exist yet. */
+  preview(template: RunTemplate): Promise<Declared> {
+    return this.#declared(template, false, 'own', true)
+  }
+
+  async #declared(template: RunTemplate, hasCaller: boolean, keying: Keying, isPreview: boolean): Promise<Declared> {
     if (template.given === undefined) return { template, check: noChange }
     const wasCached = this.declarations.cached(template.module) !== undefined
-    const { functions, root, condition } = await this.declarations.of(template.module)
+    const { functions, root, condition } = await (isPreview
+      ? this.declarations.preview(template.module)
+      : this.declarations.of(template.module))
     const check = { conditions: [condition], then: [] }
     const defaults: RunDeclaration | undefined = functions.get(template.functionName)
     if (defaults === undefined) {
@@ -165,7 +178,8 @@ export class Starts {
       if (job !== undefined && template.job === undefined) {
         // Below another root, the path would name another queue.
         if (root !== this.#parts.root) return { template, check, key }
-        resolved = { ...resolved, job: { ...job, queue: await this.#lookUp(job.queue) } }
+        const queue = await (isPreview ? this.#parts.existingQueueIdOf?.(job.queue) : this.#lookUp(job.queue))
+        resolved = { ...resolved, job: queue === undefined ? undefined : { ...job, queue } }
       }
       return { template: resolved, check, key, followsArguments: defaults.fromArguments !== undefined }
     } catch (error) {
