@@ -26,14 +26,17 @@ export interface CheckedCode extends KnownClasses {
 type Verdict = Awaited<ReturnType<typeof rehearse>> | undefined
 
 /** Begins the problem of a run that its middleware refuses. No patch helps such a run. */
-export const middlewareProblem = 'Its middleware threw'
+export const middlewareProblem = 'The middleware threw'
 
 export const replayTimeoutMsDefault = 10_000
 
 const noSystem = new Proxy({} as System, {
   get(_, name) {
     if (typeof name === 'symbol' || name === 'then') return undefined
-    throw new CardumenError('not-durable', `It uses system.${name} outside of a step, which a check does not allow.`)
+    throw new CardumenError(
+      'not-durable',
+      `The function uses system.${name} outside of a step, which a check does not allow.`,
+    )
   },
 })
 
@@ -104,7 +107,7 @@ async function inContext(
     const isFinal = retryAdviceOf(error, Date.now()) === 'never'
     const fate = isFinal ? 'The run would fail' : 'If a worker does the same, the run uses up its attempts and fails'
     const cure = lacksValue(run, middleware)
-      ? 'It carries no value: let middleware.execution call next() when run.carried is undefined.'
+      ? 'The run carries no value: let middleware.execution call next() when run.carried is undefined.'
       : 'Let middleware.execution accept this run, or give the check the environment that it needs.'
     const problem = `${middlewareProblem}: ${messageOf(error).replace(/\.$/, '')}. ${fate} without running its undos. ${cure}`
     return { verdict: isFinal ? 'fails' : 'unsure', problem }

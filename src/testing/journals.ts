@@ -134,7 +134,7 @@ function codeFor({ module }: SavedRun, code: object, file: string): CheckedCode 
 
 async function dryRunWithin(timeoutMs: number, run: SavedRun, code: CheckedCode): Promise<Incompatibility | undefined> {
   const { promise, resolve } = Promise.withResolvers<Incompatibility>()
-  const problem = `Its replay did not end within ${timeoutMs} ms: the function awaits something that is not a step.`
+  const problem = `The replay did not end within ${timeoutMs} ms: the function awaits something that is not a step.`
   const timer = after(() => resolve({ verdict: 'fails', problem }), Math.min(timeoutMs, timerMsMax))
   try {
     return await Promise.race([dryRun(run, code), promise])

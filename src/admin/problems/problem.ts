@@ -79,7 +79,7 @@ const kinds = {
   'member-dead': [
     'warning',
     ({ subject }) => `The member ${subject} has died`,
-    'Its work has moved to others. Read its log for the cause, and start it again.',
+    'The work of the member has moved to others. Read its log for the cause, and start it again.',
   ],
   'member-silent': [
     'error',
@@ -115,7 +115,7 @@ const kinds = {
   'service-waiting': [
     'error',
     ({ subject }) => `The service ${subject} lacks copies`,
-    'It starts by itself once the cause has passed.',
+    'The service starts by itself once the cause has passed.',
   ],
   'files-lost': [
     'error',
@@ -190,7 +190,7 @@ const kinds = {
   'alarm-late': [
     'error',
     ({ subject }) => `An alarm of the service ${subject} is late`,
-    'It is tried again by itself. Serve the service, or fix its operation.',
+    'The alarm is tried again by itself. Serve the service, or fix its operation.',
   ],
   'subscription-stalled': [
     'error',

@@ -33,7 +33,9 @@ export function slowStepProblems(reports: readonly MemberReport[], nowMs: number
         each.sinceMs < oldest.sinceMs ? each : oldest,
       )
       const usual =
-        usualMs === undefined ? 'It has no time limit.' : `It usually takes ${duration(Math.max(1, usualMs))}.`
+        usualMs === undefined
+          ? 'The step has no time limit.'
+          : `The step usually takes ${duration(Math.max(1, usualMs))}.`
       const why = `The ${name === '' ? 'job' : `step "${name}"`} has run for ${duration(nowMs - sinceMs)} on ${member}. ${usual}`
       const commands = [
         `cardumen work runs --logs ${lastArgument(key)}`,

@@ -107,8 +107,8 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
 }
 
 function bottleneckOf({ running, concurrency, rate }: QueueFacts): string {
-  if (running >= (concurrency ?? Infinity)) return `Its concurrency of ${concurrency} is used up.`
-  if (rate !== undefined) return `Its rate allows ${rate.calls} in ${duration(rate.perMs)}.`
+  if (running >= (concurrency ?? Infinity)) return `The queue's concurrency of ${concurrency} is used up.`
+  if (rate !== undefined) return `The queue's rate allows ${rate.calls} in ${duration(rate.perMs)}.`
   return `${counted(Math.max(1, running), 'job is', 'jobs are')} running.`
 }
 
@@ -123,7 +123,9 @@ export async function scheduleProblems(
     const { id, path, nextAtMs, lastAtMs } = row
     const commands = [`cardumen work schedules ${shellWord(path)}`]
     if (!Object.hasOwn(row, 'template'))
-      problems.push(problem('schedule-late', { subject: path, why: 'Its row cannot be read.', commands }))
+      problems.push(
+        problem('schedule-late', { subject: path, why: 'The row of the schedule cannot be read.', commands }),
+      )
     if (nextAtMs === undefined || nextAtMs === Infinity) return []
     const lateMs = Math.max(0, nowMs - nextAtMs)
     const { backlog, problems: causes } = await conditionOf(member, runs.starts, id, row)

@@ -92,7 +92,7 @@ export async function execDetached(
     note(`For the output of an item: cardumen logs ${lastArgument(itemName(name, 1))}`)
   }
   if (started.program.origin.folder === undefined && !started.hasEnded)
-    note('Its folder is local, so its files will not move with it. --in gives it a folder of the system.')
+    note('The working folder is local, so its files will not move with it. --in gives it a folder of the system.')
   return exitCode.ok
 }
 

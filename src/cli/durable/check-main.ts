@@ -74,7 +74,7 @@ async function examine(row: ObjectRow): Promise<Incompatibility | undefined> {
   const { refusal, kept, defaulted } = await examineState(contents, services.get(row.service) as ObjectService, row)
   if (refusal !== undefined) return { verdict: 'stops', problem: refusal.message.replaceAll(row.path, 'the object') }
   if (kept.length === 0 || defaulted.length === 0) return undefined
-  const problem = `It would keep the unknown ${kept.join(', ')}, and ${defaulted.join(', ')} would get a default. If that is a rename, add a migration.`
+  const problem = `The object would keep the unknown ${kept.join(', ')}, and ${defaulted.join(', ')} would get a default. If that is a rename, add a migration.`
   return { verdict: 'unsure', problem }
 }
 

@@ -108,7 +108,9 @@ export class CheckProcess implements AsyncDisposable {
     // The user's code may send messages of its own, as for a process manager.
     const onMessage = (message: { answer?: Answer } | null): void =>
       message?.answer ? resolve(message.answer) : undefined
-    const cause = isLoading ? 'Its top-level code does not end' : 'It loops, or awaits something that is not a step'
+    const cause = isLoading
+      ? 'The top-level code does not end'
+      : 'The code loops, or awaits something that is not a step'
     const timer = setTimeout(() => lose(`The code did not answer within ${duration(timeoutMs)}. ${cause}.`), timeoutMs)
     child.on('message', onMessage).on('exit', onExit)
     if (question !== undefined) child.send(question, (error) => error && onExit())

@@ -122,7 +122,7 @@ export class Checker {
     const { engine, contents } = this.#state
     for await (const run of this.#state.liveRuns()) {
       if (typeof run === 'string') {
-        yield { kind: 'run', key: run, code: '', outcome: unreadable('Its row cannot be read.') }
+        yield { kind: 'run', key: run, code: '', outcome: unreadable('The stored row cannot be read.') }
         continue
       }
       const { key, row } = run
@@ -139,7 +139,7 @@ export class Checker {
         const { path, template }: Pick<ScheduleRow, 'path'> & Partial<ScheduleRow> = scheduleTable.read(entry)
         const outcome = template
           ? await this.#checkCall({ ...template, key: path })
-          : unreadable('Its row cannot be read.')
+          : unreadable('The stored row cannot be read.')
         yield {
           kind: 'schedule',
           key: path,
@@ -224,7 +224,7 @@ export class Checker {
     if (losses?.count === lossesMax)
       return {
         verdict: 'unsure',
-        problem: `It was not tried, after ${lossesMax} others with this result: ${losses.finding.problem}`,
+        problem: `This check was not tried, after ${lossesMax} others with this result: ${losses.finding.problem}`,
       }
     const { finding, isLost } = await this.#process.ask(question)
     if (isLost && finding) this.#losses.set(subject, { count: (losses?.count ?? 0) + 1, finding })

@@ -115,7 +115,7 @@ async function sourceOf(system: System, given: string): Promise<string> {
     for await (const page of runsOfModule(member.engine, given)) if (page.length > 0) return given
   const shown = known.slice(0, modulesShownMax).join(', ') + (known.length > modulesShownMax ? ', …' : '')
   throw new CardumenError('name-unknown', `This system has no module or work ${given}.`, {
-    hint: known.length === 0 ? 'No run was started in it.' : `It has ${shown}.`,
+    hint: known.length === 0 ? 'No run was started in it.' : `The system has ${shown}.`,
   })
 }
 

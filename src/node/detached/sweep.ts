@@ -140,7 +140,7 @@ async function runItem(system: System, program: Program, plan: Sweep, number: nu
     }
     // The error may be that of the wait, and not of the item.
     const item = await findDetached(system, name)
-    if (item?.hasEnded !== false) return item ?? { exitCode: 1, reason: 'Its run was removed.' }
+    if (item?.hasEnded !== false) return item ?? { exitCode: 1, reason: 'The run of the item was removed.' }
     await sleep(system.internals.member.clock, lookAgainMs, signal)
   }
 }

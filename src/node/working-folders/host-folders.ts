@@ -74,7 +74,7 @@ export class HostFolders implements WorkingFolders {
     try {
       return await outsideRequests(() => this.#start(processes, this.#withShell(spec), events))
     } catch (cause) {
-      const message = `It cannot start in the system's folder ${spec.systemFolder?.path}: ${messageOf(cause)}`
+      const message = `The program cannot start in the system's folder ${spec.systemFolder?.path}: ${messageOf(cause)}`
       // A mount that loses its lease disconnects. The supervisor tries again after `engine-failed`.
       const isPassing =
         isOutage(cause) || ['ENOTCONN', 'ECONNABORTED'].includes((cause as NodeJS.ErrnoException).code ?? '')

@@ -130,7 +130,7 @@ export class SharedMounts {
           : ["The program's mount ended while it ran."]
       leave()
       if (hasFailed)
-        throw new CardumenError('process-failed', 'Its mount has failed. Only what it had stored is kept.', {
+        throw new CardumenError('process-failed', 'The mount has failed. Only what the program had stored is kept.', {
           executed: 'yes',
         })
       if (isComplete && loss !== undefined) throw new CardumenError('changes-lost', loss, { executed: 'yes' })

@@ -161,7 +161,8 @@ export async function queuedStatus(system: System, { queued, ...status }: Status
   const { engine } = system.internals.member
   const first = (await readLine(engine)).tickets.find(({ group }) => group === queued.group)
   const waiting = (reason: string): Status => ({ ...status, state: 'waiting', reason })
-  if (first !== undefined) return waiting(first.id === queued.id ? first.reason : `It is behind ${first.run.key}.`)
+  if (first !== undefined)
+    return waiting(first.id === queued.id ? first.reason : `The program is behind ${first.run.key}.`)
   const [settings] = await engine.runs.queues([queued.queue])
   return settings?.pausedUntilMs === undefined ? status : waiting(`The queue ${queuePath} is paused.`)
 }

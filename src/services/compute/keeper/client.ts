@@ -305,7 +305,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
             const describe = await this.#describer(view)
             const row = view.services.get(id) ?? missing(path)
             const described = describe(row)
-            progress.obstacle = `It is ${described.state}: ${described.reason ?? (row.probation ? 'it is on probation' : 'its copies are not ready yet')}`
+            progress.obstacle = `The service is ${described.state}: ${described.reason ?? (row.probation ? 'it is on probation' : 'its copies are not ready yet')}`
             if (next !== undefined && next.number !== row.current.number && next.number !== row.next?.number)
               throw upgradeFailed(row, next.number)
             if (described.state === 'failed' || keepsFailing(begun, row, described)) throw serviceFailed(row)

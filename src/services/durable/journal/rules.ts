@@ -87,7 +87,7 @@ export function obstacleText({ reason, step, undone }: RetryObstacle): string {
     unknown: `The step ${name} followed ${earlier}, and may have taken effect.`,
     unread: `The unread message ${name} may be the answer to ${earlier}.`,
     cleanup: `The cleanup of the run includes step ${name}.`,
-    child: `Its cancelled child ${name} cannot continue.`,
+    child: `The cancelled child ${name} cannot continue.`,
     undoing: `The undos of the run have failed or were interrupted at step ${name}.`,
     overdue: `The step ${name} ignored its signal, and may have taken effect after its undo.`,
     fixed: `The undone step ${name} cannot run again, since it has won a race.`,

@@ -23,7 +23,7 @@ export class PlainWrites {
       const cure = name.endsWith('.start') ? 'use step.start or step.call' : 'move it into the body of a step'
       const fact = `calls ${name} outside of a step, so each replay repeats it: ${cure}.`
       warnOnce('CARDUMEN_WRITE_OUTSIDE_STEP', `The function ${functionName} ${fact}`, () => `See the run "${runKey}".`)
-      remarks.push(`Its function ${fact}`)
+      remarks.push(`The function ${fact}`)
     }
     return remarks
   }

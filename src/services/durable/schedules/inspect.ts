@@ -66,7 +66,7 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
 
   const problems = new Map<string, string>()
   if (problem !== undefined && problem.atMs === nextAtMs)
-    problems.set('start', `Its run for ${instantText(problem.atMs)} cannot be started: ${problem.message}`)
+    problems.set('start', `The schedule's run for ${instantText(problem.atMs)} cannot be started: ${problem.message}`)
   if (nextAtMs !== undefined && lastAtMs > clock.wallMs() + clockSkewMsMax)
     problems.set(
       'clock',
@@ -81,9 +81,9 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
     problems.set('paused', `The runs of the schedule wait, because the queue ${queue.path} is paused.`)
   const obstacle = current && storedProblemOf(current.row)
   const last = lastRun === undefined ? undefined : await readRun(engine, lastRun).catch(unlessUnreadable)
-  if (obstacle !== undefined) problems.set('run', `Its run ${current?.key} cannot continue: ${obstacle}`)
+  if (obstacle !== undefined) problems.set('run', `The schedule's run ${current?.key} cannot continue: ${obstacle}`)
   else if (last !== undefined && 'isMisfit' in last.row.state)
-    problems.set('run', `Its last run ${last.key} cannot continue: ${storedProblemOf(last.row)}`)
+    problems.set('run', `The schedule's last run ${last.key} cannot continue: ${storedProblemOf(last.row)}`)
   if (backlog > unreportedRunsMax) {
     const cause = current === undefined ? `in the queue ${queue?.path ?? 'of its function'}` : `for ${current.key}`
     const advice =

@@ -16,7 +16,7 @@ export type Reason = UnchangedRun['reason']
 const messages: Readonly<Record<Reason, string>> = {
   cancelled: 'The run was cancelled, or its parent or child was.',
   forked: 'The run was already started again as a fork, or its parent or child was.',
-  ended: 'It has already ended.',
+  ended: 'The run has already ended.',
   'under-way': 'The run is already in progress.',
   'no-worker': 'No live member can take the run: start one that has its code.',
   'cleaned-up': 'The run has cleaned up, which may have undone its earlier steps. Start a new run if it has.',

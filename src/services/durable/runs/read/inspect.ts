@@ -131,7 +131,7 @@ export async function owingChildOf(
 /** What an ended run has left over. Its last execution may have put the owed undos into words already. */
 function leftoversOf({ unfinished = '', owedUndos = [] }: RunRow, inbox: readonly InboxItem[]): string {
   const isWorded = owedUndos.every(({ step, reason }) => reason !== 'continued' && unfinished.includes(`"${step}"`))
-  return [!isWorded && `It ${owingText(owedUndos)}`, unfinished, unreadOf(inbox)].filter(Boolean).join(' ')
+  return [!isWorded && `The run ${owingText(owedUndos)}`, unfinished, unreadOf(inbox)].filter(Boolean).join(' ')
 }
 
 /** The description without the steps. */
@@ -382,7 +382,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
     ...(row.keepsMessages && { keepsMessages: row.keepsMessages }),
     ...(row.owedUndos !== undefined && { owedUndos: row.owedUndos }),
     // A problem of a run that has not ended would make it count as stuck.
-    ...(row.owedUndos !== undefined && hasEnded(state) && { problem: `It ${owingText(row.owedUndos)}` }),
+    ...(row.owedUndos !== undefined && hasEnded(state) && { problem: `The run ${owingText(row.owedUndos)}` }),
     ...(problem !== undefined && { problem }),
     ...(state.kind === 'failed' && { failure: failure ?? failureTextOf(state.value) }),
   }

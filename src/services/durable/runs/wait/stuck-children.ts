@@ -32,7 +32,10 @@ export type ProblemOf = (row: RunRow) => string | undefined | Promise<string | u
 export type Holdup = Required<Pick<RunSummary, 'problem' | 'stuckChild'>>
 
 export function holdupBy(stuckChild: string, cause: string): Holdup {
-  return { stuckChild, problem: `It waits for the run ${JSON.stringify(stuckChild)}, which cannot continue: ${cause}` }
+  return {
+    stuckChild,
+    problem: `This run waits for the run ${JSON.stringify(stuckChild)}, which cannot continue: ${cause}`,
+  }
 }
 
 export async function holdupOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Holdup | undefined> {
