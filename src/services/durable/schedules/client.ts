@@ -144,10 +144,11 @@ export class ScheduleClient implements Schedules {
     let isNewEnd = false
     await this.#request(target, 'declare', options, async (resource, guard) => {
       // Each run gets a trace of its own, rather than the one that declared the schedule.
-      const template = await durable.starts.templateOf({ ...plan, signal: guard.signal, traceContext: undefined })
-      await durable.starts.declared(template, true)
-      const isImported = plan.settings.given === undefined && bare.settings.given !== undefined
-      const asGiven = isImported ? await this.#asGiven({ ...bare, signal: guard.signal }) : undefined
+      const given = await durable.starts.templateOf({ ...plan, signal: guard.signal, traceContext: undefined })
+      await durable.starts.declared(given, true)
+      const template = await durable.starts.withFixedPlace(given)
+      const hasDefaults = template.given === undefined && bare.settings.given !== undefined
+      const asGiven = hasDefaults ? await this.#asGiven({ ...bare, signal: guard.signal }) : undefined
       await removeIfDamaged(member.engine, resource.id)
       await this.#edit(resource.id, guard, (row) => {
         isNewEnd = row?.endAtMs !== endAtMs

@@ -36,7 +36,7 @@ export interface ScheduleRow {
   readonly overlap?: Overlap | undefined
   /** It has the defaults that the declaring process has imported. They hold while no stored declaration names the function. */
   readonly template: RunTemplate
-  /** Set beside imported defaults: the template with the given options alone. A schedule that 0.4.0 has stored lacks it. */
+  /** Set if `template` includes defaults: the template with the given options alone. A schedule that 0.4.0 has stored lacks it. */
   readonly asGiven?: Omit<RunTemplate, 'module' | 'input'> | undefined
   /** Undefined while it is paused, and Infinity after its end. */
   readonly nextAtMs: number | undefined

@@ -2,7 +2,7 @@
  * Cancels many runs, and on request their descendants, for `runs.cancel`. It needs only the engine.
  *
  * A run is sealed (`../state/seals.ts`) before it is cancelled, so all its live children exist by then. The search is
- * repeated until it finds no further descendant. The call does not wait for cleanups.
+ * repeated until it finds no further descendant. The call does not wait for cleanups, except as in `unsealed-runs.ts`.
  */
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
@@ -31,17 +31,19 @@ import { cancelRun } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
 import { onlyTagOf } from '../read/strict-filter.ts'
 import type { Starts } from '../create/starts.ts'
+import { type UnsealedParts, UnsealedRuns } from './unsealed-runs.ts'
 
 const runsAtOnce = 64
 const runsPerPage = 128
 /** A run is committed some time after the time that it has, and clocks differ. */
 const overlapMs = 5_000
 
-type Parts = Parameters<typeof cancelRun>[0] & {
-  readonly starts: Starts
-  /** Reads a run as its handle does. @throws CardumenError `run-unknown`. */
-  find(key: string): Promise<StoredRun>
-}
+type Parts = Parameters<typeof cancelRun>[0] &
+  UnsealedParts & {
+    readonly starts: Starts
+    /** Reads a run as its handle does. @throws CardumenError `run-unknown`. */
+    find(key: string): Promise<StoredRun>
+  }
 
 interface Target extends Pick<RunRow, 'parent'> {
   readonly key: string
@@ -73,6 +75,7 @@ class Cancellation {
   readonly #guard: WriteGuard
   readonly #isForced: boolean
   readonly #descendants: Descendants | undefined
+  readonly #unsealed: UnsealedRuns
   readonly #tag: string | undefined
   readonly #cancelled = new Set<string>()
   readonly #unreadable = new Set<string>()
@@ -88,6 +91,7 @@ class Cancellation {
     this.#guard = guard
     this.#isForced = options.force === true
     this.#descendants = options.descendants === true ? new Descendants() : undefined
+    this.#unsealed = new UnsealedRuns(parts, guard)
     this.#tag = tag
   }
 
@@ -145,13 +149,15 @@ class Cancellation {
     let hasReadEnded = false
     for (let isComplete = false; !isComplete; ) {
       const sinceMs = clock.wallMs() - overlapMs
+      const mayGrow = await this.#unsealed.pauseIfAny()
       const settledBefore = this.#settled.size
       await this.#search(descendants, { states: liveStates })
       const readsEnded: boolean = descendants.needsEndedRuns && !hasReadEnded
       await this.#search(descendants, readsEnded ? {} : { sinceMs })
       hasReadEnded ||= readsEnded
       this.#isFirstRound = false
-      isComplete = this.#settled.size === settledBefore && !readsEnded && hasReadEnded === descendants.needsEndedRuns
+      isComplete =
+        !mayGrow && this.#settled.size === settledBefore && !readsEnded && hasReadEnded === descendants.needsEndedRuns
     }
     if (this.#chainsKey !== undefined) await this.#guard.transact({ then: [{ kind: 'delete', key: this.#chainsKey }] })
   }
@@ -177,7 +183,9 @@ class Cancellation {
 
   /** The write fails for a run that has been removed, which starts no more children either. */
   async #seal(targets: readonly Target[]): Promise<void> {
-    await Promise.all(targets.map(({ key, runId }) => this.#guard.transact(sealOf(key, runId))))
+    const atMs = this.#parts.member.clock.wallMs()
+    for (const { key, runId } of targets) this.#unsealed.onSealed(key, runId)
+    await Promise.all(targets.map(({ key, runId }) => this.#guard.transact(sealOf(key, runId, atMs))))
   }
 
   async #sealChains(descendants: Descendants, runs: readonly StoredRun[]): Promise<void> {

@@ -5,7 +5,6 @@
  * A verdict is that of the code under which the run ended, and newer code may call the obstacle `repeatable`. In a *review*
  * a worker replays the ended run, as for an operator's undos but with none to run, and stores its own verdict.
  */
-import { levels } from '../../../../base/version.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/request.ts'
@@ -17,6 +16,7 @@ import { existingRun, hasEnded, runIdOf, type RunRow, type StoredRun } from '../
 import { enter } from '../state/transitions.ts'
 import { type Findings, judgeFamily } from './kept-by-retry.ts'
 import { untilCleanedUp, whileUnderWay } from './cancel-and-retry.ts'
+import { isOlder } from '../code/older-workers.ts'
 
 const reviewMsMax = 10_000
 
@@ -90,7 +90,7 @@ export async function withoutReview({ engine }: Participant, asked: StoredRun, g
 async function mayGetOtherCode(workers: KnownWorkers, row: RunRow): Promise<boolean> {
   const candidates = workers.candidatesOf(row.module, undefined, await workers.read())
   // Fallback for level 6: such a worker would execute the run as if it had not ended.
-  if (candidates.some(({ worker }) => worker.level < levels['0.5.0'])) return false
+  if (candidates.some(({ worker }) => isOlder(worker))) return false
   return row.pin === undefined && newestOf(candidates).some((candidate) => mayDiffer(candidate, row))
 }
 

@@ -36,6 +36,7 @@ import {
 } from './key-reuse.ts'
 import { readRun, runIdOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { type Call, type PlannedStart, Planner } from './planner.ts'
+import { olderMembersText } from '../code/older-workers.ts'
 
 /**
  * `own`: the caller or the route has chosen the key. `open`: the start can take one from its arguments. `provisional`: the
@@ -224,6 +225,19 @@ export class Starts {
     }
   }
 
+  /**
+   * The template to store for another process, which will create the run.
+   * Fallback for level 6: such a process would drop a group or a priority without a queue, so these get theirs now.
+   * @throws CardumenError `option-invalid`, and what the engine throws.
+   */
+  async withFixedPlace(template: RunTemplate): Promise<RunTemplate> {
+    if (template.place === undefined) return template
+    for (;;) {
+      const declared = await this.declared(template, true)
+      if (await this.isCurrent(declared)) return declared.template
+    }
+  }
+
   /** Asks the engine. After false, the next start reads the declaration again. */
   async isCurrent({ check: { conditions } }: Declared): Promise<boolean> {
     const [condition] = conditions
@@ -241,14 +255,17 @@ export class Starts {
     return id
   }
 
-  /** A worker of 0.4.0 would move the job to its queue without its group and priority. */
+  /** Fallback for level 6: such a worker would move the job to its queue without its group and priority. */
   async #checkWorkersKeepPlace({ module, functionName }: RunTemplate): Promise<void> {
     const { workers } = this.#parts
     await workers.start()
-    if (workers.candidatesOf(module).every(({ declaration }) => declaration !== undefined)) return
+    const older = workers
+      .candidatesOf(module)
+      .flatMap(({ declaration, worker }) => (declaration === undefined ? worker : []))
+    if (older.length === 0) return
     throw new CardumenError(
       'option-invalid',
-      `${functionName}: a group or a priority needs a queue, and a worker of Cardumen 0.4.0 does not declare its queues.`,
+      `${functionName}: a group or a priority needs a queue, and ${olderMembersText(older)}, which does not declare its queues.`,
       { hint: 'Give the option "queue" until the last such worker has left.' },
     )
   }

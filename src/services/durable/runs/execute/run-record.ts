@@ -534,7 +534,9 @@ export class RunRecord {
     // Children that start together are left for all workers to claim.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
     const seal =
-      children.length > 0 ? await readSeal(this.context.engine, run, this.nowMs, claim !== undefined) : undefined
+      children.length > 0
+        ? await readSeal(this.context.engine, { ...run, row: this.#row }, this.nowMs, claim !== undefined)
+        : undefined
     const parent = { ...run, isSealed: seal?.isSealed === true }
     const changes = children.map((entry) => startOfChild(this.context, parent, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)

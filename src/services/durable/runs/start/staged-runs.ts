@@ -69,7 +69,7 @@ export async function stageStart(
       const lane = runLaneOf(key)
       // An earlier staged write may still change the run.
       if (!isKeyDrawn && !staged.isPending(lane)) isNew = await wouldCreate(parts, claim, whole, message !== undefined)
-      const { input: bytes, ...template } = whole
+      const { input: bytes, ...template } = await starts.withFixedPlace(whole)
       const write: StagedStart = {
         kind: 'start',
         subject: `start run ${JSON.stringify(key)}`,

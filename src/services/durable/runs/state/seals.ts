@@ -11,7 +11,7 @@ import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { decodeRow, encodeRow, type Row } from '../../../../store/rows.ts'
 import { changeOfRun, partUnchanged, type RunChange } from './changes.ts'
 import { allAncestorsOf } from './lineage.ts'
-import { readPart, rowOfPart, sealPart } from './parts.ts'
+import { isCancelAsked, readableJournal, readPart, rowOfPart, sealPart } from './parts.ts'
 import { runIdOf, type StoredRun } from './rows.ts'
 
 export const sealedChainsPrefix = 'durable/sealed/'
@@ -19,33 +19,48 @@ export const sealedChainsPrefix = 'durable/sealed/'
 const chainsSealedMs = 60_000
 const digestsMax = 2_048
 
+interface Seal {
+  readonly runId: string
+  /** Unset if the run has inherited the seal. */
+  readonly atMs?: number | undefined
+}
+
 interface SealedChains {
   readonly digests: readonly string[]
   readonly untilMs: number
 }
 
 /** It has no condition on the version, which a busy run would fail. The id keeps it from applying to the key's next run. */
-export function sealOf(key: string, runId: string): RunChange {
-  return changeOfRun({ key, parts: [{ name: sealPart, value: encodeRow([{ kind: 'sealed', runId }]) }] })
+export function sealOf(key: string, runId: string, atMs?: number): RunChange {
+  return changeOfRun({ key, parts: [{ name: sealPart, value: encodeRow([{ kind: 'sealed', runId, atMs }]) }] })
 }
 
 /**
  * Commit `check` with the start of the run's children.
+ * @param run - as it is stored, without the entries of that commit.
  * @param expectsNone - skips reading the part. The check then fails if the run has one.
  */
 export async function readSeal(
   engine: Engine,
-  { key, row }: StoredRun,
+  run: StoredRun,
   nowMs: number,
   expectsNone: boolean,
 ): Promise<{ readonly isSealed: boolean; readonly check: RunChange }> {
+  const { key, row } = run
   const part = expectsNone ? undefined : await readPart(engine, key, sealPart)
   const check = partUnchanged(key, sealPart, part)
-  const sealedId = part && attempt(() => (decodeRow(rowOfPart(key, part)) as [{ readonly runId: string }])[0].runId)
-  if (sealedId === runIdOf(row)) return { isSealed: true, check }
+  const seal = part && attempt(() => (decodeRow(rowOfPart(key, part)) as [Seal])[0])
+  if (seal?.runId === runIdOf(row) && !(await wasRetriedSince(engine, run, seal))) return { isSealed: true, check }
   if (row.lineage?.isCut !== true) return { isSealed: false, check }
   const sealed = new Set((await entriesBelow(engine, sealedChainsPrefix)).flatMap((entry) => digestsIn(entry, nowMs)))
   return { isSealed: allAncestorsOf(row).some((digest) => sealed.has(digest)), check }
+}
+
+/** A retry by 0.4.0 leaves the seal in place. Unlike the entry of an automatic attempt, that of a retry has `skipsUnasked`. */
+async function wasRetriedSince(engine: Engine, run: StoredRun, { atMs }: Seal): Promise<boolean> {
+  if (atMs === undefined || (await isCancelAsked(engine, run.key))) return false
+  const journal = await readableJournal(engine, run)
+  return journal.some((entry) => entry.kind === 'retried' && entry.skipsUnasked !== undefined && entry.atMs > atMs)
 }
 
 /** The writes that seal the long chains below these runs, and remove one row that a crash has left. */
