@@ -7,6 +7,7 @@ import type { ContenderName } from './contender-process.ts'
 import type { Sample } from './deployment.ts'
 import { type Engine, ENGINES, type Load, type Plan, type RowPlan } from './plans.ts'
 
+const PREVIOUS = 'the previous release'
 const UNITS: Readonly<Record<RowPlan['field'], string>> = {
   perSecond: '/s',
   medianWaitMs: 'ms',
@@ -16,8 +17,12 @@ const UNITS: Readonly<Record<RowPlan['field'], string>> = {
   workerMb: 'MB',
 }
 
-export function sampleName(load: Load, contender: ContenderName): string {
+export function sampleName(load: Load, contender: string): string {
   return `${load.name}${load.hasSteps ? ' with steps' : ''}: ${contender}`
+}
+
+export function previousOf(engine: Engine): string {
+  return `${PREVIOUS} on ${engine}`
 }
 
 export function rowsOf({ contenders, rows }: Plan, rounds: Rounds<Sample>): Row[] {
@@ -27,7 +32,7 @@ export function rowsOf({ contenders, rows }: Plan, rounds: Rounds<Sample>): Row[
 
 function rowOf(plan: RowPlan, engine: Engine, names: ContenderName[], rounds: Rounds<Sample>): Row | undefined {
   const { load, field, floor, best } = plan
-  const valuesOf = (name: ContenderName, under: Load = load, of: keyof Sample = field): number[] =>
+  const valuesOf = (name: string, under: Load = load, of: keyof Sample = field): number[] =>
     (rounds.get(sampleName(under, name)) ?? []).flatMap((sample) => sample[of] ?? [])
   const ours = valuesOf(engine)
   if (ours.length === 0) return undefined
@@ -35,13 +40,16 @@ function rowOf(plan: RowPlan, engine: Engine, names: ContenderName[], rounds: Ro
     of === 'ideal'
       ? ratio('the ideal', ours, valuesOf(engine, load, 'idealPerSecond'), bounds[engine])
       : ratio('without steps', ours, valuesOf(engine, of), bounds[engine])
+  const peers = names.filter((name) => valuesOf(name).length > 0).map((name) => ratio(name, ours, valuesOf(name)))
+  const previous = valuesOf(previousOf(engine))
+  if (previous.length > 0) peers.push(ratio(PREVIOUS, ours, previous))
   const row: Row = {
     what: `${engine}: ${plan.what}`,
     unit: UNITS[field],
     value: median(ours),
     bound: plan.bounds?.[engine],
     ...(floor !== undefined && { floor: floorRatio(floor) }),
-    peers: names.filter((name) => valuesOf(name).length > 0).map((name) => ratio(name, ours, valuesOf(name))),
+    peers,
   }
   return best === undefined ? row : withBoundOnWorst(row, best.of, best.bounds[engine])
 }

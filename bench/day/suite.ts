@@ -1,7 +1,10 @@
 /** Suite `day`: a working day of a queue. Jobs of several kinds arrive in HTTP requests, while the workers are running. */
+import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { earlierReleases, type Release } from '../../scripts/releases.ts'
 import { stageForTests } from '../../scripts/test-staging.ts'
+import { install, packRelease } from '../../test/previous-release/checkout.ts'
 import { canObserve } from '../harness/processes.ts'
 import { interleave } from '../harness/rounds.ts'
 import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
@@ -10,7 +13,7 @@ import type { Variant } from './contender.ts'
 import { Deployment, type Sample } from './deployment.ts'
 import { drawJobs } from './job.ts'
 import { ENGINES, type Load, type Plan, PLANS } from './plans.ts'
-import { rowsOf, sampleName } from './rows.ts'
+import { previousOf, rowsOf, sampleName } from './rows.ts'
 import { startStore } from './store.ts'
 
 /** The words of `--only`. */
@@ -23,9 +26,18 @@ const CONTENDER_WORDS: Readonly<Record<ContenderName, string>> = {
   BullMQ: 'bullmq',
   DBOS: 'dbos',
 }
+/** With this word, the previous release also takes part, on each chosen engine. */
+const PREVIOUS_WORD = 'previous'
 const LOAD_WORDS = [...new Set(Object.values(PLANS).flatMap(({ rows }) => rows.map(({ load }) => load.name)))]
 /** A load has its planned number of jobs when samples have this length. */
 const USUAL_SAMPLE_MS = 1_000
+
+interface Entrant {
+  readonly name: ContenderName
+  readonly label: string
+  /** The folder of Cardumen's package. */
+  readonly installed: string
+}
 
 export const daySuite: Suite = inParts(
   'day',
@@ -40,29 +52,30 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
   const { loads, contenders } = select(plan, effort.only ?? [])
   if (loads.length === 0 || !ENGINES.some((engine) => contenders.includes(engine)))
     return { rows: [], skipped: [], raw: null }
-  const library = pathToFileURL(join(await stageForTests([]), 'dist/cardumen.js')).href
+  const entrants = await entrantsOf(contenders, context)
   const scale = effort.throughputMs / USUAL_SAMPLE_MS
 
   await using stack = new AsyncDisposableStack()
   const skipped: string[] = []
   const samplers = new Map<string, () => Promise<Sample>>()
-  for (const name of contenders) {
-    progress.say(`warming up ${name}`)
+  for (const { name, label, installed } of entrants) {
+    progress.say(`warming up ${label}`)
     const store = await startStore(stack, context, name, plan.variant)
     if (typeof store === 'string') {
-      skipped.push(`${name}: ${store}`)
+      skipped.push(`${label}: ${store}`)
       continue
     }
-    const home = join(name === 'SQLite' ? diskFolder : folder, 'state')
+    const home = join(mkdtempSync(join(name === 'SQLite' ? diskFolder : folder, 'c')), 'state')
+    const library = pathToFileURL(join(installed, 'dist/cardumen.js')).href
     const deployment = await Deployment.start(stack, name, store, { ...plan.variant, url: store.url, home, library })
-    const warmUp = samplerOf(name, deployment, { ...plan.warmUp, name: 'warm-up' }, scale, plan.variant)
+    const warmUp = samplerOf(label, deployment, { ...plan.warmUp, name: 'warm-up' }, scale, plan.variant)
     await warmUp()
     for (const load of loads)
       if (load.hasSteps || name !== 'DBOS')
-        samplers.set(sampleName(load, name), samplerOf(name, deployment, load, scale, plan.variant))
+        samplers.set(sampleName(load, label), samplerOf(label, deployment, load, scale, plan.variant))
   }
 
-  const names = loads.flatMap((load) => contenders.map((name) => sampleName(load, name)))
+  const names = loads.flatMap((load) => entrants.map(({ label }) => sampleName(load, label)))
   const available = names.filter((name) => samplers.has(name))
   const rounds = await interleave(available, effort.rounds, progress, (name) =>
     (samplers.get(name) as () => Promise<Sample>)(),
@@ -70,9 +83,22 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
   return { rows: rowsOf(plan, rounds), skipped, raw: Object.fromEntries(rounds) }
 }
 
+async function entrantsOf(contenders: ContenderName[], { effort, folder, progress }: Context): Promise<Entrant[]> {
+  const staged = await stageForTests([])
+  const current = contenders.map((name) => ({ name, label: name, installed: staged }))
+  if (effort.only?.includes(PREVIOUS_WORD) !== true) return current
+  progress.say('installing the previous release')
+  const project = mkdtempSync(join(folder, 'previous'))
+  writeFileSync(join(project, 'package.json'), '{}')
+  await install(project, await packRelease(earlierReleases()[0] as Release))
+  const installed = join(project, 'node_modules/cardumen')
+  const engines = ENGINES.filter((engine) => contenders.includes(engine))
+  return [...current, ...engines.map((name) => ({ name, label: previousOf(name), installed }))]
+}
+
 /** The load and the round make the seed, so all contenders get the same jobs. */
 function samplerOf(
-  name: ContenderName,
+  name: string,
   deployment: Deployment,
   load: Load,
   scale: number,
@@ -95,7 +121,7 @@ function samplerOf(
 function select(plan: Plan, words: readonly string[]): { loads: Load[]; contenders: ContenderName[] } {
   const contenderWords = Object.values(CONTENDER_WORDS)
   const engineWords = ENGINES.map((engine) => CONTENDER_WORDS[engine])
-  const known = [...LOAD_WORDS, ...contenderWords]
+  const known = [...LOAD_WORDS, ...contenderWords, PREVIOUS_WORD]
   const unknown = words.find((word) => !known.includes(word))
   if (unknown !== undefined) throw new TypeError(`--only takes ${known.join(', ')}, not "${unknown}"`)
   const isChosen = (word: string, among: readonly string[]): boolean =>
