@@ -16,8 +16,8 @@ import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts
 import { overloadCatalog, shadowCatalog } from '../support/shadow-catalog.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
-it('every procedure sets its path at its beginning and in each further transaction', () => {
-  const sql = routinesSql.replaceAll(/--.*/g, '')
+it('every procedure but write_runs sets its path at its beginning and in each further transaction', () => {
+  const sql = routinesSql.replaceAll(/--.*/g, '').replace(/create procedure @\.write_runs\(.*?\$\$;/s, '')
   assert.equal(
     sql.match(/\$\$\nbegin set local search_path/g)?.length,
     sql.match(/create (?:or replace )?procedure/g)?.length,

@@ -18,6 +18,7 @@
  * Every table needs a primary key, or a publication of all tables forbids its updates. No literal may have a backslash,
  * whose meaning depends on a setting.
  */
+import { qualified } from '../../platform/catalog-sql.ts'
 import { asOwner, callerSql, commitOrderRoutines, findHead, headVariables, turnLock } from './commit-order-sql.ts'
 import { hasStandbySql, ownPath, skippedSql, vacuumed } from './settings-sql.ts'
 
@@ -194,13 +195,16 @@ begin
   return @.confirm(replicated) >= 0;
 end $$;
 
--- Makes this transaction write, so that its commit proves all earlier ones also without a standby.
+-- Makes this transaction write, so that its commit proves all earlier ones also without a standby. It may run
+-- with any "search_path".
 create function @.flush() returns bool language plpgsql as $$
 begin
-  if ${hasStandbySql} or current_setting('synchronous_commit') <> 'on' then
+  if ${qualified(`${hasStandbySql}
+    or current_setting('synchronous_commit') <> 'on'`)}
+  then
     perform @.durably();
   end if;
-  return setval('@.scratch', 1) > 0;
+  return pg_catalog.setval('@.scratch', 1) is not null;
 end $$;
 
 -- The answer of each read begins with this: the revision that it shows if the standby may lack that, and otherwise 0.

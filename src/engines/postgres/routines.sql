@@ -89,13 +89,16 @@ begin
   return @.confirm(replicated) >= 0;
 end $$;
 
--- Makes this transaction write, so that its commit proves all earlier ones also without a standby.
+-- Makes this transaction write, so that its commit proves all earlier ones also without a standby. It may run
+-- with any "search_path".
 create function @.flush() returns bool language plpgsql as $$
 begin
-  if current_setting('synchronous_standby_names') <> '' or current_setting('synchronous_commit') <> 'on' then
+  if pg_catalog.current_setting('synchronous_standby_names') operator(pg_catalog.<>) ''
+    or pg_catalog.current_setting('synchronous_commit') operator(pg_catalog.<>) 'on'
+  then
     perform @.durably();
   end if;
-  return setval('@.scratch', 1) > 0;
+  return pg_catalog.setval('@.scratch', 1) is not null;
 end $$;
 
 -- The answer of each read begins with this: the revision that it shows if the standby may lack that, and otherwise 0.
@@ -627,8 +630,9 @@ begin set local search_path = pg_catalog, pg_temp;
     ignored pg_catalog.text;
   begin
     -- The standby has the revision that the client has seen.
-    if not (not current_setting('synchronous_standby_names') <> '' and current_setting('synchronous_commit') = 'on'
-      and current_setting('transaction_isolation') = 'read committed') then
+    if not (not pg_catalog.current_setting('synchronous_standby_names') operator(pg_catalog.<>) ''
+      and pg_catalog.current_setting('synchronous_commit') operator(pg_catalog.=) 'on'
+      and pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed') then
       call @.begin_write(seen);
     end if;
     applied := @.apply(
@@ -2672,7 +2676,7 @@ begin
         order by lane.rank, place
       );
       if (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - candidate_blocks
-        > 4 + cardinality(floors) + pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks
+        > 16 + cardinality(floors) + pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks
       then
         lane_blocks := pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks;
         perform @.raise_floors(array(select lane from @.lanes lane where lane.queue = of_queue and (
@@ -3070,7 +3074,7 @@ begin
           where work_mark = offer.work_mark and lane.wake_ms is null and true and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
               when lane.version <= effects.version then true
-              when lane.is_grouped then @.may_have_heads(lane::@.lanes)
+              when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
               else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
             end
           order by queue
@@ -3093,7 +3097,7 @@ begin
           where work_mark = offer.work_mark and lane.wake_ms is null and true and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
               when lane.version <= effects.version then true
-              when lane.is_grouped then @.may_have_heads(lane::@.lanes)
+              when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
               else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
             end
           order by queue
@@ -3128,7 +3132,7 @@ begin
             where work_mark = offer.work_mark and lane.wake_ms is null and queue > offer.after_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
               and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
                 when lane.version <= effects.version then true
-                when lane.is_grouped then @.may_have_heads(lane::@.lanes)
+                when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
                 else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
               end
             order by queue
@@ -3634,32 +3638,32 @@ begin
   return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer));
 end $$;
 
+-- This runs with the session's "search_path", so every name needs its schema.
 create procedure @.write_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
   run_rounds @.run_round[], required_keys bytea[], locked_runs int[], inout answer bytea) language plpgsql as $$
-begin set local search_path = pg_catalog, pg_temp;
-  declare
-    is_flushed pg_catalog.bool;
-  begin
-    loop
-      -- The standby has the revision that the client has seen.
-      if not (not current_setting('synchronous_standby_names') <> '' and current_setting('synchronous_commit') = 'on'
-        and current_setting('transaction_isolation') = 'read committed') then
-        call @.begin_write(seen);
-      end if;
-      answer := @.apply_runs(
-        system_id, seen, me, number, attempt, seen_version, wake_turn,
-        run_rounds, required_keys, locked_runs);
-      exit when answer is not null;
-      rollback; set local search_path = pg_catalog, pg_temp;
-      locked_runs := null;
-    end loop;
-    if current_setting('synchronous_commit') = 'off' then
-      commit; set local search_path = pg_catalog, pg_temp;
-      is_flushed := @.flush();
+declare
+  is_flushed boolean;
+begin
+  loop
+    -- The standby has the revision that the client has seen.
+    if not (not pg_catalog.current_setting('synchronous_standby_names') operator(pg_catalog.<>) ''
+      and pg_catalog.current_setting('synchronous_commit') operator(pg_catalog.=) 'on'
+      and pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed') then
+      call @.begin_write(seen);
     end if;
-    commit; set local search_path = pg_catalog, pg_temp;
-  end;
+    answer := @.apply_runs(
+      system_id, seen, me, number, attempt, seen_version, wake_turn,
+      run_rounds, required_keys, locked_runs);
+    exit when answer is not null;
+    rollback;
+    locked_runs := null;
+  end loop;
+  if pg_catalog.current_setting('synchronous_commit') operator(pg_catalog.=) 'off' then
+    commit;
+    is_flushed := @.flush();
+  end if;
+  commit;
 end $$;
 
 -- The parts of a run between "first_name", inclusive, and "end_name". Long names with one beginning are indexed in the

@@ -4,6 +4,7 @@
  *
  * - A function that clients call by itself has the clause `ownPath` (`settings-sql.ts`). Those that it calls inherit it.
  * - A procedure with that clause could not commit, so `withPathInProcedures` gives it statements instead.
+ * - `write_runs` runs three times for each job, and names the schemas instead, which is cheaper.
  * - Any other statement is sent behind one that sets the path (`queryWithPath`).
  *
  * The exception is a statement that fires event triggers (`withLoginPath` in `settings-sql.ts`).
@@ -11,7 +12,7 @@
 import pg from 'pg'
 import { catalogPath, setCatalogPathSql } from '../../platform/catalog-sql.ts'
 
-const procedure = /^(create procedure [^$]*\$\$\n)(.*?)^(begin$.*?^end) \$\$;/gms
+const procedure = /^(create procedure (?!@\.write_runs\()[^$]*\$\$\n)(.*?)^(begin$.*?^end) \$\$;/gms
 const transactionEnd = /\b(?:commit|rollback);/g
 /** Types are resolved before the first statement runs. Those that are keywords need no schema, and accept none. */
 const declaredType = /^( +\w+ )(?!(?:bigint|boolean|int)\b)(?=\w+(?:\[\])?(?:;| :=))/gm

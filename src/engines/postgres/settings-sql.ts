@@ -1,10 +1,11 @@
 /** The settings and expressions that the SQL of the keys and of the runs share. */
-import { catalogPath, setCatalogPathSql } from '../../platform/catalog-sql.ts'
+import { catalogPath, qualified, setCatalogPathSql } from '../../platform/catalog-sql.ts'
 
 export const hasStandbySql = `current_setting('synchronous_standby_names') <> ''`
 /** Whether a transaction needs no `begin_write`. */
-export const hasDefaultsSql: string = `not ${hasStandbySql} and current_setting('synchronous_commit') = 'on'
-    and current_setting('transaction_isolation') = 'read committed'`
+export const hasDefaultsSql: string = qualified(`not ${hasStandbySql}
+    and current_setting('synchronous_commit') = 'on'
+    and current_setting('transaction_isolation') = 'read committed'`)
 export const clockMsSql = `floor(date_part('epoch', clock_timestamp()) * 1000)`
 
 /** Every function that clients call by itself needs this clause (`search-path.ts`). */

@@ -6,7 +6,7 @@
  * lane is *own* if it is in the offer's scope. The lanes of other workers matter only in a queue with limits or groups.
  */
 import { isFullSql, isSpentSql } from './budgets-sql.ts'
-import { candidateBlocksSql, laneBlocksSql, passedBlocksMax } from './dead-rows-sql.ts'
+import { candidateBlocksSql, laneBlocksSql, passedBlocksMax, recentBlocks } from './dead-rows-sql.ts'
 import {
   ageHeadBytes,
   behindOthersMs,
@@ -68,7 +68,7 @@ const findFirsts = `
   candidate_blocks := ${candidateBlocksSql};
   floors := ${firstsSql};
   if ${candidateBlocksSql} - candidate_blocks
-    > ${passedBlocksMax} + cardinality(floors) + ${laneBlocksSql} - lane_blocks
+    > ${passedBlocksMax + recentBlocks} + cardinality(floors) + ${laneBlocksSql} - lane_blocks
   then
     lane_blocks := ${laneBlocksSql} - lane_blocks;
     perform @.raise_floors(array(select lane from @.lanes lane where ${mattersSql}), lane_blocks);

@@ -9,6 +9,8 @@
 
 /** The search for a lane's first candidate may read this many blocks more than the search for the lane. */
 export const passedBlocksMax = 4
+/** Even without an old snapshot, a claim passes the runs of the claims just before it. They take about this many blocks. */
+export const recentBlocks = 12
 /** A lane may have this many dead rows without an old snapshot, since concurrent requests have snapshots too. */
 const deadRowsMax = 1
 /** With more, it stays awake for this many versions. Each further dead row quadruples that, up to so many times. */
