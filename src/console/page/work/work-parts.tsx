@@ -89,7 +89,8 @@ const t = words(
       ended: 'La ejecución ya ha terminado',
       removed: 'La ejecución ya no existe',
       'under-way': 'La ejecución ya está en marcha',
-      'no-worker': 'Ningún miembro activo puede tomar la ejecución: inicie uno que tenga su código, o termine la actualización',
+      'no-worker':
+        'Ningún miembro activo puede tomar la ejecución: inicie uno que tenga su código, o termine la actualización',
       'cleaned-up': 'La limpieza de la ejecución pudo deshacer pasos anteriores: si no fue así, fuerce el reintento',
       'child-cleaned-up': 'Una ejecución hija hizo limpieza: reinténtela primero, o fuerce el reintento',
       'ends-again': 'La ejecución volvió a fallar o a detenerse: corrija su código, o repítala desde un paso anterior',
