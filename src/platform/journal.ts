@@ -42,7 +42,7 @@ export interface StepLocation {
    * the last of them.
    */
   readonly upTo?: number
-  /** The hash of the text of the body, or of the first fields of the item of a `step.map`. */
+  /** The hash of the body's text as the run first recorded it, or of the first fields of the item of a `step.map`. */
   readonly hash?: number
   /** The hash of the whole item of a `step.map`. */
   readonly item?: number

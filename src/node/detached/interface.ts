@@ -29,7 +29,6 @@ import type { Amounts } from './pool/room.ts'
 export const workName = detachedWork
 export const supervisorName = 'cardumen.supervisor'
 export const queuePath = `/queues/${workName}`
-export const persistently = { attempts: Infinity }
 
 export interface Program extends PortableExec {
   /** What it waits for and reserves, in a gang for each rank. Without needs it starts at once, and is not counted. */

@@ -16,8 +16,9 @@ import { defineWork } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
 import { addToLog, reportProgress } from '../jobs/run-output.ts'
 import { step } from '../jobs/step.ts'
+import { builtInStep } from './built-in-step.ts'
 import { countHosts, failingHostsOf, type ItemHosts } from './failing-hosts.ts'
-import { persistently, type Program, type Status, type Sweep, workName } from './interface.ts'
+import { type Program, type Status, type Sweep, workName } from './interface.ts'
 import { itemName, withItem } from './items.ts'
 import { type Detached, findDetached, itemRunsOf, nameInUse } from './listing.ts'
 import { checkPlaceable } from './pool/survey.ts'
@@ -40,13 +41,13 @@ export async function sweep(program: Program, plan: Sweep, given: Tally): Promis
   try {
     for (let steps = 0; steps < stepsPerCall && !isOver(plan, tally); steps++) {
       const before = tally
-      tally = await step('items', (context) => advance(context, program, plan, before), persistently)
+      tally = await builtInStep('items', (context) => advance(context, program, plan, before))
     }
     if (!isOver(plan, tally)) await step.continueAs(sweep, program, plan, tally)
     // A repeated step may stop before it has found all the items that it had submitted, so this needs the cleanup too.
     if (!isComplete(tally)) throw failureOf(tally, `The sweep has stopped at --max-failures ${plan.failuresMax}. `)
   } catch (error) {
-    await step.cleanup(() => step('stop', ({ system }) => stopItems(system, plan, tally), persistently))
+    await step.cleanup(() => builtInStep('stop', ({ system }) => stopItems(system, plan, tally)))
     throw error
   }
   if (tally.firstFailure !== undefined) throw failureOf(tally)

@@ -15,6 +15,7 @@ import { defineWork } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
 import { reportProgress } from '../jobs/run-output.ts'
 import { step } from '../jobs/step.ts'
+import { builtInStep } from './built-in-step.ts'
 import type { ItemHosts } from './failing-hosts.ts'
 import { announce, follow, type Followed, placesOf, remark } from './follow.ts'
 import {
@@ -22,7 +23,6 @@ import {
   type Command,
   type MeasuredExit,
   type Outcome,
-  persistently,
   type Program,
   queuePath,
   type Status,
@@ -110,8 +110,7 @@ async function stayFrozen(plan: Plan): Promise<Plan> {
 }
 
 async function runOnce(program: Program, plan: Plan): Promise<Plan | Exit> {
-  const placing = await step('place', (context) => place(context, program, plan), {
-    ...persistently,
+  const placing = await builtInStep('place', (context) => place(context, program, plan), {
     undo: (found, context) => (typeof found === 'string' ? undefined : withdraw(context, program, plan, found)),
     undoUnknown: program.needs && ((key, { system }) => release(system.internals.member.engine, requestIdOf(key))),
   })
@@ -124,7 +123,7 @@ async function runOnce(program: Program, plan: Plan): Promise<Plan | Exit> {
   const followAs = async (name: 'follow' | 'stop'): Promise<Outcomes> => {
     const followed = { program, placed, commands: plan.commands, outcomes }
     // Earlier releases have recorded one outcome instead of a list.
-    return [await step(name, (context) => follow(context, followed, name === 'stop'), persistently)].flat()
+    return [await builtInStep(name, (context) => follow(context, followed, name === 'stop'))].flat()
   }
   while (outcome === undefined) {
     const first = await step.race('program', {
@@ -173,7 +172,7 @@ async function awaitTurn(program: Program, plan: Plan, request: Request): Promis
     command: () => step.receive('command', command),
   })
   if (first.name === 'command') {
-    await step('withdraw', (context) => withdraw(context, program, plan, request), persistently)
+    await builtInStep('withdraw', (context) => withdraw(context, program, plan, request))
     return planAfter(plan, first.value)
   }
   const placed = first.value

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
 import { encode } from '../../../src/base/codec/codec.ts'
+import { builtInStep } from '../../../src/node/detached/built-in-step.ts'
 import { step } from '../../../src/node/jobs/step.ts'
 import type { Entry } from '../../../src/platform/journal.ts'
 import { resultOf } from './owned-run.ts'
@@ -280,6 +281,61 @@ describe('a run continues with its own records', () => {
     const run = await deployed(inTurn(check), inTurn(nothing))
     run.journal.push({ kind: 'retried', atMs: 0, skipsUnasked: true })
     assert.deepEqual(resultOf(await run.finish(changed)), users)
+  })
+})
+
+describe('a run that has recorded an edited body continues', () => {
+  const bodies = { a: () => 'a', b: () => 'b', c: () => 'c' }
+  const go = (): Promise<boolean> => step.receive('go', z.boolean())
+
+  /** Each release replays the run, and executes one more round. */
+  async function resultOfRounds(releases: readonly (() => Promise<unknown>)[]): Promise<unknown> {
+    const run = new VirtualRun(go)
+    let end
+    for (const [index, round] of releases.entries()) {
+      run.main = async () => {
+        const results = []
+        while (results.length < releases.length) results.push(await go().then(round))
+        return results
+      }
+      run.inbox.push({ kind: 'message', id: `go ${index}`, name: 'go', atMs: 0, value: encode(true) })
+      end = await run.finish(changed)
+    }
+    return end?.kind === 'stopped' ? 'stopped' : resultOf(end)
+  }
+
+  it('in a loop, through every order of edits and rollbacks', async () => {
+    const all = Object.values(bodies)
+    for (const order of all.flatMap((x) => all.flatMap((y) => all.map((last) => [bodies.a, x, y, last]))))
+      assert.deepEqual(
+        await resultOfRounds(order.map((body) => () => step('poll', body))),
+        order.map((body) => body()),
+      )
+  })
+
+  it('beside another body of that name, unless they change places', async () => {
+    const { a, b, c } = bodies
+    const pair = (first: typeof a, second: typeof a) => async () =>
+      (await Promise.all([step('poll', first), step('poll', second)])).join('')
+    assert.deepEqual(await resultOfRounds([pair(a, c), pair(b, c), pair(b, c)]), ['ac', 'bc', 'bc'])
+    assert.equal(await resultOfRounds([pair(a, c), pair(b, c), pair(c, b)]), 'stopped')
+  })
+
+  it('in a detached program, whose steps store no hash that 0.4.0 could compare', async () => {
+    const run = new VirtualRun(thenWaits(() => builtInStep('items', () => Promise.resolve(1))))
+    await run.finish()
+    assert.partialDeepStrictEqual(run.journal[0], { kind: 'done', name: 'items' })
+    assert.ok(run.journal.every((entry) => !('hash' in entry)))
+  })
+
+  it('if the edit came between two attempts of a step', async () => {
+    const run = new VirtualRun(thenWaits(() => step('pay', () => assert.fail('refused'), { attempts: 9 })))
+    await run.executeFor(10)
+    assert.equal(run.journal[0]?.kind, 'attempt')
+    run.main = thenWaits(() => step('pay', () => 'paid', { attempts: 9 }))
+    await run.finish(changed)
+    run.inbox.push({ kind: 'message', id: 'go', name: 'go', atMs: 0, value: encode(true) })
+    assert.equal(resultOf(await run.finish(changed)), 'paid')
   })
 })
 

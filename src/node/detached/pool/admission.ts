@@ -16,15 +16,8 @@ import type { StepContext } from '../../../services/durable/replay/step.ts'
 import type { System } from '../../../services/system.ts'
 import { Batches } from '../../../store/batches.ts'
 import { step } from '../../jobs/step.ts'
-import {
-  persistently,
-  personOf,
-  type Program,
-  queuePath,
-  type Status,
-  supervisorName,
-  type Where,
-} from '../interface.ts'
+import { builtInStep } from '../built-in-step.ts'
+import { personOf, type Program, queuePath, type Status, supervisorName, type Where } from '../interface.ts'
 import {
   type Ledger,
   leaveLine,
@@ -150,7 +143,7 @@ async function reserveAll(
 /** The job in the queue. If the hosts can no longer meet the request, it resolves to the reason, and lets others pass. */
 export async function admit(program: Program, where: Where, request: Request): Promise<Reservation | string> {
   for (;;) {
-    const result = await step('reserve', (context) => awaitRoom(context, program, where, request), persistently)
+    const result = await builtInStep('reserve', (context) => awaitRoom(context, program, where, request))
     if (result !== undefined) return result
   }
 }

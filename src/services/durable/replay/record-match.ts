@@ -17,7 +17,7 @@ import type { Recorded } from '../journal/records.ts'
 import type { RecordedSteps } from './recorded-steps.ts'
 import type { PendingStep } from './live-steps.ts'
 import type { Patches } from './patches.ts'
-import { hashOfCall, type StepLocations } from './step-locations.ts'
+import { hashKeyOf, hashOfCall, type StepLocations } from './step-locations.ts'
 import { labelOf } from './step-requests.ts'
 
 /** A step, and the sentence that says what is wrong with its record. */
@@ -273,6 +273,7 @@ export class RecordMatch {
       ),
     )
     if (this.#hashes.has(key)) this.#doubt(identity, doubt)
+    else this.#locations.onEdited(step, recorded)
   }
 
   /** The last outcome up to this one that was not inserted, and that the code has not been allowed to leave out. */
@@ -318,11 +319,6 @@ function hasWholeItem(entry: StepEntry): boolean {
 
 function hashOfEntry(entry: StepEntry): number | undefined {
   return entry.kind === 'child' ? hashOfCall(entry) : (entry.item ?? entry.hash)
-}
-
-/** The items of one `step.map` are a family. */
-function hashKeyOf({ name }: StepIdentity, hash: number | undefined): string {
-  return `${hash} ${name.replace(/\.\d+$/, '')}`
 }
 
 function precedes(left: readonly number[], right: readonly number[]): boolean {

@@ -493,6 +493,7 @@ export class Replayer {
     const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
+    this.#call.locations.keepRecordedHashes(asked)
     const { plainAwaits, scopes, progress, staleStep } = this.#call
     if (staleStep !== undefined && (this.#requested ?? this.#thread.standIns) === undefined)
       return this.#stopAt(staleStep)

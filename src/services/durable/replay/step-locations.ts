@@ -7,7 +7,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
 import type { StepRequest } from './step-requests.ts'
-import { bodySourceKey, type WithSource } from './step.ts'
+import { bodySourceKey, unhashedKey, type WithSource } from './step.ts'
 
 export type Location = { -readonly [Field in keyof StepLocation]: StepLocation[Field] } & { after: string }
 
@@ -28,6 +28,8 @@ export class StepLocations<Step extends Located> {
   /** How often it has asked for each name. */
   readonly #counts = new Map<string, number>()
   #turn: Step[] | undefined
+  /** By the family and hash of an edited body: the hash that the journal has for it. */
+  #recordedHashes: Map<string, number> | undefined
 
   /** This is also the occurrence of the next step of that name. */
   countOf(name: string): number {
@@ -37,6 +39,7 @@ export class StepLocations<Step extends Located> {
   locationOf(body: WithSource | undefined): Location {
     if (body === undefined) return { after: this.after }
     const source = body[bodySourceKey] ?? body
+    if (unhashedKey in source) return { after: this.after }
     if (!Array.isArray(source)) return { after: this.after, hash: hashOf(Function.prototype.toString.call(source)) }
     const [hash, bytes] = [hashOf(itemTextOf(source[0])), attempt(() => unmarked(encode(source[0])))]
     return { after: this.after, hash, item: bytes === undefined ? hash : hashOf(bytes) }
@@ -58,6 +61,30 @@ export class StepLocations<Step extends Located> {
     }
     return steps
   }
+
+  /** The step has taken a record with another hash. Calls and items are not bodies, and keep their own hashes. */
+  onEdited({ identity, location: { hash, item } }: Step, recordedHash: number): void {
+    if (hash === undefined || item !== undefined) return
+    this.#recordedHashes ??= new Map()
+    this.#recordedHashes.set(hashKeyOf(identity, hash), recordedHash)
+  }
+
+  /**
+   * Makes the entries of an edited body repeat the hash that the journal has. With both hashes in the journal, the next replay
+   * would see two bodies that have changed places. Call this after the steps have been compared with their records.
+   */
+  keepRecordedHashes(steps: readonly Step[]): void {
+    if (this.#recordedHashes === undefined) return
+    for (const { identity, location } of steps) {
+      const hash = this.#recordedHashes.get(hashKeyOf(identity, location.hash))
+      if (hash !== undefined) location.hash = hash
+    }
+  }
+}
+
+/** The items of one `step.map` are a family. */
+export function hashKeyOf({ name }: StepIdentity, hash: number | undefined): string {
+  return `${hash} ${name.replace(/\.\d+$/, '')}`
 }
 
 /** An item's value, or its first plain fields. Older entries have only this, and an item that cannot be encoded has too. */

@@ -335,6 +335,8 @@ export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')
 /** On a function that wraps a body: that body, or the item of a `step.map` in a list. */
 export const bodySourceKey: unique symbol = Symbol.for('cardumen.step.source')
 export type WithSource = ((context: StepContext) => unknown) & { [bodySourceKey]?: object }
+/** On a body whose entries get no hash of its text. */
+export const unhashedKey: unique symbol = Symbol.for('cardumen.step.unhashed')
 /** What `step.transaction` needs to know of an attempt, besides its context. */
 export interface AttemptFacts {
   readonly label: string
