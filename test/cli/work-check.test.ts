@@ -25,6 +25,7 @@ const main = `${head}
   await flows.report.with({ key: 'later', delayMs: 1e9 }).start()
   await system.schedule('/nightly', '0 3 1 1 *', flows.report)
   await system.open(mails).send.with({ key: 'queued', delayMs: 1e9 }).start()
+  await system.open(defineWork('cardumen.programs')).exec.with({ key: 'detached' }).start()
   await system.schedule('/weekly', '0 3 1 1 *', system.open(mails).send)
   await system.schedule('/of-acme', '0 3 1 1 *', system.open(mails).send.with({ carried: 'acme' }))
   for (const run of [await flows.order.with({ key: 'order' }).start(), await system.open(mails).send.with({ key: 'mail' }).start()])

@@ -7,6 +7,7 @@ import { attempt } from '../../base/thrown.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import { hostClock } from '../../os/clock.ts'
 import type { Engine } from '../../platform/engine.ts'
+import { detachedWork } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
 import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
 import type { StoredValue } from '../../services/contents/interface.ts'
@@ -29,7 +30,7 @@ export interface Checked {
   readonly key: string
   /** The module or the work and the function, or the service. */
   readonly code: string
-  /** `unchecked`: the code is not among the files. `skipped`: the user has left it out. */
+  /** `unchecked`: the code is not among the files. `skipped`: the user has left it out, or it is a detached program. */
   readonly outcome: Incompatibility | 'fits' | 'unchecked' | 'skipped' | 'pinned'
 }
 
@@ -65,7 +66,8 @@ export class Checker {
   readonly #needNoValue = new Set<string>()
 
   constructor(state: CheckedState, process: CheckProcess, project: Project, skipped: readonly string[]) {
-    this.#skipped = new Set(skipped)
+    // The code of detached programs is Cardumen's own, so no file of the user can export it.
+    this.#skipped = new Set([...skipped, detachedWork])
     this.#state = state
     this.#process = process
     this.#versions = new Versions({ engine: state.engine as Engine, clock: hostClock }, project, undefined)
