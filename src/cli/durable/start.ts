@@ -48,7 +48,7 @@ export const startCommand = defineCommand({
     argument('<function>', 'the name of the function'),
     option('--key <key>', 'the key of the run, which makes the command safe to repeat'),
     option('--queue <path>', 'add it to this queue'),
-    option('--attempts <n>', 'how often it may be attempted', wholeNumber(1, 1e9)),
+    option('--attempts <n>', 'how many times it may be attempted', wholeNumber(1, 1e9)),
     timeOption('--delay <time>', 'begin it after this time'),
     option('--tag <tag>', 'a tag of the run; may be repeated', repeated),
     option('--carried <json>', "the value for the work's middleware, such as a tenant"),
