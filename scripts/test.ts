@@ -83,9 +83,9 @@ const stagedFolders = [
 ]
   .map((name) => `test/${name}`)
   .concat('examples')
-/** These load a second copy of a source file, start a daemon by its path, list the loaded sources, or send code that imports the checkout by its own name. */
+/** These load a second copy of a source file, start a daemon by its path, list the loaded sources, run the commands of a clone, or send code that imports the checkout by its own name. */
 const needsSources =
-  /^test\/(?:durable\/(?:replay\/|controls\.)|compute\/starts|hosts\/postgres\/joining|members\/state|lab\/protocol)|^examples\/prices\//
+  /^test\/(?:durable\/(?:replay\/|controls\.)|compute\/starts|documents\/map-of|hosts\/postgres\/joining|members\/state|lab\/protocol)|^examples\/prices\//
 /** These start first, so that no core is idle at the end. Other groups of several files come next. */
 const longest = [
   'files and HTTP',
