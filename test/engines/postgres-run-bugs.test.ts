@@ -12,7 +12,7 @@ const steps = 150
 const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, replace: string])[] = [
   ['a stale version is accepted', 'change_runs', /given.if_version <> /, 'given.if_version > '],
   ['an end frees no place', 'change_runs', /then -1 else/g, 'then 0 else'],
-  ['a limit admits one run too many', 'claim_from', /whole.concurrency < 1/, 'whole.concurrency < 0'],
+  ['a limit admits one run too many', 'claim_from', /whole.concurrency < 1/g, 'whole.concurrency < 0'],
   ['a delayed run begins early', 'claim_from', /first.due_ms > offer.now_ms/, 'false'],
   ['a rate forgets its starts', 'budget_of', /sum\(count\)/, 'sum(0)'],
   ['a group keeps no turn', 'settle_heads', /due.turn \|\| first.age/, 'null'],

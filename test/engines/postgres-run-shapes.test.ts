@@ -114,12 +114,17 @@ describe('a job on PostgreSQL', needsPostgres, () => {
         }
       }
       const claimNothing = async (): Promise<void> => assert.deepEqual(await bed.claim(), [])
-      const blocksAfter = async (rounds: number): Promise<number> => {
-        await runRounds(rounds)
-        await claimNothing()
-        return blocksPerJob(claimNothing, 1)
+      // The blocks rise until a claim raises the floor.
+      const peakOf = async (rounds: number): Promise<number> => {
+        let peak = 0
+        for (let round = 0; round < rounds; round++) {
+          await runRounds(1)
+          await claimNothing()
+          peak = Math.max(peak, await blocksPerJob(claimNothing, 1))
+        }
+        return peak
       }
-      const [early, late] = [await blocksAfter(20), await blocksAfter(60)]
+      const [early, late] = [await peakOf(20), await peakOf(60)]
       t.diagnostic(`${early} blocks at first, and ${late} later`)
       assert(late < growthMax * early, `${early} blocks became ${late}`)
     })
