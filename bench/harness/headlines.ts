@@ -1,4 +1,5 @@
 /** Rewrites the README's table of speeds, which has some rows of `day` with each contender's own median. */
+import { ENGINES } from '../day/plans.ts'
 import type { Row, Run } from './suite.ts'
 
 interface Headline {
@@ -8,7 +9,6 @@ interface Headline {
   readonly what: string
 }
 
-const ENGINES = ['PostgreSQL', 'SQLite']
 /** The columns after the engines'. Those of the other part stay empty. */
 const PEERS = { 'day/jobs': ['Graphile Worker', 'BullMQ'], 'day/steps': ['DBOS'] }
 const TABLE_BODY = /(?<=the best is in bold.*\n\|[-|]+\n)(?:\|.*\n)+/

@@ -2,6 +2,7 @@
  * Fallback for level 6: such a worker ignores seals, so a cancelled run may still start children there. A cancellation with
  * descendants therefore keeps searching until each of those runs has ended, or belongs to a newer worker.
  */
+import { backoffMs } from '../../../../base/backoff.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Participant } from '../../../../store/participant.ts'
@@ -26,7 +27,7 @@ export class UnsealedRuns {
   readonly #guard: WriteGuard
   /** By key, the ids of the sealed runs that may not have ended. */
   readonly #runIds = new Map<string, string>()
-  #pauseMs = pauseMsMin
+  #pauses = 0
 
   constructor(parts: UnsealedParts, guard: WriteGuard) {
     this.#parts = parts
@@ -44,13 +45,13 @@ export class UnsealedRuns {
     this.#guard.obstacle =
       obstacle && `${obstacle} Repeat the cancellation when that run has ended, or after the upgrade.`
     if (obstacle === undefined) return false
-    if (this.#pauseMs === pauseMsMax)
+    const pauseMs = backoffMs(this.#pauses++, pauseMsMin, pauseMsMax)
+    if (pauseMs === pauseMsMax)
       warnings?.warnOnce(
         obstacle,
         `${obstacle} The cancellation waits until that run ends, or the upgrade is finished.`,
       )
-    await sleep(member.clock, this.#pauseMs, this.#guard.signal)
-    this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMsMax)
+    await sleep(member.clock, pauseMs, this.#guard.signal)
     return true
   }
 
