@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { answer, childArgument } from '../harness/answer.ts'
+import { percentile, sorted } from '../harness/statistics.ts'
 
 const CLIENTS = 16
 const QUEUES = 4
@@ -29,13 +30,21 @@ const methods = {
     }
     await Promise.all(starters.map((start) => start()))
   },
-  /** Starts the jobs at random moments, and waits for the last of each queue. */
-  async submit({ jobs, durationMs }: { jobs: number; durationMs: number }): Promise<void> {
+  /** Starts the jobs at random moments, and waits for the last of each queue. Returns the median time of a start. */
+  async submit({ jobs, durationMs }: { jobs: number; durationMs: number }): Promise<number> {
     const momentsMs = Float64Array.from({ length: jobs }, () => Math.random() * durationMs).sort()
+    const startsMs: number[] = []
     const runs = await Promise.all(
-      Array.from(momentsMs, (ms, index) => delay(ms).then(starters[index % CLIENTS] as Starter)),
+      Array.from(momentsMs, async (ms, index) => {
+        await delay(ms)
+        const sentMs = performance.now()
+        const run = await (starters[index % CLIENTS] as Starter)()
+        startsMs.push(performance.now() - sentMs)
+        return run
+      }),
     )
     await Promise.all(runs.slice(-QUEUES).map((run) => run.result()))
+    return percentile(sorted(startsMs), 0.5)
   },
 }
 

@@ -3,6 +3,7 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
+import { endOffset } from '../../src/engines/postgres/runs/marks.ts'
 import type { TestPostgres } from '../../test/support/postgres.ts'
 import { commitOf, extractSources } from '../../test/support/releases.ts'
 import { figure } from '../harness/figure.ts'
@@ -36,11 +37,21 @@ const SAMPLER_SQL = `
     return held::float8 / samples;
   end $$`
 
-/** Both figures are for one job. */
-type Sampler = (
-  durationMs: number,
-  jobsPerSecond: number,
-) => Promise<{ readonly heldMs: number; readonly cpuMs: number }>
+/** The mean time from a job's start to the commit that has the mark of its end. */
+const outcomeSql = (jobs: number): string => `
+  select avg(1000 * date_part('epoch', at) - started_at_ms) as ms
+  from (select mark, started_at_ms from cardumen.ended_runs order by started_at_ms desc limit ${Math.ceil(jobs)}) runs
+  join (select unnest(marks) - ${endOffset} as mark, at from cardumen.run_commits) commits using (mark)`
+
+/** All figures are for one job. */
+interface Sample {
+  readonly heldMs: number
+  readonly cpuMs: number
+  readonly startMs: number
+  readonly outcomeMs: number
+}
+
+type Sampler = (durationMs: number, jobsPerSecond: number) => Promise<Sample>
 
 export async function measureLock(context: Context): Promise<SuiteResult> {
   const { effort, progress, folder } = context
@@ -74,6 +85,18 @@ export async function measureLock(context: Context): Promise<SuiteResult> {
       peers: [EARLIER],
     }),
     figure(rounds, 'Cardumen', {
+      what: 'a start, median',
+      unit: 'ms',
+      value: ({ startMs }) => startMs,
+      peers: [EARLIER],
+    }),
+    figure(rounds, 'Cardumen', {
+      what: 'from the start of a 50 ms job to its stored outcome, mean',
+      unit: 'ms',
+      value: ({ outcomeMs }) => outcomeMs,
+      peers: [EARLIER],
+    }),
+    figure(rounds, 'Cardumen', {
       what: `the lock's hold for a job, at ${CALM_JOBS_PER_SECOND} jobs a second`,
       unit: 'ms',
       value: ({ calmHeldMs }) => calmHeldMs,
@@ -100,11 +123,13 @@ async function startFleet(
   return async (durationMs, jobsPerSecond) => {
     const jobs = (jobsPerSecond * durationMs) / 1_000
     const startCpuMs = treeCpuMs(server.pid as number)
-    const [[sampled]] = await Promise.all([
+    const [[sampled], startMs] = await Promise.all([
       server.sql<{ share: number }>(`select held_share(${durationMs}) as share`),
       clients.request('submit', { jobs, durationMs }),
     ])
     const cpuMs = treeCpuMs(server.pid as number) - startCpuMs
-    return { heldMs: ((sampled?.share ?? NaN) * durationMs) / jobs, cpuMs: cpuMs / jobs }
+    const [outcome] = await server.sql<{ ms: number }>(outcomeSql(jobs))
+    const heldMs = ((sampled?.share ?? NaN) * durationMs) / jobs
+    return { heldMs, cpuMs: cpuMs / jobs, startMs, outcomeMs: outcome?.ms ?? NaN }
   }
 }
