@@ -3,10 +3,12 @@ import assert from 'node:assert/strict'
 import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import pg from 'pg'
 import { linesLock } from '../../src/engines/postgres/commit-order-sql.ts'
 import { Database, expanded, type Values } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
+import { Contention } from '../../src/engines/postgres/runs/contention.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import { writeRunsSql } from '../../src/engines/postgres/write-queue.ts'
 import { CardumenError } from '../../src/base/cardumen-error.ts'
@@ -80,6 +82,51 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.equal(first.runs[0]?.version, second.runs[0]?.version)
     assert.equal(second.runs[0]?.claim?.label, offer.label)
   })
+
+  it('during a pause, an outcome and the claim of an idle worker wait for the next step', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: { state: 'running' }, b: { state: 'running' } })
+    const [outcome, step] = [changeOf(await bed.read('a'), done), changeOf(await bed.read('b'), {})]
+    await bed.store.claim(bed.offer())
+    await bed.start({ c: {} })
+    t.mock.method(Contention.prototype, 'pauseMs', () => hourMs)
+    const { statements } = bed.proxy
+    const sent = []
+    for (const send of [() => bed.write(outcome), () => bed.store.claim(bed.offer()), () => bed.write(step)]) {
+      sent.push(send())
+      await nextTurn()
+    }
+    await within(Promise.all(sent), 'the request')
+    assert.equal(bed.proxy.statements, statements + 1)
+    assert.deepEqual([(await bed.read('a')).facts.state, (await bed.read('c')).facts.state], ['done', 'running'])
+  })
+
+  it('a pause ends by itself', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: { state: 'running' } })
+    t.mock.method(Contention.prototype, 'pauseMs', () => 5)
+    await within(bed.change('a', done), 'the outcome')
+    assert.equal((await bed.read('a')).facts.state, 'done')
+  })
+
+  for (const [what, limits, runsMax] of [
+    ["the worker's slots", {}, 1],
+    ["its queue's limit", { concurrency: 1 }, 8],
+  ] as const)
+    it(`no pause holds up a backlog that fills ${what}`, async (t) => {
+      await using bed = await PostgresRunBed.on(shared)
+      t.mock.method(Contention.prototype, 'pauseMs', () => hourMs)
+      await bed.limit(limits)
+      await bed.start({ a: {}, b: {}, c: {} })
+      const claim = () => within(bed.store.claim(bed.offer({ runsMax })), 'the claim')
+      let { runs } = await claim()
+      for (const next of ['b', 'c']) {
+        const ending = bed.write(...runs.map((run) => changeOf(run, done)))
+        runs = (await claim()).runs
+        await ending
+        assert.deepEqual(keysOf(runs), [next])
+      }
+    })
 
   it('a start, a claim, a step and a removal whose answers are lost each run once', async () => {
     await using bed = await PostgresRunBed.on(shared)
@@ -293,11 +340,18 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual(await bed.claim(), ['a'])
   })
 
-  it('a crash loses no acknowledged commit that has closely followed that of another writer', async () => {
+  it('a crash loses no acknowledged commit of a writer that has found the lines busy', async () => {
     await using server = await TestPostgres.start({ settings: { wal_writer_delay: '10s' } })
     await using bed = await PostgresRunBed.on(server)
-    await bed.other.transact({ then: [], runs: [bed.creation('a')] })
-    await bed.other.database.query("update @.run_commits set at = at + interval '1 hour'")
+    await bed.start({ a: {} })
+    for (let count = 0; count < 6; count++) {
+      await using obstacle = await holding(server, bed, `select pg_advisory_xact_lock(${linesLock})`)
+      const claiming = bed.store.claim(bed.offer({ module: 'other' }))
+      await untilBlocked(server, 1)
+      await obstacle[Symbol.asyncDispose]()
+      await claiming
+    }
+    assert.equal(await bed.countOf('@.run_commits where is_async'), 0)
     await bed.start({ b: {} })
     assert.equal(await bed.countOf('@.run_commits where is_async'), 1)
     await server.stop('immediate')

@@ -1877,6 +1877,21 @@ begin
   perform @.apply_moves(moves, new_version, clock_ms);
 end $$;
 
+-- Whether these parts of a run have these versions. As a subquery, every request would pay for preparing it.
+create function @.has_parts(run_id bigint, parts @.part_version[]) returns bool language plpgsql stable as $$
+declare
+  part @.part_version;
+  stored_version bigint;
+begin
+  foreach part in array parts loop
+    select version into stored_version from @.run_parts where run = run_id and name = part.name;
+    if part.version <> coalesce(stored_version, 0) then
+      return false;
+    end if;
+  end loop;
+  return true;
+end $$;
+
 -- Makes a request wake a worker for each of these lanes.
 create function @.waking(effects @.run_effects, lanes @.lanes[]) returns @.run_effects language plpgsql as $$
 declare
@@ -1925,13 +1940,7 @@ begin
       when given.if_version <> coalesce(stored.version, 0)
         or given.needs_run and stored.id is null
         or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-        or given.if_parts is not null
-        and exists (
-          select from (select unnest(given.if_parts) as part) expected
-          where (part).version <> coalesce(
-            (select version from @.run_parts where run = stored.id and name = (part).name), 0
-          )
-        )
+        or given.if_parts is not null and not @.has_parts(stored.id, given.if_parts)
         then 0
       when has_settings
         or stored.state <> 'running'
@@ -3361,7 +3370,7 @@ end $$;
 -- alone.
 create function @.apply_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_keys bytea[], locked_runs int[]) returns bytea language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+  run_rounds @.run_round[], required_keys bytea[], locked_runs int[], is_busy bool) returns bytea language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
   head bigint;
@@ -3390,6 +3399,8 @@ declare
   ignored text;
   locked int;
   lacks_lines bool;
+  queued_at timestamptz;
+  queued_ms float8;
   early @.run_effects;
 begin
   if locked_runs is null or attempt > 0 or pg_sequence_last_value('@.run_ids'::regclass) is null then
@@ -3419,7 +3430,7 @@ begin
     foreach locked in array locked_runs loop
       ignored := pg_advisory_xact_lock(('@.kv'::regclass::oid::int::bigint << 32 # locked | 1));
     end loop;
-    lacks_lines := true;
+    lacks_lines := case when is_busy then true else not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) end;
   end if;
   select latest.version, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
@@ -3488,7 +3499,7 @@ begin
         set local synchronous_commit = off;
       end if;
       effects.version := last_version;
-      return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer));
+      return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer, queued_ms));
     end if;
   end if;
 
@@ -3506,13 +3517,16 @@ begin
         early := @.change_runs(effects, run_round.changes, failed, null, true);
       end if;
       lacks_lines := false;
+      is_met := true;
       if not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
-        is_met := true;
+        queued_at := clock_timestamp();
         ignored := pg_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int);
+        queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+      elsif not is_busy then
+        queued_ms := 0;
       end if;
-      select latest.version, latest.is_async and latest.version > seen_version,
-        is_met or latest.writer <> me and latest.at > statement_timestamp() - interval '5 ms'
-      into last_version, is_unflushed, is_met
+      select latest.version, latest.is_async and latest.version > seen_version
+      into last_version, is_unflushed
       from @.run_commits latest
       order by latest.version desc
       limit 1;
@@ -3635,13 +3649,13 @@ begin
   if is_async and has_restarted is not true then
     ignored := set_config('synchronous_commit', 'off', true);
   end if;
-  return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer));
+  return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer, queued_ms));
 end $$;
 
 -- This runs with the session's "search_path", so every name needs its schema.
 create procedure @.write_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_keys bytea[], locked_runs int[], inout answer bytea) language plpgsql as $$
+  run_rounds @.run_round[], required_keys bytea[], locked_runs int[], is_busy bool, inout answer bytea) language plpgsql as $$
 declare
   is_flushed boolean;
 begin
@@ -3654,7 +3668,7 @@ begin
     end if;
     answer := @.apply_runs(
       system_id, seen, me, number, attempt, seen_version, wake_turn,
-      run_rounds, required_keys, locked_runs);
+      run_rounds, required_keys, locked_runs, is_busy);
     exit when answer is not null;
     rollback;
     locked_runs := null;

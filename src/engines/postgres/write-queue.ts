@@ -17,6 +17,7 @@ import { type Waiting, WaitingWrites } from '../waiting-writes.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
+import { Contention, mayWait } from './runs/contention.ts'
 import { mayOvertakeClaim } from './runs/merged-claims.ts'
 import { Fields } from './runs/records.ts'
 import { type ClaimedRun, claimedRunOf } from './runs/rows.ts'
@@ -33,7 +34,7 @@ import type { Row, StoredSystem } from './stored-system.ts'
 import { Answer, byteas, indexed } from './wire.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql, writeWithinSql } from './write-request.ts'
 
-export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,null)'
+export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,null)'
 
 /** In the result of a transaction of runs alone, the revision has no meaning. */
 const noRevision = revision(1)
@@ -76,6 +77,8 @@ export class WriteQueue {
   readonly #onWritten: OnWritten
   readonly #onRunsWritten: OnRunsWritten | undefined
   readonly #waiting = new WaitingWrites<Write>(() => this.#sendNext())
+  readonly #contention = new Contention()
+  #endPause: (() => void) | undefined
   /** Counts the workers that this writer has woken, so that they take turns. */
   #wakeTurn = randomInt(2 ** 16)
   #requestCount = 0
@@ -103,6 +106,8 @@ export class WriteQueue {
     borrower?: object,
   ): Promise<Result> {
     const { transaction, sizeBytes } = checked
+    this.#contention.onAdded(transaction)
+    if (this.#endPause !== undefined && !mayWait(transaction)) this.#endPause()
     return this.#waiting.add(
       { transaction, sizeBytes, endsRound, borrower },
       resultOf,
@@ -138,7 +143,18 @@ export class WriteQueue {
     return this.#waiting.settled()
   }
 
+  async #pause(ms: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const timer = setTimeout(resolve, ms)
+    this.#endPause = resolve
+    await promise
+    this.#endPause = undefined
+    clearTimeout(timer)
+  }
+
   async #sendNext(): Promise<void> {
+    const pauseMs = this.#contention.pauseMs(monotonicMs())
+    if (pauseMs >= 1 && this.#waiting.all.every(({ write }) => mayWait(write.transaction))) await this.#pause(pauseMs)
     // Callers that were just answered get the chance to join the next request.
     await new Promise((resolve) => setImmediate(resolve))
     const rounds = this.#nextRounds()
@@ -213,11 +229,17 @@ export class WriteQueue {
     taken: readonly Waiting<Write>[],
     requiredKeys: readonly string[],
   ): Promise<boolean> {
-    const row = await this.#call(writeRunsSql, [packRounds(rounds), this.#bytesOf(requiredKeys), lockedRunsOf(rounds)])
+    const row = await this.#call(writeRunsSql, [
+      packRounds(rounds),
+      this.#bytesOf(requiredKeys),
+      lockedRunsOf(rounds),
+      this.#contention.isBusy,
+    ])
     const fields = new Fields(row.answer)
     fields.next()
     const claimed = this.#onEffects(fields.value(), fields)
     const answers = new Answer(fields.value())
+    this.#contention.onAnswered(fields.value(), monotonicMs())
     if (!answers.hasMore) return false
     let index = 0
     for (const round of rounds) {

@@ -14,6 +14,8 @@ export interface KnownOffer {
   readonly mark: number
   claimedVersion: number
   wokenVersion: number
+  /** Its latest answer has left slots free, and no limit has held a run back. */
+  isOutOfWork: boolean
   /** Set until it is answered. */
   latestClaim: MergedClaim | undefined
 }
@@ -32,6 +34,7 @@ export class KnownOffers {
       mark: workMarkOf(module),
       claimedVersion: 0,
       wokenVersion: 0,
+      isOutOfWork: false,
       latestClaim: undefined,
     }
     this.#byName.set(name, known)

@@ -204,7 +204,7 @@ export class PostgresRunStore implements RunStore {
     const transaction: Commanding = {
       conditions: [{ kind: 'present', key: offer.whilePresent }],
       then: [],
-      claim: { offer, id: known.id, listener: waits.listener, sentAtMs: time.nowMs() },
+      claim: { offer, id: known.id, listener: waits.listener, sentAtMs: time.nowMs(), wasOutOfWork: known.isOutOfWork },
     }
     known.latestClaim = { offer, callers, transaction }
     known.wokenVersion = 0
@@ -216,6 +216,7 @@ export class PostgresRunStore implements RunStore {
       const found = claimed ?? (await this.#readClaimed(visits))
       const runs = inTurns(visits, found)
       const isWhole = runs.length === visits.reduce((sum, { count }) => sum + count, 0)
+      known.isOutOfWork = !hasLimits && runs.length < offer.runsMax && retryMs > offer.nowMs
       divide(callers, runs, isWhole ? retryMs : -Infinity, !hasLimits && waits.listener !== undefined)
     } catch (error) {
       for (const { reject } of callers) reject(error)
