@@ -4,6 +4,7 @@ import { stemmer } from 'stemmer'
 const stopWords = new Set(
   `a an and are as at be by can do does each every for from how i if in into is it its me my of on or s should that the this to
    use using vs what when where which why with you your
+   about am any automatically been could did had has have just need our some their them there they want was we were will would
    al como con cual de del e el en es la las lo los mi o para por que se su un una y`.split(/\s+/),
 )
 /** Forms that no rule about endings leads back to their word. */
