@@ -1,8 +1,8 @@
 /** The PostgreSQL engine passes the conformance suite, directly, through a pooler in transaction mode, and with a synchronous standby. */
-import { after, before, describe, mock } from 'node:test'
+import { after, before, describe } from 'node:test'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
-import { Contention } from '../../src/engines/postgres/runs/contention.ts'
 import { trimLog } from '../../src/engines/postgres/watches.ts'
+import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
 import { needsPooler, TestPostgres } from '../support/postgres.ts'
 import { shadowCatalog } from '../support/shadow-catalog.ts'
 import { engineConformance, type MakeEngines } from './engine.ts'
@@ -20,9 +20,7 @@ describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
   let primary: TestPostgres
   const ports = { directly: 0, 'through PgBouncer': 0, 'with a standby': 0 }
   before(async () => {
-    // These tests send too few requests at once to find the lock busy. So writers are made to alternate.
-    let answers = 0
-    mock.getter(Contention.prototype, 'isBusy', () => answers++ % 5 < 3)
+    makeLinesBusyAtTimes()
     // The engine must not depend on these defaults.
     server = await TestPostgres.start({
       settings: { default_transaction_isolation: 'serializable', synchronous_commit: 'off' },

@@ -6,6 +6,7 @@ import { chunksOf } from '../../src/base/chunks.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import type { Offer, QueueLimits, RunFacts } from '../../src/platform/run-store.ts'
 import { changeOf, done, hourMs, scopeOf } from '../conformance/run-store-bed.ts'
+import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
 import { isThorough } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
@@ -22,6 +23,7 @@ const later = { state: 'waiting', dueMs: Date.now() + hourMs } as const
 describe('a job on PostgreSQL', needsPostgres, () => {
   let server: TestPostgres
   before(async () => {
+    makeLinesBusyAtTimes()
     server = await TestPostgres.start({
       settings: { shared_preload_libraries: 'pg_stat_statements', autovacuum: 'off' },
     })

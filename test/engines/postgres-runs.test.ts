@@ -22,6 +22,7 @@ import { until } from '../support/until.ts'
 import { countFlushes, editRoutine } from './fixtures/routines.ts'
 
 const isWrite = (request: Buffer): boolean => request.includes('.write_')
+const doneAfterLong = { ...done, startedAtMs: 0, atMs: hourMs } as const
 const whilePresent = [{ kind: 'present', key: workerKey }] as const
 
 describe('runs on PostgreSQL', needsPostgres, () => {
@@ -86,7 +87,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
   it('during a pause, an outcome and the claim of an idle worker wait for the next step', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: { state: 'running' }, b: { state: 'running' } })
-    const [outcome, step] = [changeOf(await bed.read('a'), done), changeOf(await bed.read('b'), {})]
+    const [outcome, step] = [changeOf(await bed.read('a'), doneAfterLong), changeOf(await bed.read('b'), {})]
     await bed.store.claim(bed.offer())
     await bed.start({ c: {} })
     t.mock.method(Contention.prototype, 'pauseMs', () => hourMs)
@@ -101,11 +102,13 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual([(await bed.read('a')).facts.state, (await bed.read('c')).facts.state], ['done', 'running'])
   })
 
-  it('a pause ends by itself', async (t) => {
+  it('a pause ends by itself, also under fake timers', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: { state: 'running' } })
     t.mock.method(Contention.prototype, 'pauseMs', () => 5)
-    await within(bed.change('a', done), 'the outcome')
+    const ending = within(bed.change('a', doneAfterLong), 'the outcome')
+    t.mock.timers.enable({ apis: ['setTimeout'] })
+    await ending.finally(() => t.mock.timers.reset())
     assert.equal((await bed.read('a')).facts.state, 'done')
   })
 
@@ -121,7 +124,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
       const claim = () => within(bed.store.claim(bed.offer({ runsMax })), 'the claim')
       let { runs } = await claim()
       for (const next of ['b', 'c']) {
-        const ending = bed.write(...runs.map((run) => changeOf(run, done)))
+        const ending = bed.write(...runs.map((run) => changeOf(run, doneAfterLong)))
         runs = (await claim()).runs
         await ending
         assert.deepEqual(keysOf(runs), [next])

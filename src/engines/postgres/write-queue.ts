@@ -6,6 +6,8 @@
  * abandoned request cannot run after a later one.
  */
 import { randomInt } from 'node:crypto'
+// An application's test may replace the global timers, which must not strand a write.
+import { clearTimeout, setTimeout } from 'node:timers'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Revision, revision } from '../../base/identifiers.ts'
 import { SharedRevision } from '../../platform/apply-transaction.ts'

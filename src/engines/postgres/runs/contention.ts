@@ -5,7 +5,7 @@
  * *pauses* after an answer, so that its next writes share a request. They would otherwise queue in the server, where
  * nothing can join them.
  */
-import { isFinished } from '../../../platform/claims/lines.ts'
+import type { RunWrite } from '../../../platform/run-store.ts'
 import type { Commanding } from './run-rounds.ts'
 
 /** Each average covers about this many requests or outcomes. */
@@ -17,7 +17,8 @@ const pauseFactor = 12
 export const pauseMsMax = 12
 /**
  * Callers that await one short run after another would be slowed by a pause, and would start nothing that could join
- * it. So the pause grows from zero to its limit between these times from a run's start to its end.
+ * it. So the pause grows from zero to its limit between these times from a run's start to its end. After
+ * one short run, it must grow again.
  */
 export const shortRunMs = 20
 const longRunMs = 60
@@ -33,9 +34,8 @@ export class Contention {
   }
 
   onAdded({ runs }: Commanding): void {
-    const facts = runs?.[0]?.put?.facts
-    if (facts === undefined || !isFinished(facts.state)) return
-    this.#runMs = averaged(this.#runMs, facts.atMs - facts.startedAtMs, 2 * longRunMs)
+    const runMs = runs?.[0] && outcomeAgeMs(runs[0])
+    if (runMs !== undefined) this.#runMs = runMs < shortRunMs ? 0 : averaged(this.#runMs, runMs, 2 * longRunMs)
   }
 
   /** @param queuedMs - unset if the request has found the lock free. */
@@ -61,7 +61,13 @@ export class Contention {
 export function mayWait({ then, otherwise, runs, claim }: Commanding): boolean {
   if (then.length > 0 || otherwise !== undefined) return false
   if (runs === undefined) return claim?.wasOutOfWork === true
-  return runs.every(({ put }) => put !== undefined && isFinished(put.facts.state))
+  return runs.every((write) => (outcomeAgeMs(write) ?? 0) >= shortRunMs)
+}
+
+/** Unset unless the write stores a worker's outcome. A cancellation is none, since its caller waits for it. */
+function outcomeAgeMs({ put }: RunWrite): number | undefined {
+  if (put?.facts.state !== 'done' && put?.facts.state !== 'failed') return undefined
+  return put.facts.atMs - put.facts.startedAtMs
 }
 
 /** The sample is bounded, so that one outlier or a step of a clock is soon forgotten. */
