@@ -30,7 +30,13 @@ const checkedIdsSql = `array(
     when given.if_version <> coalesce(stored.version, 0)
       or given.needs_run and stored.id is null
       or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-      or given.if_parts is not null and not @.has_parts(stored.id, given.if_parts)
+      or given.if_parts is not null
+        and exists (
+          select from (select unnest(given.if_parts) as part) expected
+          where (part).version <> coalesce(
+            (select version from @.run_parts where run = stored.id and name = (part).name), 0
+          )
+        )
       then 0
     when has_settings
       or stored.state <> 'running'
@@ -248,21 +254,6 @@ const reviewHead = `
   end if;`
 
 export const writeRoutines: string = `
--- Whether these parts of a run have these versions. As a subquery, every request would pay for preparing it.
-create function @.has_parts(run_id bigint, parts @.part_version[]) returns bool language plpgsql stable as $$
-declare
-  part @.part_version;
-  stored_version bigint;
-begin
-  foreach part in array parts loop
-    select version into stored_version from @.run_parts where run = run_id and name = part.name;
-    if part.version <> coalesce(stored_version, 0) then
-      return false;
-    end if;
-  end loop;
-  return true;
-end $$;
-
 -- Makes a request wake a worker for each of these lanes.
 create function @.waking(effects @.run_effects, lanes @.lanes[]) returns @.run_effects language plpgsql as $$
 declare
