@@ -100,7 +100,10 @@ export class Checks {
     const undone = ledger.effects.filter(({ undo }) => undo !== undefined)
     const answers = steps.filter(({ type, state }) => state === 'done' && (type === 'receive' || type === 'call'))
     const answersAtMs = [...answers.map(({ atMs }) => atMs), ...messages.map(({ sentAtMs }) => sentAtMs)]
+    const followed = /the undone step "(.+?)"/.exec(message)?.[1]
+    const hasKeptAny = answersAtMs.length + ledger.standing.length > 0
     const mayBeUnsafe =
+      (hasKeptAny && ledger.undoneInVain.some((undoneKey) => undoneKey.split(/[/@]/).includes(followed ?? ''))) ||
       answersAtMs.some((atMs) => undone.some(({ begunAtMs }) => begunAtMs <= atMs)) ||
       // A child may have taken the message, or an undone call may have had no effect that the ledger knows.
       (ledger.hasSentMessage && hasPart(this.#saga, 'child') && message.includes('the undone step')) ||

@@ -55,6 +55,8 @@ export class SagaLedger {
   readonly alertedKeys = new Set<string>()
   /** The runs that have begun an undo. */
   readonly undoingKeys = new Set<string>()
+  /** The keys of the steps and children whose undo has found no effect. Their run cannot know that. */
+  readonly undoneInVain: string[] = []
   /** For each run that is cancelled, the ordinary steps that it has begun since. */
   readonly lateLabels = new Map<string, string[]>()
   /** Counts the events that may cost a body its record: crashes, shutdowns and forced cancellations. */
@@ -134,6 +136,7 @@ export class SagaLedger {
   async undoUnknown(clock: Clock, stepKey: string, context: StepContext): Promise<void> {
     if (this.#effects.has(stepKey)) return await this.undo(clock, stepKey, context)
     this.history.push(`the undo of ${stepKey} finds nothing`)
+    this.undoneInVain.push(stepKey)
     this.undoingKeys.add(step.run.key)
   }
 
@@ -141,9 +144,11 @@ export class SagaLedger {
   async undoChild(clock: Clock, child: SagaResult, { key }: StepContext): Promise<void> {
     this.history.push(`the undo of the child ${child.key} begins as ${key}`)
     this.undoingKeys.add(step.run.key)
-    for (const effect of this.effects.toReversed()) {
-      const isOfChild = `${effect.runKey}/`.startsWith(`${child.key}/`)
-      if (!isOfChild || !child.seen.includes(effect.key)) continue
+    const left = this.effects.filter(
+      (effect) => `${effect.runKey}/`.startsWith(`${child.key}/`) && child.seen.includes(effect.key),
+    )
+    if (left.length === 0) this.undoneInVain.push(child.key)
+    for (const effect of left.toReversed()) {
       const undo = { key: `${key} of ${effect.key}`, interruptions: this.interruptions, state: 'done' } as const
       this.#onUndoBegin(effect, undo.key)
       effect.undo = undo

@@ -125,6 +125,13 @@ const rare: Record<string, Saga> = {
     program: [book(), act({ repeatable: 'always' }), flaky],
     actions: [{ ...after(3_300, 'canary'), edit: 'rewritten' }, retry],
   },
+  'a retry of steps that have followed an undone child without effects': {
+    program: [
+      { ...around('child', { kind: 'sleep' }), hasUndo: true },
+      { kind: 'map', fails: 'always' },
+    ],
+    actions: [retry],
+  },
   'a map that fails halfway': { program: [{ kind: 'map', fails: 'once', hasUndo: true }], actions: [retry] },
   'a crash while a failed function waits for a booking': {
     program: [around('Promise.all', slowBooking, around('cleanup', act()), flaky)],
