@@ -13,6 +13,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   'directory-watch': 7,
   durable: 45,
   files: 20,
+  groups: 5,
   leaders: 8,
   locate: 20,
   locks: 38,
@@ -28,7 +29,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   scheduling: 200,
   segments: 20,
   'token-ring': 40,
-  topics: 8,
+  topics: 13,
   transactions: 13,
   workers: 33,
 }
