@@ -3,7 +3,6 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
-import { endOffset } from '../../src/engines/postgres/runs/marks.ts'
 import type { TestPostgres } from '../../test/support/postgres.ts'
 import { commitOf, extractSources } from '../../test/support/releases.ts'
 import { figure } from '../harness/figure.ts'
@@ -21,6 +20,8 @@ const JOBS_PER_SECOND = 400
 const CALM_JOBS_PER_SECOND = 100
 /** The first key of the advisory lock, which releases share. */
 const LINES_LOCK = 1_128_354_378
+/** A run's mark plus this is the stored mark of its end. */
+const END_OFFSET = 1
 
 /** It samples inside the server, so that the moments do not depend on a client. */
 const SAMPLER_SQL = `
@@ -41,7 +42,7 @@ const SAMPLER_SQL = `
 const outcomeSql = (jobs: number): string => `
   select avg(1000 * date_part('epoch', at) - started_at_ms) as ms
   from (select mark, started_at_ms from cardumen.ended_runs order by started_at_ms desc limit ${Math.ceil(jobs)}) runs
-  join (select unnest(marks) - ${endOffset} as mark, at from cardumen.run_commits) commits using (mark)`
+  join (select unnest(marks) - ${END_OFFSET} as mark, at from cardumen.run_commits) commits using (mark)`
 
 /** All figures are for one job. */
 interface Sample {

@@ -147,7 +147,7 @@ export class SagaLedger {
     const left = this.effects.filter(
       (effect) => `${effect.runKey}/`.startsWith(`${child.key}/`) && child.seen.includes(effect.key),
     )
-    if (left.length === 0) this.undoneInVain.push(child.key)
+    if (left.length === 0 && child.key !== undefined) this.undoneInVain.push(child.key)
     for (const effect of left.toReversed()) {
       const undo = { key: `${key} of ${effect.key}`, interruptions: this.interruptions, state: 'done' } as const
       this.#onUndoBegin(effect, undo.key)
