@@ -263,7 +263,7 @@ export const errorCodes = {
   // Release a lock in the thread that acquired it. Use a `Semaphore` if another thread has to release.
   'not-owner': 'Only the owner may release this lock, or use what it guards.',
   // Look for a second release. `using held = lock.hold()` releases exactly once.
-  'not-held': 'It was released more often than it was acquired.',
+  'not-held': 'A lock or resource was released more often than it was acquired. Pair each release with one acquire.',
   // Check or rebuild that data, then acquire the lock again.
   'holder-died': 'The holder died; the data it protected may be half changed. It is free again.',
   // `cause` or the message says what broke it. Call `reset()` once all parties know.

@@ -270,7 +270,7 @@ export abstract class CountingSemaphore extends Primitive {
 
   #overflow(): CardumenError {
     return new CardumenError('semaphore-overflow', `${this.#site.text} can have at most ${this.#bound} units.`, {
-      hint: 'It was released more often than it was acquired.',
+      hint: 'The semaphore was released more often than it was acquired. Pair each release with one acquire.',
     })
   }
 }
