@@ -3073,8 +3073,8 @@ begin
           from (select * from @.lanes where queue = any(scope.queues) offset 0) lane
           where work_mark = offer.work_mark and lane.wake_ms is null and true and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
-              when lane.version <= effects.version then true
-              when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
+              when lane.version <= effects.version or lane.queue = offer.after_queue then true
+              when lane.is_grouped then @.may_have_heads(lane::@.lanes)
               else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
             end
           order by queue
@@ -3096,8 +3096,8 @@ begin
           from @.lanes lane
           where work_mark = offer.work_mark and lane.wake_ms is null and true and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
-              when lane.version <= effects.version then true
-              when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
+              when lane.version <= effects.version or lane.queue = offer.after_queue then true
+              when lane.is_grouped then @.may_have_heads(lane::@.lanes)
               else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
             end
           order by queue
@@ -3131,8 +3131,8 @@ begin
             from @.lanes lane
             where work_mark = offer.work_mark and lane.wake_ms is null and queue > offer.after_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
               and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
-                when lane.version <= effects.version then true
-                when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
+                when lane.version <= effects.version or lane.queue = offer.after_queue then true
+                when lane.is_grouped then @.may_have_heads(lane::@.lanes)
                 else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
               end
             order by queue

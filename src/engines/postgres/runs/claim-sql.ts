@@ -26,12 +26,12 @@ const namedQueuesMax = 16
 
 const isOwn = isInScopeSql('scope', 'lane')
 /**
- * An empty lane needs a visit only to be deleted, so none in its grace. The search for heads costs nearly as much as a
+ * An empty lane needs a visit only to be deleted, so none in its grace. The search for runs costs nearly as much as a
  * visit, and is left out for the queue of the worker's last run, which is often its only one.
  */
 const needsVisitSql = `case
-  when lane.version <= effects.version then true
-  when lane.is_grouped then lane.queue = offer.after_queue or @.may_have_heads(lane::@.lanes)
+  when lane.version <= effects.version or lane.queue = offer.after_queue then true
+  when lane.is_grouped then @.may_have_heads(lane::@.lanes)
   else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
 end`
 const awakeQueuesSql = (lanes: string, range: string): string => `array(
