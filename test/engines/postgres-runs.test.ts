@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import pg from 'pg'
 import { linesLock } from '../../src/engines/postgres/commit-order-sql.ts'
 import { Database, expanded, type Values } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { Contention } from '../../src/engines/postgres/runs/contention.ts'
+import type { Commanding } from '../../src/engines/postgres/runs/run-rounds.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import { writeRunsSql } from '../../src/engines/postgres/write-queue.ts'
 import { CardumenError } from '../../src/base/cardumen-error.ts'
@@ -25,6 +25,23 @@ const isWrite = (request: Buffer): boolean => request.includes('.write_')
 const doneAfterLong = { ...done, startedAtMs: 0, atMs: hourMs } as const
 const whilePresent = [{ kind: 'present', key: workerKey }] as const
 
+/** Makes writers find the lock saturated, and prolongs each pause until a write ends it. */
+function saturate(t: TestContext): void {
+  const contention = new Contention()
+  const onAdded = contention.onAdded.bind(contention)
+  const onAnswered = contention.onAnswered.bind(contention)
+  const pauseMs = contention.pauseMs.bind(contention)
+  const outcome = { then: [], runs: [{ put: { facts: doneAfterLong } }] } as unknown as Commanding
+  for (let count = 0; count < 100; count++) {
+    onAdded(outcome, 0)
+    onAnswered(5, 0, 0)
+  }
+  const { prototype } = Contention
+  t.mock.method(prototype, 'onAdded', (transaction: Commanding) => onAdded(transaction, 0))
+  t.mock.method(prototype, 'onAnswered', (_queuedMs: unknown, claimedCount: number) => onAnswered(5, claimedCount, 0))
+  t.mock.method(prototype, 'pauseMs', (transaction: Commanding) => (pauseMs(transaction, 0) > 0 ? hourMs : 0))
+}
+
 describe('runs on PostgreSQL', needsPostgres, () => {
   let shared: TestPostgres
   before(async () => (shared = await TestPostgres.start()))
@@ -40,6 +57,9 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   const untilBlocked = (server: TestPostgres, count: number): Promise<unknown> =>
     until(async () => (await server.sql('select from pg_locks where not granted')).length === count)
+
+  /** A write that waits for no pause is sent meanwhile. */
+  const roundTrip = (): Promise<unknown> => shared.sql('select')
 
   async function listen(t: TestContext, engines: readonly Engine[]): Promise<void> {
     const { mock } = t.mock.method(RunWaits.prototype, 'setListening')
@@ -90,25 +110,43 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     const [outcome, step] = [changeOf(await bed.read('a'), doneAfterLong), changeOf(await bed.read('b'), {})]
     await bed.store.claim(bed.offer())
     await bed.start({ c: {} })
-    t.mock.method(Contention.prototype, 'pauseMs', () => hourMs)
+    saturate(t)
     const { statements } = bed.proxy
     const sent = []
     for (const send of [() => bed.write(outcome), () => bed.store.claim(bed.offer()), () => bed.write(step)]) {
       sent.push(send())
-      await nextTurn()
+      await roundTrip()
     }
     await within(Promise.all(sent), 'the request')
     assert.equal(bed.proxy.statements, statements + 1)
     assert.deepEqual([(await bed.read('a')).facts.state, (await bed.read('c')).facts.state], ['done', 'running'])
   })
 
+  it('under a saturated lock, the runs of one claim end in one request', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: {}, b: {}, c: {}, d: {} })
+    saturate(t)
+    const offer = bed.offer({ runsMax: 1 })
+    const { runs } = await bed.store.claim({ ...offer, runsMax: 2 })
+    const { statements } = bed.proxy
+    const sent = []
+    for (const run of runs) {
+      sent.push(bed.write(changeOf(run, doneAfterLong)), bed.store.claim(offer))
+      await roundTrip()
+    }
+    await within(Promise.all(sent), 'the request')
+    assert.equal(bed.proxy.statements, statements + 1)
+    assert.equal((await bed.read('d')).facts.state, 'running')
+  })
+
   it('a pause ends by itself, also under fake timers', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: { state: 'running' } })
     t.mock.method(Contention.prototype, 'pauseMs', () => 5)
-    const ending = within(bed.change('a', doneAfterLong), 'the outcome')
+    const reset = () => t.mock.timers.reset()
+    const ending = within(bed.change('a', doneAfterLong).finally(reset), 'the outcome')
     t.mock.timers.enable({ apis: ['setTimeout'] })
-    await ending.finally(() => t.mock.timers.reset())
+    await ending.finally(reset)
     assert.equal((await bed.read('a')).facts.state, 'done')
   })
 
@@ -116,9 +154,9 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     ["the worker's slots", {}, 1],
     ["its queue's limit", { concurrency: 1 }, 8],
   ] as const)
-    it(`no pause holds up a backlog that fills ${what}`, async (t) => {
+    it(`no pause holds up a backlog of which one run fills ${what}`, async (t) => {
       await using bed = await PostgresRunBed.on(shared)
-      t.mock.method(Contention.prototype, 'pauseMs', () => hourMs)
+      saturate(t)
       await bed.limit(limits)
       await bed.start({ a: {}, b: {}, c: {} })
       const claim = () => within(bed.store.claim(bed.offer({ runsMax })), 'the claim')

@@ -19,7 +19,7 @@ import { type Waiting, WaitingWrites } from '../waiting-writes.ts'
 import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
-import { Contention, mayWait } from './runs/contention.ts'
+import { Contention } from './runs/contention.ts'
 import { mayOvertakeClaim } from './runs/merged-claims.ts'
 import { Fields } from './runs/records.ts'
 import { type ClaimedRun, claimedRunOf } from './runs/rows.ts'
@@ -108,8 +108,9 @@ export class WriteQueue {
     borrower?: object,
   ): Promise<Result> {
     const { transaction, sizeBytes } = checked
-    this.#contention.onAdded(transaction)
-    if (this.#endPause !== undefined && !mayWait(transaction)) this.#endPause()
+    const nowMs = monotonicMs()
+    this.#contention.onAdded(transaction, nowMs)
+    if (this.#endPause !== undefined && this.#contention.pauseMs(transaction, nowMs) < 1) this.#endPause()
     return this.#waiting.add(
       { transaction, sizeBytes, endsRound, borrower },
       resultOf,
@@ -142,7 +143,18 @@ export class WriteQueue {
 
   /** Resolves when the transactions that were added so far are over. */
   settled(): Promise<void> {
+    this.#endPause?.()
     return this.#waiting.settled()
+  }
+
+  #shortestPauseMs(): number {
+    const nowMs = monotonicMs()
+    let shortestMs = Infinity
+    for (const { write } of this.#waiting.all) {
+      shortestMs = Math.min(shortestMs, this.#contention.pauseMs(write.transaction, nowMs))
+      if (shortestMs === 0) break
+    }
+    return shortestMs
   }
 
   async #pause(ms: number): Promise<void> {
@@ -155,8 +167,8 @@ export class WriteQueue {
   }
 
   async #sendNext(): Promise<void> {
-    const pauseMs = this.#contention.pauseMs(monotonicMs())
-    if (pauseMs >= 1 && this.#waiting.all.every(({ write }) => mayWait(write.transaction))) await this.#pause(pauseMs)
+    const pauseMs = this.#shortestPauseMs()
+    if (pauseMs >= 1) await this.#pause(pauseMs)
     // Callers that were just answered get the chance to join the next request.
     await new Promise((resolve) => setImmediate(resolve))
     const rounds = this.#nextRounds()
@@ -241,7 +253,7 @@ export class WriteQueue {
     fields.next()
     const claimed = this.#onEffects(fields.value(), fields)
     const answers = new Answer(fields.value())
-    this.#contention.onAnswered(fields.value(), monotonicMs())
+    this.#contention.onAnswered(fields.value(), claimed?.length ?? 0, monotonicMs())
     if (!answers.hasMore) return false
     let index = 0
     for (const round of rounds) {

@@ -12,6 +12,8 @@ import type { Commanding } from './run-rounds.ts'
 const samplesAveraged = 16
 /** The lock is busy if a larger share of the requests has to queue for it. */
 const queuedShareMax = 0.25
+/** Above this share it is *saturated*: while one writer pauses, the others keep it in use. */
+const saturatedShare = 0.8
 /** A pause lasts at most this many times as long as a request queues. So it shrinks as it relieves the lock. */
 const pauseFactor = 12
 export const pauseMsMax = 12
@@ -22,46 +24,71 @@ export const pauseMsMax = 12
  */
 export const shortRunMs = 20
 const longRunMs = 60
+/** If a worker's outcomes are further apart, too few writes would join a pause to make up for it. */
+const gapMsMax = 15
 
 export class Contention {
   #queuedShare = 0
   #queuedMs = 0
   #runMs = 0
+  #gapMs = gapMsMax
+  #outcomeAtMs = -Infinity
   #answeredAtMs = -Infinity
+  /** The runs that the latest answer has brought, less the outcomes since. */
+  #expectedOutcomes = 0
 
   get isBusy(): boolean {
     return this.#queuedShare > queuedShareMax
   }
 
-  onAdded({ runs }: Commanding): void {
+  onAdded({ runs }: Commanding, nowMs: number): void {
     const runMs = runs?.[0] && outcomeAgeMs(runs[0])
-    if (runMs !== undefined) this.#runMs = runMs < shortRunMs ? 0 : averaged(this.#runMs, runMs, 2 * longRunMs)
+    if (runMs === undefined) return
+    this.#expectedOutcomes--
+    this.#gapMs = averaged(this.#gapMs, nowMs - this.#outcomeAtMs, 4 * gapMsMax)
+    this.#outcomeAtMs = nowMs
+    this.#runMs = runMs < shortRunMs ? 0 : averaged(this.#runMs, runMs, 2 * longRunMs)
   }
 
   /** @param queuedMs - unset if the request has found the lock free. */
-  onAnswered(queuedMs: number | undefined, nowMs: number): void {
+  onAnswered(queuedMs: number | undefined, claimedCount: number, nowMs: number): void {
     this.#queuedShare = averaged(this.#queuedShare, queuedMs === undefined ? 0 : 1, 1)
     this.#queuedMs = averaged(this.#queuedMs, queuedMs ?? 0, pauseMsMax)
     this.#answeredAtMs = nowMs
+    this.#expectedOutcomes = claimedCount
   }
 
-  /** What is left of the pause after the latest answer. */
-  pauseMs(nowMs: number): number {
-    if (!this.isBusy) return 0
-    const bearableMs = (pauseMsMax * (this.#runMs - shortRunMs)) / (longRunMs - shortRunMs)
-    const wholeMs = Math.min(pauseFactor * this.#queuedMs, bearableMs, pauseMsMax)
+  /** How much longer a transaction may wait. A pause counts from the latest answer. */
+  pauseMs(transaction: Commanding, nowMs: number): number {
+    if (!this.isBusy || !isOutcomeOrClaim(transaction)) return 0
+    const wholeMs = Math.max(isUnhurried(transaction) ? this.#unhurriedPauseMs() : 0, this.#backlogPauseMs())
     return Math.max(0, wholeMs - (nowMs - this.#answeredAtMs))
+  }
+
+  #unhurriedPauseMs(): number {
+    if (this.#gapMs > gapMsMax) return 0
+    const bearableMs = (pauseMsMax * (this.#runMs - shortRunMs)) / (longRunMs - shortRunMs)
+    return Math.min(pauseFactor * this.#queuedMs, bearableMs, pauseMsMax)
+  }
+
+  /**
+   * Short runs end while their worker's next request queues, so its slots would split into two halves that take turns.
+   * It waits for the other half, though no longer than that would queue.
+   */
+  #backlogPauseMs(): number {
+    return this.#queuedShare > saturatedShare && this.#expectedOutcomes > 0 ? this.#queuedMs : 0
   }
 }
 
-/**
- * Only outcomes, and the claims of a worker that has run out of work, wait for a pause. Any other write ends it. So a
- * backlog is not held up, since each of its outcomes comes with a claim that does not wait.
- */
-export function mayWait({ then, otherwise, runs, claim }: Commanding): boolean {
+function isOutcomeOrClaim({ then, otherwise, runs, claim }: Commanding): boolean {
   if (then.length > 0 || otherwise !== undefined) return false
-  if (runs === undefined) return claim?.wasOutOfWork === true
-  return runs.every((write) => (outcomeAgeMs(write) ?? 0) >= shortRunMs)
+  if (runs === undefined) return claim !== undefined
+  return runs.length > 0 && runs.every((write) => outcomeAgeMs(write) !== undefined)
+}
+
+/** Each outcome of a backlog comes with a claim that is in a hurry, and so goes with that. */
+function isUnhurried({ runs, claim }: Commanding): boolean {
+  return runs?.every((write) => (outcomeAgeMs(write) ?? 0) >= shortRunMs) ?? claim?.wasOutOfWork === true
 }
 
 /** Unset unless the write stores a worker's outcome. A cancellation is none, since its caller waits for it. */
