@@ -48,11 +48,6 @@ it("one short run among long ones ends an idle worker's pauses", () => {
   assert.equal(after({ requests: 1, runMs: 1 }, after({})).pauseMs(idleClaim, 0), 0)
 })
 
-it('a writer with few jobs finds the lock busy only if most of its requests queue', () => {
-  const isBusy = (waitsMs: (number | undefined)[]) => after({ waitsMs, gapMs: 2 * pauseMsMax }).isBusy
-  assert.deepEqual([isBusy([undefined, 5]), isBusy([5])], [false, true])
-})
-
 it('an idle worker with few jobs does not pause', () => {
   assert.equal(after({ gapMs: 2 * pauseMsMax }).pauseMs(idleClaim, 0), 0)
 })

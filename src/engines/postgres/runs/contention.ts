@@ -12,8 +12,6 @@ import type { Commanding } from './run-rounds.ts'
 const samplesAveraged = 16
 /** The lock is busy if a larger share of the requests has to queue for it. */
 const queuedShareMax = 0.25
-/** Sparing the lock costs each request a statement and a transaction. A quiet writer cannot make up for that by pauses. */
-const quietQueuedShareMax = 0.6
 /** Above this share it is *saturated*: while one writer pauses, the others keep it in use. */
 const saturatedShare = 0.8
 /** A pause lasts at most this many times as long as a request queues. So it shrinks as it relieves the lock. */
@@ -26,7 +24,7 @@ export const pauseMsMax = 12
  */
 export const shortRunMs = 20
 const longRunMs = 60
-/** A writer is *quiet* if its writes of runs are further apart. Too few of them would join a pause. */
+/** If a worker's outcomes are further apart, too few writes would join a pause to make up for it. */
 const gapMsMax = 15
 
 export class Contention {
@@ -34,26 +32,21 @@ export class Contention {
   #queuedMs = 0
   #runMs = 0
   #gapMs = gapMsMax
-  #writtenAtMs = -Infinity
+  #outcomeAtMs = -Infinity
   #answeredAtMs = -Infinity
   /** The runs that the latest answer has brought, less the outcomes since. */
   #expectedOutcomes = 0
 
   get isBusy(): boolean {
-    return this.#queuedShare > (this.#isQuiet ? quietQueuedShareMax : queuedShareMax)
-  }
-
-  get #isQuiet(): boolean {
-    return this.#gapMs > gapMsMax
+    return this.#queuedShare > queuedShareMax
   }
 
   onAdded({ runs }: Commanding, nowMs: number): void {
-    if (runs?.[0] === undefined) return
-    this.#gapMs = averaged(this.#gapMs, nowMs - this.#writtenAtMs, 4 * gapMsMax)
-    this.#writtenAtMs = nowMs
-    const runMs = outcomeAgeMs(runs[0])
+    const runMs = runs?.[0] && outcomeAgeMs(runs[0])
     if (runMs === undefined) return
     this.#expectedOutcomes--
+    this.#gapMs = averaged(this.#gapMs, nowMs - this.#outcomeAtMs, 4 * gapMsMax)
+    this.#outcomeAtMs = nowMs
     this.#runMs = runMs < shortRunMs ? 0 : averaged(this.#runMs, runMs, 2 * longRunMs)
   }
 
@@ -73,7 +66,7 @@ export class Contention {
   }
 
   #unhurriedPauseMs(): number {
-    if (this.#isQuiet) return 0
+    if (this.#gapMs > gapMsMax) return 0
     const bearableMs = (pauseMsMax * (this.#runMs - shortRunMs)) / (longRunMs - shortRunMs)
     return Math.min(pauseFactor * this.#queuedMs, bearableMs, pauseMsMax)
   }
