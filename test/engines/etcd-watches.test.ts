@@ -63,16 +63,21 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
   it('starts again at the present, instead of having etcd read its history', async (context) => {
     const given = await watching(context)
     const { system, relay, engine, next } = given
-    const written = await engine.put('busy', x)
-    await onlyNotices(relay, 6, () => written)
     const starts: number[] = []
     relay.onWatchRequest = (request) => {
       const create = request.message(1)
       if (create.text(1) === `${system.layout.rows}quiet/`) starts.push(create.number(3))
     }
-    await reconnect(given)
-    await until(() => starts.length > 0, 'the request')
-    assert(Math.min(...starts) >= written, `it starts at ${starts.join()}, before ${written}`)
+    // Notices that arrive together count as one, so six may leave one of the two streams short of its three.
+    for (let triesLeft = 2; ; triesLeft--) {
+      const written = await engine.put('busy', x)
+      await onlyNotices(relay, 6, () => written)
+      starts.length = 0
+      await reconnect(given)
+      await until(() => starts.length > 0, 'the request')
+      if (Math.min(...starts) >= written) break
+      assert(triesLeft > 0, `it starts at ${starts.join()}, before ${written}`)
+    }
     await engine.put('quiet/new', x)
     assert.deepEqual(await next, [['put quiet/new=x']])
   })
