@@ -109,6 +109,7 @@ export const parts: Readonly<Record<string, Part>> = {
     tests: [
       'engines/postgres-run-bugs',
       'engines/postgres-run-plans',
+      'engines/postgres-run-rosters',
       'engines/postgres-run-shapes',
       'engines/postgres-run-stress',
       'durable/queue-model',

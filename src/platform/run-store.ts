@@ -269,7 +269,8 @@ export interface Claimed {
   readonly runs: readonly (RunEntry & { readonly parts: readonly RunPart[] | undefined })[]
   /**
    * Set if fewer than `runsMax` runs were claimed, and time alone may change that: a run comes due, a rate allows
-   * another, or a pause ends. It counts from `nowMs`, and is 0 if the store has cut the claim short.
+   * another, or a pause ends. It counts from `nowMs`, and is 0 if the store has cut the claim short. A store may
+   * also ask for a claim that is early or needless.
    */
   readonly retryInMs: number | undefined
   /** The claim has met no limit, and `until` reports work at once. So the end of a run is no reason for another claim. */

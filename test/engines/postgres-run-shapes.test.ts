@@ -1,8 +1,6 @@
 /** A late job reads about as many blocks as an early one, in every shape of work, with and without an old snapshot. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'
-import pg from 'pg'
-import { chunksOf } from '../../src/base/chunks.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import type { Offer, QueueLimits, RunFacts } from '../../src/platform/run-store.ts'
 import { changeOf, done, hourMs, scopeOf } from '../conformance/run-store-bed.ts'
@@ -12,12 +10,15 @@ import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { until } from '../support/until.ts'
 import { jobsOf, shapes } from './fixtures/job-shapes.ts'
+import { holdSnapshot } from './fixtures/old-snapshot.ts'
 
 const measuredJobs = 48
 /** Indexes get deeper, and a lane is still written now and then. */
 const growthMax = 1.4
 /** A claim also passes the earlier rows of the other works' lanes. */
 const sharedGrowthMax = 1.7
+/** Against the first jobs of an empty system, however many queues it has. */
+const snapshotCostMax = 3
 const later = { state: 'waiting', dueMs: Date.now() + hourMs } as const
 
 describe('a job on PostgreSQL', needsPostgres, () => {
@@ -51,12 +52,15 @@ describe('a job on PostgreSQL', needsPostgres, () => {
           claim: (offer) => bed.store.claim(offer),
           changeQueue: (id, change) => bed.store.changeQueue(id, change),
         })
+        await runJobs(measuredJobs)
+        const calm = await blocksPerJob(runJobs)
         await using _snapshot = hasSnapshot ? await holdSnapshot(server) : undefined
-        await runJobs(Math.max(100, 8 * queues * works * priorities))
+        await runJobs(Math.max(100, 8 * Math.min(queues, 40) * works * priorities))
         const early = await blocksPerJob(runJobs)
         await runJobs(300)
         const late = await blocksPerJob(runJobs)
-        t.diagnostic(`${early} blocks at first, and ${late} later`)
+        t.diagnostic(`${calm} blocks before, ${early} at first, and ${late} later`)
+        assert(late < snapshotCostMax * calm, `${calm} blocks before the snapshot became ${late}`)
         assert(late < (works > 1 ? sharedGrowthMax : growthMax) * early, `${early} blocks became ${late}`)
       })
 
@@ -82,7 +86,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
     it(`of a backlog passes no earlier jobs under the limits ${JSON.stringify(limits)}`, async (t) => {
       await using bed = await PostgresRunBed.on(server)
       await bed.limit(limits)
-      await fill(bed, 1_600, (index) => ({ group: `group-${index % 64}` }))
+      await bed.fill(1_600, (index) => ({ group: `group-${index % 64}` }))
       await using _snapshot = await holdSnapshot(server)
       const drainBy = (runsMax: number) => async (count: number) => {
         for (let left = count; left > 0; ) {
@@ -131,30 +135,34 @@ describe('a job on PostgreSQL', needsPostgres, () => {
       assert(late < growthMax * early, `${early} blocks became ${late}`)
     })
 
-  it("of two works that take turns in a queue's only place passes no earlier jobs", async (t) => {
-    await using bed = await PostgresRunBed.on(server)
-    await bed.limit({ concurrency: 1 })
-    await fill(bed, 2_000, () => ({ state: 'ready', queue: 'other', module: 'video' }), 'earlier')
-    await fill(bed, 100, (index) => ({ module: `work-${index % 2}`, dueMs: index }))
-    await using _snapshot = await holdSnapshot(server)
-    const scopes = [0, 1].map((index) => ({ ...scopeOf(`work-${index}`), slots: 10 }))
-    const work = async (offer: Partial<Offer>): Promise<number> => {
-      const { runs } = await bed.store.claim(bed.offer(offer))
-      if (runs.length > 0) await bed.write(...runs.map((run) => changeOf(run, done)))
-      return runs.length
-    }
-    const runJobs = async (count: number): Promise<void> => {
-      for (let left = count; left > 0; )
-        for (const { module } of scopes.flatMap((scope) => [scope, scope]))
-          left -= await work({ module, others: scopes.filter((scope) => scope.module !== module) })
-    }
-    await runJobs(8)
-    const early = await blocksPerJob(runJobs, 8)
-    for (let left = 2_000; left > 0; ) left -= await work({ module: 'video', runsMax: 20 })
-    const late = await blocksPerJob(runJobs, 8)
-    t.diagnostic(`${early} blocks at first, and ${late} later`)
-    assert(late < growthMax * early, `${early} blocks became ${late}`)
-  })
+  for (const concurrency of [1, 4])
+    it(`of two works that share a concurrency of ${concurrency} passes no earlier jobs`, async (t) => {
+      await using bed = await PostgresRunBed.on(server)
+      await bed.limit({ concurrency })
+      await bed.fill(4_000, () => ({ state: 'ready', queue: 'other', module: 'video' }), 'earlier')
+      await bed.fill(100, (index) => ({ module: `work-${index % 2}`, dueMs: index }))
+      await using _snapshot = await holdSnapshot(server)
+      const scopes = [0, 1].map((index) => ({ ...scopeOf(`work-${index}`), slots: 10 }))
+      const work = async (offer: Partial<Offer>): Promise<number> => {
+        const { runs } = await bed.store.claim(bed.offer(offer))
+        if (runs.length > 0) await bed.write(...runs.map((run) => changeOf(run, done)))
+        return runs.length
+      }
+      const runJobs = async (count: number): Promise<void> => {
+        for (let left = count; left > 0; )
+          for (const { module } of scopes.flatMap((scope) => [scope, scope]))
+            left -= await work({ module, others: scopes.filter((scope) => scope.module !== module) })
+      }
+      const blocksAfter = async (earlierJobs: number): Promise<number> => {
+        for (let left = earlierJobs; left > 0; ) left -= await work({ module: 'video', runsMax: 20 })
+        // The first claim that passes them begins a roster.
+        await runJobs(8)
+        return await blocksPerJob(runJobs, 24)
+      }
+      const [early, late] = [await blocksAfter(1_000), await blocksAfter(3_000)]
+      t.diagnostic(`${early} blocks at first, and ${late} later`)
+      assert(late < growthMax * early, `${early} blocks became ${late}`)
+    })
 
   it('is not parked below the floor of the parked groups after the clock was set back', async () => {
     await using bed = await PostgresRunBed.on(server)
@@ -187,10 +195,10 @@ describe('a job on PostgreSQL', needsPostgres, () => {
           assert.equal((await bed.store.claim(bed.offer(offer))).runs.length, 1)
         }
       }
-      await fill(bed, 400, () => ({ module: 'video' }), 'padding')
+      await bed.fill(400, () => ({ module: 'video' }), 'padding')
       await runJobs(4)
       const alone = await blocksPerJob(runJobs, 8)
-      await fill(bed, 400, factsOf)
+      await bed.fill(400, factsOf)
       const beside = await blocksPerJob(runJobs, 8)
       t.diagnostic(`${alone} blocks alone, and ${beside} beside them`)
       assert(beside < 1.7 * alone, `${alone} blocks became ${beside}`)
@@ -202,21 +210,4 @@ async function listen(t: TestContext, bed: PostgresRunBed): Promise<void> {
   const { mock } = t.mock.method(RunWaits.prototype, 'setListening')
   await bed.engine.grantLease({ ttlMs: 60_000 })
   await until(() => mock.calls.some((call) => call.arguments[0]))
-}
-
-async function holdSnapshot(server: TestPostgres): Promise<AsyncDisposable> {
-  const client = new pg.Client(server.url)
-  await client.connect()
-  await client.query('begin isolation level repeatable read; select 1')
-  return { [Symbol.asyncDispose]: () => client.end() }
-}
-
-async function fill(
-  bed: PostgresRunBed,
-  count: number,
-  factsOf: (index: number) => Partial<RunFacts>,
-  name = 'crowd',
-): Promise<void> {
-  const writes = Array.from({ length: count }, (_, index) => bed.creation(`${name}-${index}`, factsOf(index)))
-  for (const chunk of chunksOf(writes, 50)) await bed.write(...chunk)
 }

@@ -10,11 +10,11 @@ import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { commitOf } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { earlierOpener } from './fixtures/earlier-engine.ts'
-import { editRoutine } from './fixtures/routines.ts'
+import { forcedRosters } from './fixtures/old-snapshot.ts'
+import { type Edit, editRoutine } from './fixtures/routines.ts'
 import { RunStress } from './fixtures/run-stress.ts'
 
 type Opener = typeof openPostgresEngine
-type Edit = readonly [routine: string, find: RegExp, replace: string]
 
 const neighbour = commitOf('0.4.0')
 const current = [openPostgresEngine, openPostgresEngine, openPostgresEngine, openPostgresEngine]
@@ -72,10 +72,13 @@ describe('racing requests of runs', needsPostgres, () => {
 
   it('keep limits and fences, never deadlock, and miss no ending or wake-up', () => stress(1, current))
 
+  it('do so with rosters', () => stress(3, current, forcedRosters))
+
   it('do so beside engines of 0.4.0', onlyIf(isCommit(neighbour), 'in a whole clone'), async () => {
     using folder = temporaryFolder()
     const openOld = await earlierOpener(neighbour, folder.path)
     await stress(2, [openOld, openOld, openPostgresEngine, openPostgresEngine])
+    if (isThorough) await stress(4, [openOld, ...current.slice(1)], forcedRosters)
   })
 
   for (const [effect, violation, ...edits] of isThorough ? bugs : [])

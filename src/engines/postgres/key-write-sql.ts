@@ -3,6 +3,7 @@ import { pieceBytesMax } from '../../platform/run-store.ts'
 import { findHead, headVariables, isFlushOpenSql, latestSql, trimLock, turnLock } from './commit-order-sql.ts'
 import { news, partKinds, ring } from './engine-sql.ts'
 import {
+  beginEffects,
   effectsSql,
   endCalm,
   executeRound,
@@ -204,7 +205,7 @@ begin
   end if;
   if run_rounds is not null then
     ${findVersion}
-    effects := (last_version, null, null, null, null, '{}')::@.run_effects;
+    ${beginEffects}
   end if;
   if seen < head then
     perform from @.gaps where before > seen and after < seen;

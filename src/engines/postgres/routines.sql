@@ -295,6 +295,7 @@ declare
   touched text[];
   topics text;
   last_version bigint;
+  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
@@ -337,18 +338,21 @@ begin
     end if;
   end if;
   if run_rounds is not null then
-    select latest.version, coalesce(latest.calm_since, latest.version),
+    select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
       latest.is_async and latest.version > seen_version,
       latest.version < seen_version
       or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-    into last_version, calm_version, is_unflushed, is_version_lost
+    into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
     from @.run_commits latest
     order by latest.version desc
     limit 1;
     if is_version_lost then
       raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
     end if;
-    effects := (last_version, null, null, null, null, '{}')::@.run_effects;
+    effects := (last_version, null, kept_marks, null, null, '{}')::@.run_effects;
+    if kept_marks is not null then
+      perform set_config('cardumen.has_dead_lanes', 'on', true);
+    end if;
   end if;
   if seen < head then
     perform from @.gaps where before > seen and after < seen;
@@ -1076,16 +1080,17 @@ create function @.shown_version(system_id text, seen bigint, seen_version bigint
 returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 declare
   last_version bigint;
+  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   head bigint := @.head(system_id, seen);
 begin
-  select latest.version, coalesce(latest.calm_since, latest.version),
+  select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
     latest.version < seen_version
     or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-  into last_version, calm_version, is_unflushed, is_version_lost
+  into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
@@ -1104,6 +1109,7 @@ end $$;
 create function @.confirm_version(system_id text, seen bigint, seen_version bigint) returns bytea language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 declare
   last_version bigint;
+  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
@@ -1112,11 +1118,11 @@ begin
     raise insufficient_privilege;
   end if;
   perform @.head(system_id, seen);
-  select latest.version, coalesce(latest.calm_since, latest.version),
+  select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
     latest.version < seen_version
     or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-  into last_version, calm_version, is_unflushed, is_version_lost
+  into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
@@ -1410,6 +1416,19 @@ begin
   return 'Infinity';
 end $$;
 
+create function @.lanes_of(of_queue bytea) returns @.lanes[] language plpgsql stable as $$
+declare
+  lanes @.lanes[] := '{}';
+  lane @.lanes;
+begin
+  select * into lane from @.lanes where queue = of_queue order by id desc limit 1;
+  while found loop
+    lanes := lane || lanes;
+    select * into lane from @.lanes where queue = of_queue and id < lane.id order by id desc limit 1;
+  end loop;
+  return lanes;
+end $$;
+
 -- For how many versions a lane that is now created or parked must not be deleted or parked again.
 create function @.grace_of(of_queue bytea, of_lane bytea) returns bigint language plpgsql as $$
 declare
@@ -1428,8 +1447,7 @@ declare
 begin
   select *
   into entered
-  from @.lanes
-  where queue = case when run.is_exempt then '' else run.queue end and id = run.lane;
+  from @.lanes where queue = case when run.is_exempt then '' else run.queue end and id between run.lane and run.lane order by id desc limit 1;
   if not found then
     insert into @.lanes
     values (
@@ -1445,14 +1463,14 @@ begin
   then
     update @.lanes
     set floor = case when is_grouped then floor else least(floor, substring(run.age, 1, 17)) end, wake_ms = null
-    where queue = entered.queue and id = run.lane;
+    where ctid = (select ctid from @.lanes where queue = entered.queue and id between run.lane and run.lane order by id desc limit 1);
   end if;
   return entered;
 end $$;
 
 create function @.lower_floor(of_queue bytea, of_lane bytea, place bytea) returns void language plpgsql as $$
 begin
-  update @.lanes set floor = substring(place, 1, 17) where queue = of_queue and id = of_lane and place < floor;
+  update @.lanes set floor = substring(place, 1, 17) where ctid = (select ctid from @.lanes where queue = of_queue and id between of_lane and of_lane order by id desc limit 1) and place < floor;
 end $$;
 
 -- The place of a lane's first run, or of its first head that is not parked.
@@ -1491,7 +1509,7 @@ begin
     if (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - blocks > 4 + lane_blocks / cardinality(lanes)
       and new_floor > each_lane.floor
     then
-      update @.lanes set floor = new_floor where queue = each_lane.queue and id = each_lane.id;
+      update @.lanes set floor = new_floor where ctid = (select ctid from @.lanes where queue = each_lane.queue and id between each_lane.id and each_lane.id order by id desc limit 1);
     end if;
   end loop;
 end $$;
@@ -1504,28 +1522,53 @@ declare
   latest_turn bytea;
   new_place bytea;
 begin
-  for head in
-  select latest.ctid, latest.lane, latest.age, latest.turn
-  from @.lanes lane, lateral (
-    select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-    from @.heads
-    where group_id = run.line and lane = lane.id
-    order by version desc
-    limit 1) latest
-  where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
-  loop
-    if head.lane = entered.id then
-      if head.age < run.age then
-        return false;
+  if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+    for head in
+    select latest.ctid, latest.lane, latest.age, latest.turn
+    from unnest(@.lanes_of(entered.queue)) lane, lateral (
+      select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+      from @.heads
+      where group_id = run.line and lane = lane.id
+      order by version desc
+      limit 1) latest
+    where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
+    loop
+      if head.lane = entered.id then
+        if head.age < run.age then
+          return false;
+        end if;
+        row_id := head.ctid;
       end if;
-      row_id := head.ctid;
-    end if;
-    if latest_turn is null
-      or substring(head.turn, 10) > substring(latest_turn, 10)
-    then
-      latest_turn := head.turn;
-    end if;
-  end loop;
+      if latest_turn is null
+        or substring(head.turn, 10) > substring(latest_turn, 10)
+      then
+        latest_turn := head.turn;
+      end if;
+    end loop;
+  else
+    for head in
+    select latest.ctid, latest.lane, latest.age, latest.turn
+    from @.lanes lane, lateral (
+      select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+      from @.heads
+      where group_id = run.line and lane = lane.id
+      order by version desc
+      limit 1) latest
+    where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
+    loop
+      if head.lane = entered.id then
+        if head.age < run.age then
+          return false;
+        end if;
+        row_id := head.ctid;
+      end if;
+      if latest_turn is null
+        or substring(head.turn, 10) > substring(latest_turn, 10)
+      then
+        latest_turn := head.turn;
+      end if;
+    end loop;
+  end if;
   new_place := greatest(run.age, latest_turn || run.age) || case when entered.is_waiting then int8send(0) || int8send(-new_version) else '' end;
   update @.heads
   set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
@@ -1549,47 +1592,91 @@ declare
   lowered_lane bytea;
   lowered_place bytea;
 begin
-  for lowered_lane, lowered_place in
-  update @.heads head
-  set version = new_version,
-    age = first.age,
-    due_ms = coalesce(first.due_ms, clock_ms),
-    turn = due.turn,
-    place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
-    wake_ms = case when first.age is not null then due.wake_ms end
-  from (
-    select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
-      coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
-      case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+  if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+    for lowered_lane, lowered_place in
+    update @.heads head
+    set version = new_version,
+      age = first.age,
+      due_ms = coalesce(first.due_ms, clock_ms),
+      turn = due.turn,
+      place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
+      wake_ms = case when first.age is not null then due.wake_ms end
     from (
-      select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
-      from @.lanes
-      where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
-    ) lane,
-      lateral (
-        select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-        from @.heads
-        where group_id = groups[nth] and lane = lane.id
-        order by version desc
-        limit 1) old
-    where old.age is not null
-    offset 0
-  ) due
-  left join lateral (
-    select age, due_ms
-    from @.live_runs
-    where lane = due.lane and line = due.group_id and age >= due.age
-    order by age
-    limit 1
-  ) first on true
-  where head.ctid = due.row_id
-    and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
-  returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
-  loop
-    if lowered_place is not null then
-      perform @.lower_floor(of_queue, lowered_lane, lowered_place);
-    end if;
-  end loop;
+      select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
+        coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
+        case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+      from (
+        select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
+        from unnest(@.lanes_of(of_queue)) lane
+        where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
+      ) lane,
+        lateral (
+          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+          from @.heads
+          where group_id = groups[nth] and lane = lane.id
+          order by version desc
+          limit 1) old
+      where old.age is not null
+      offset 0
+    ) due
+    left join lateral (
+      select age, due_ms
+      from @.live_runs
+      where lane = due.lane and line = due.group_id and age >= due.age
+      order by age
+      limit 1
+    ) first on true
+    where head.ctid = due.row_id
+      and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+    returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
+    loop
+      if lowered_place is not null then
+        perform @.lower_floor(of_queue, lowered_lane, lowered_place);
+      end if;
+    end loop;
+  else
+    for lowered_lane, lowered_place in
+    update @.heads head
+    set version = new_version,
+      age = first.age,
+      due_ms = coalesce(first.due_ms, clock_ms),
+      turn = due.turn,
+      place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
+      wake_ms = case when first.age is not null then due.wake_ms end
+    from (
+      select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
+        coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
+        case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+      from (
+        select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
+        from @.lanes lane
+        where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
+      ) lane,
+        lateral (
+          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+          from @.heads
+          where group_id = groups[nth] and lane = lane.id
+          order by version desc
+          limit 1) old
+      where old.age is not null
+      offset 0
+    ) due
+    left join lateral (
+      select age, due_ms
+      from @.live_runs
+      where lane = due.lane and line = due.group_id and age >= due.age
+      order by age
+      limit 1
+    ) first on true
+    where head.ctid = due.row_id
+      and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+    returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
+    loop
+      if lowered_place is not null then
+        perform @.lower_floor(of_queue, lowered_lane, lowered_place);
+      end if;
+    end loop;
+  end if;
 end $$;
 
 -- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run. The heads of
@@ -1635,18 +1722,33 @@ begin
   end if;
   if 'Infinity' > any(wakes_ms || slot_wakes_ms) then
     -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
-    update @.heads
-    set wake_ms = null
-    where ctid = any(array(
-      select marker.ctid
-      from @.lanes lane, lateral (
-        select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-        from @.heads
-        where group_id = '' and lane = lane.id
-        order by version desc
-        limit 1) marker
-      where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
-    ));
+    if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+      update @.heads
+      set wake_ms = null
+      where ctid = any(array(
+        select marker.ctid
+        from unnest(@.lanes_of(settings.id)) lane, lateral (
+          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+          from @.heads
+          where group_id = '' and lane = lane.id
+          order by version desc
+          limit 1) marker
+        where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
+      ));
+    else
+      update @.heads
+      set wake_ms = null
+      where ctid = any(array(
+        select marker.ctid
+        from @.lanes lane, lateral (
+          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+          from @.heads
+          where group_id = '' and lane = lane.id
+          order by version desc
+          limit 1) marker
+        where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
+      ));
+    end if;
   end if;
   ignored := @.settle_heads(
     settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms
@@ -1702,6 +1804,7 @@ declare
   ignored text;
   budgets @.budget[];
   unaffected bytea[];
+  queue_lanes @.lanes[];
   each_lane @.lanes;
   hashes bytea[];
   woken @.lanes[];
@@ -1724,7 +1827,12 @@ begin
       select * into settings from @.queues where id = total.queue;
       settings.id := total.queue;
       if settings.is_limited and total.may_free then
-        foreach each_lane in array array(select lane from @.lanes lane where queue = settings.id) loop
+        if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+          queue_lanes := array(select lane from unnest(@.lanes_of(settings.id)) lane where queue = settings.id);
+        else
+          queue_lanes := array(select lane from @.lanes lane where queue = settings.id);
+        end if;
+        foreach each_lane in array queue_lanes loop
           if each_lane.wake_ms is not null then
             update @.lanes set wake_ms = null where queue = settings.id and id = each_lane.id;
           end if;
@@ -1877,6 +1985,218 @@ begin
   perform @.apply_moves(moves, new_version, clock_ms);
 end $$;
 
+-- The result has no version if the work has no such roster.
+create function @.roster_of(effects @.run_effects, kind bytea, of_module bytea) returns @.tallies language plpgsql as $$
+declare
+  roster @.tallies;
+begin
+  if (effects.marks[1] % 4 = -1) then
+    select *
+    into roster
+    from @.tallies
+    where queue = decode('ff', 'hex') || int4send(effects.marks[1]) and group_id = kind || sha256(of_module)
+    order by version desc
+    limit 1;
+    if not found then
+      roster := (null, effects.marks[1] / -4 * 16000::float8, 0, 0, 0, decode('ff', 'hex') || int4send(effects.marks[1]), kind || sha256(of_module), null, null, null)::@.tallies;
+    end if;
+  end if;
+  return roster;
+end $$;
+
+create function @.save_roster(effects @.run_effects, roster @.tallies) returns @.tallies language plpgsql as $$
+begin
+  if cardinality(roster.turns) > 512 or pg_column_size(roster.turns) > 65536 then
+    roster.turns := null;
+    roster.start_counts := null;
+  end if;
+  delete from @.tallies where queue = roster.queue and group_id = roster.group_id and version = roster.version;
+  roster.version := greatest(roster.version + 1, effects.version);
+  insert into @.tallies values (roster.*);
+  return roster;
+end $$;
+
+-- This and "end_rosters" also change the latest commit, since a claim that takes nothing records none of its own.
+create function @.begin_rosters(effects @.run_effects) returns @.run_effects language plpgsql as $$
+begin
+  if (effects.marks[1] % 4 = -1) then
+    return effects;
+  end if;
+  effects.marks := (-4 * floor(floor(date_part('epoch', clock_timestamp()) * 1000) / 16000)::int - 1) || effects.marks;
+  update @.run_commits set marks = effects.marks[1] || marks where version = (select version from @.run_commits order by version desc limit 1);
+  delete from @.tallies where queue = decode('ff', 'hex') || int4send(effects.marks[1]);
+  return effects;
+end $$;
+
+create function @.end_rosters(effects @.run_effects) returns @.run_effects language plpgsql as $$
+begin
+  if (effects.marks[1] % 4 = -1) then
+    effects.marks := nullif(effects.marks[2 :], '{}');
+    update @.run_commits set marks = marks[2 :] where version = (select version from @.run_commits order by version desc limit 1);
+  end if;
+  return effects;
+end $$;
+
+create function @.enrol_puts(effects @.run_effects, puts @.live_runs[]) returns void language plpgsql as $$
+begin
+  perform @.enrol_lanes(effects, module, array_agg(case when is_exempt then '' else queue end || decode('ff', 'hex') || route))
+  from unnest(puts)
+  where lane is not null
+  group by module;
+  perform @.enrol_runs(effects, module, array_agg(key)) from unnest(puts) where state = 'running' group by module;
+end $$;
+
+-- The first search marks the dead entries that no snapshot needs, so only the second counts.
+create function @.has_dead_lanes(of_work int) returns bool language plpgsql as $$
+declare
+  entries bigint;
+  live_count int;
+begin
+  for search in 1 .. 2 loop
+    entries := pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx'));
+    perform from @.lanes where work_mark = of_work and wake_ms is null order by queue limit 64;
+    get diagnostics live_count = row_count;
+    if (pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx')) - entries - live_count > 16) is not true then
+      return false;
+    end if;
+  end loop;
+  return true;
+end $$;
+
+-- Finds or begins the roster that serves the offer, if any. It ends the rosters if their time is up, or the clock was
+-- set back: a claim of 0.4.0 may then have shortened the wait for a rate, without a commit.
+create function @.lane_roster(inout effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
+language plpgsql as $$
+begin
+  roster := @.roster_of(effects, 'lanes', (offer.scope).module);
+  if clock_ms < roster.forget_ms + roster.interrupted or clock_ms >= roster.forget_ms + 112000 then
+    effects := @.end_rosters(effects);
+    roster := null;
+  end if;
+  if roster.version is null and @.has_dead_lanes(offer.work_mark) then
+    effects := @.begin_rosters(effects);
+    roster := @.roster_of(effects, 'lanes', (offer.scope).module);
+    select coalesce(array_agg(queue || decode('ff', 'hex') || route), '{}'), array_agg(case when wake_ms > roster.forget_ms then floor(least(wake_ms - roster.forget_ms, 112000))::int end)
+    into roster.turns, roster.start_counts
+    from (
+      select queue, route, min(coalesce(wake_ms, 0)) as wake_ms, count(*) as lane_count
+      from (
+        select * from @.lanes lane where work_mark = offer.work_mark and wake_ms is null and @.has_runs(lane)
+        union all
+        select * from @.lanes where work_mark = offer.work_mark and wake_ms < roster.forget_ms + 112000
+        limit 4096
+      ) lane
+      group by queue, route
+    ) entry
+    having coalesce(sum(lane_count), 0) < 4096;
+    roster.interrupted := greatest(roster.interrupted, case when clock_ms > roster.forget_ms then floor(least(clock_ms - roster.forget_ms, 112000))::int end);
+    roster := @.save_roster(effects, roster);
+  end if;
+  if greatest(offer.now_ms, clock_ms) >= roster.forget_ms + 112000 then
+    roster := null;
+  end if;
+end $$;
+
+-- Makes the next claim look at these entries. Every write that may let a run begin earlier must lead here.
+create function @.enrol_lanes(effects @.run_effects, of_module bytea, names bytea[]) returns void language plpgsql as $$
+declare
+  roster @.tallies := @.roster_of(effects, 'lanes', of_module);
+begin
+  if roster.turns is null
+    or names <@ array(select name from unnest(roster.turns, roster.start_counts) entry(name, wait_ms) where wait_ms is null)
+  then
+    return;
+  end if;
+  select array_agg(name), array_agg(wait_ms)
+  into roster.turns, roster.start_counts
+  from (
+    select name, wait_ms from unnest(roster.turns, roster.start_counts) entry(name, wait_ms) where name <> all(names)
+    union
+    select unnest(names), null
+  ) entry;
+  perform @.save_roster(effects, roster);
+end $$;
+
+create function @.enrol_woken(effects @.run_effects, lanes @.lanes[]) returns void language plpgsql as $$
+begin
+  perform @.enrol_lanes(effects, module, array_agg(queue || decode('ff', 'hex') || route)) from unnest(lanes) group by module;
+end $$;
+
+-- Parks the scope's lanes of a queue in the roster, which has no grace.
+create function @.defer_lanes(effects @.run_effects, scope @.scope, of_queue bytea, until_ms float8, clock_ms float8)
+returns void language plpgsql as $$
+declare
+  roster @.tallies := @.roster_of(effects, 'lanes', scope.module);
+begin
+  if roster.turns is null then
+    return;
+  end if;
+  select coalesce(array_agg(name), '{}'), array_agg(wait_ms)
+  into roster.turns, roster.start_counts
+  from (
+    select name,
+      case when queue = of_queue and (entry.module = scope.module and (entry.queue = any(scope.queues)) = scope.has_only_queues
+        and (entry.route = any(scope.routes)) = scope.has_only_routes) then case when until_ms > roster.forget_ms then floor(least(until_ms - roster.forget_ms, 112000))::int end else wait_ms end
+    from (
+      select name, wait_ms, scope.module,
+        substring(name, 1, position(decode('ff', 'hex') in name) - 1) as queue,
+        substring(name, position(decode('ff', 'hex') in name) + 1) as route
+      from unnest(roster.turns, roster.start_counts) listed(name, wait_ms)
+    ) entry
+  ) deferred(name, wait_ms)
+  where wait_ms is distinct from 112000;
+  roster.interrupted := greatest(roster.interrupted, case when clock_ms > roster.forget_ms then floor(least(clock_ms - roster.forget_ms, 112000))::int end);
+  perform @.save_roster(effects, roster);
+end $$;
+
+-- Finds the rows of a work's running runs. As in "has_dead_lanes", only a second search shows an old snapshot.
+create function @.running_rows(inout effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
+declare
+  roster @.tallies := @.roster_of(effects, 'runs', of_module);
+  blocks bigint;
+  running_count int;
+begin
+  if roster.turns is not null then
+    row_ids := array(select ctid from unnest(roster.turns) listed,
+      lateral (select ctid, key, state, module from @.live_runs where key = listed limit 1) run
+      where state = 'running' and module = of_module);
+    return;
+  end if;
+  for search in 1 .. 2 loop
+    blocks := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
+    select array_agg(ctid) filter (where module = of_module), count(*)
+    into row_ids, running_count
+    from @.live_runs
+    where state = 'running';
+    blocks := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - blocks;
+    if roster.version is not null or blocks <= 24 + 4 * running_count then
+      return;
+    end if;
+  end loop;
+  effects := @.begin_rosters(effects);
+  roster := @.roster_of(effects, 'runs', of_module);
+  roster.turns := array(select key from @.live_runs where ctid = any(row_ids));
+  perform @.save_roster(effects, roster);
+end $$;
+
+-- Every write that makes a run running must lead here.
+create function @.enrol_runs(effects @.run_effects, of_module bytea, keys bytea[]) returns void language plpgsql as $$
+declare
+  roster @.tallies := @.roster_of(effects, 'runs', of_module);
+begin
+  if roster.turns is null or keys <@ roster.turns then
+    return;
+  end if;
+  roster.turns := array(select distinct unnest(roster.turns || keys));
+  if cardinality(roster.turns) > roster.kept then
+    roster.turns := array(select key from unnest(roster.turns) listed,
+      lateral (select ctid, key, state, module from @.live_runs where key = listed limit 1) run
+      where state = 'running' and module = of_module);
+    roster.kept := least(cardinality(roster.turns) * 3 / 2 + 8, 512);
+  end if;
+  perform @.save_roster(effects, roster);
+end $$;
+
 -- Makes a request wake a worker for each of these lanes.
 create function @.waking(effects @.run_effects, lanes @.lanes[]) returns @.run_effects language plpgsql as $$
 declare
@@ -1888,6 +2208,9 @@ begin
     end if;
   end loop;
   effects.woken := effects.woken || lanes;
+  if (effects.marks[1] % 4 = -1) then
+    perform @.enrol_woken(effects, lanes);
+  end if;
   return effects;
 end $$;
 
@@ -2025,8 +2348,7 @@ begin
               -- The lane may be parked until a time that only this run has needed.
               update @.lanes
               set wake_ms = null
-              where queue = case when old.is_exempt then '' else old.queue end
-                and id = old.lane
+              where ctid = (select ctid from @.lanes where queue = case when old.is_exempt then '' else old.queue end and id between old.lane and old.lane order by id desc limit 1)
                 and nullif(wake_ms, 'Infinity') is not null;
             end if;
             if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
@@ -2097,31 +2419,36 @@ begin
       lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
     where run.ctid = stored.row_id;
   end if;
-  if changes.enters_lines and not is_early then
-    declare
-      entering @.live_runs;
-      entered @.lanes;
-      entered_age bytea;
-      woken @.lanes[];
-    begin
-      foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
-        continue when entering.lane is null;
-        -- The first of a series of starts has prepared the lane for the younger ones.
-        if (entering.lane = entered.id and entering.age >= entered_age) is not true then
-          entered := @.enter_lane(entering, new_version);
-          entered_age := entering.age;
-        end if;
-        woken := woken || entered;
-        if entered.is_grouped then
-          if @.enter_line(entering, entered, new_version) then
-            if has_settings then
-              moves := moves || (entering.queue, entering.group_id, 0, 0, 0, false)::@.move;
+  if not is_early then
+    if changes.enters_lines then
+      declare
+        entering @.live_runs;
+        entered @.lanes;
+        entered_age bytea;
+        woken @.lanes[];
+      begin
+        foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
+          continue when entering.lane is null;
+          -- The first of a series of starts has prepared the lane for the younger ones.
+          if (entering.lane = entered.id and entering.age >= entered_age) is not true then
+            entered := @.enter_lane(entering, new_version);
+            entered_age := entering.age;
+          end if;
+          woken := woken || entered;
+          if entered.is_grouped then
+            if @.enter_line(entering, entered, new_version) then
+              if has_settings then
+                moves := moves || (entering.queue, entering.group_id, 0, 0, 0, false)::@.move;
+              end if;
             end if;
           end if;
-        end if;
-      end loop;
-      effects.woken := effects.woken || woken;
-    end;
+        end loop;
+        effects.woken := effects.woken || woken;
+      end;
+    end if;
+    if (effects.marks[1] % 4 = -1) then
+      perform @.enrol_puts(effects, changes.started || changes.changed);
+    end if;
   end if;
 
   if accounted is not null then
@@ -2358,12 +2685,20 @@ create function @.others_of(offer @.offer) returns @.scope[] language sql immuta
   return array(select other from pg_catalog.jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
 
 -- How many places under a queue's limits each scope may take.
-create function @.places_of(scopes @.scope[], lanes @.lanes[]) returns float8[] language plpgsql as $$
+create function @.places_of(inout effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
+language plpgsql as $$
 declare
   other @.scope;
-  places float8[];
+  running record;
 begin
   foreach other in array scopes loop
+    if not exists (select from unnest(lanes) lane where (lane.module = other.module and (lane.queue = any(other.queues)) = other.has_only_queues
+      and (lane.route = any(other.routes)) = other.has_only_routes)) then
+      places := places || 0::float8;
+      continue;
+    end if;
+    running := @.running_rows(effects, other.module);
+    effects := running.effects;
     places := places || (
       select greatest(
         other.slots - count(*),
@@ -2372,15 +2707,12 @@ begin
       from (
         select module, route, owner, case when is_exempt then '' else queue end as queue
         from @.live_runs
-        where state = 'running'
+        where ctid = any(running.row_ids)
       ) run
-      where exists (select from unnest(lanes) lane where (lane.module = other.module and (lane.queue = any(other.queues)) = other.has_only_queues
-        and (lane.route = any(other.routes)) = other.has_only_routes))
-        and ((run.module = other.module and (run.queue = any(other.queues)) = other.has_only_queues
-          and (run.route = any(other.routes)) = other.has_only_routes) or run.module = other.module and run.owner = any(other.workers))
+      where (run.module = other.module and (run.queue = any(other.queues)) = other.has_only_queues
+        and (run.route = any(other.routes)) = other.has_only_routes) or run.owner = any(other.workers)
     );
   end loop;
-  return places;
 end $$;
 
 -- Whether one of these lanes has a due run of the candidate's group that goes before it.
@@ -2399,9 +2731,9 @@ begin
   );
 end $$;
 
--- Those of a queue's other lanes that some worker takes. It frees the own heads that are parked behind any further
--- lane.
-create function @.served_lanes(offer @.offer, of_queue bytea, rest @.lanes[]) returns @.lanes[] language plpgsql as $$
+-- Those of a queue's other lanes that some worker takes. It frees the heads of the own "blocked" lanes that are parked
+-- behind any further lane.
+create function @.served_lanes(offer @.offer, blocked @.lanes[], rest @.lanes[]) returns @.lanes[] language plpgsql as $$
 declare
   served @.lanes[];
   ids bytea[];
@@ -2412,13 +2744,9 @@ begin
   from unnest(rest) lane
   where exists (select from unnest(@.others_of(offer)) other where (lane.module = other.module and (lane.queue = any(other.queues)) = other.has_only_queues
     and (lane.route = any(other.routes)) = other.has_only_routes));
-  for freed in
-  update @.lanes lane
-  set blockers = null
-  where queue = of_queue and not blockers <@ ids and (lane.module = (offer.scope).module and (lane.queue = any((offer.scope).queues)) = (offer.scope).has_only_queues
-    and (lane.route = any((offer.scope).routes)) = (offer.scope).has_only_routes)
-  returning *
-  loop
+  foreach freed in array coalesce(blocked, '{}') loop
+    continue when freed.blockers <@ ids;
+    update @.lanes set blockers = null where ctid = (select ctid from @.lanes where queue = freed.queue and id between freed.id and freed.id order by id desc limit 1);
     perform @.free_heads(freed, 1e300::float8, 1e300::float8);
   end loop;
   return served;
@@ -2503,7 +2831,7 @@ begin
     );
     update @.lanes
     set blockers = others
-    where queue = of_queue and id = first.lane and blockers is distinct from others;
+    where ctid = (select ctid from @.lanes where queue = of_queue and id between first.lane and first.lane order by id desc limit 1) and blockers is distinct from others;
   end loop;
 end $$;
 
@@ -2539,7 +2867,8 @@ end $$;
 -- Claims up to "wanted" runs of one queue. It appends their version, number and marks to the answer, which is stored,
 -- and so must not have a key that may be erased.
 create function @.claim_from(
-  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool, clock_ms float8
+  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool, has_roster bool,
+  clock_ms float8
 ) returns @.visit language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
@@ -2591,6 +2920,8 @@ begin
       its_turn bytea;
       own_turn_names bytea[];
       is_left bool;
+      queue_lanes @.lanes[];
+      blocked @.lanes[];
       each_lane @.lanes;
       has_slot bool;
       run @.live_runs;
@@ -2601,6 +2932,7 @@ begin
       behind_count int;
       ignored_count int;
       others @.scope[];
+      counted record;
       places float8[];
       taker int;
       takers int[];
@@ -2608,19 +2940,25 @@ begin
       candidate_blocks bigint;
     begin
       if settings.is_limited then
-        perform from @.lanes lane
-        where queue = of_queue and (blockers is not null or not (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-          and (lane.route = any(scope.routes)) = scope.has_only_routes))
-        limit 1;
-        if found then
-          rest := (
-            select array_agg(lane) from @.lanes lane where queue = of_queue and not (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-              and (lane.route = any(scope.routes)) = scope.has_only_routes)
-          );
-          served := @.served_lanes(offer, of_queue, rest);
+        if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+          queue_lanes := array(select lane from unnest(@.lanes_of(of_queue)) lane where queue = of_queue);
+        else
+          queue_lanes := array(select lane from @.lanes lane where queue = of_queue);
+        end if;
+        foreach each_lane in array queue_lanes loop
+          if not (each_lane.module = scope.module and (each_lane.queue = any(scope.queues)) = scope.has_only_queues
+            and (each_lane.route = any(scope.routes)) = scope.has_only_routes) then
+            rest := rest || each_lane;
+          elsif each_lane.blockers is not null then
+            blocked := blocked || each_lane;
+          end if;
+        end loop;
+        if rest is not null or blocked is not null then
+          served := @.served_lanes(offer, blocked, rest);
         end if;
         if settings.has_group_limits or settings.group_rate_ms is not null then
-          foreach each_lane in array array(select lane from @.lanes lane where queue = of_queue and is_grouped) loop
+          foreach each_lane in array queue_lanes loop
+            continue when not each_lane.is_grouped;
             perform @.free_due_heads(each_lane, new_version, clock_ms);
             continue when not (each_lane.module = scope.module and (each_lane.queue = any(scope.queues)) = scope.has_only_queues
               and (each_lane.route = any(scope.routes)) = scope.has_only_routes);
@@ -2643,47 +2981,83 @@ begin
       end if;
       lane_blocks := pg_stat_get_xact_blocks_fetched('@.lanes'::regclass);
       candidate_blocks := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
-      floors := array(
-        select (
-          lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
-          (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-            and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true
-        )::@.candidate
-        from @.lanes lane,
-          lateral (
-            (
-              select place, age, group_id, due_ms
-              from @.heads head
-              where lane.is_grouped and lane = lane.id and head.wake_ms is null and place >= lane.floor
-              order by place
-              limit 1
-            )
-            union all
-            (
-              select age, age, line, due_ms
-              from @.live_runs
-              where not lane.is_grouped and lane = lane.id and line = '' and age >= lane.floor
-              order by age
-              limit 1
-            )
-          ) firsts
-        where lane.queue = of_queue and (
-          (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-            and (lane.route = any(scope.routes)) = scope.has_only_routes)
-          or settings.is_limited
-          or exists (select from @.lanes where queue = of_queue and is_grouped)
-        )
-        order by lane.rank, place
-      );
+      if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+        floors := array(
+          select (
+            lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
+            (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+              and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true
+          )::@.candidate
+          from unnest(@.lanes_of(of_queue)) lane,
+            lateral (
+              (
+                select place, age, group_id, due_ms
+                from @.heads head
+                where lane.is_grouped and lane = lane.id and head.wake_ms is null and place >= lane.floor
+                order by place
+                limit 1
+              )
+              union all
+              (
+                select age, age, line, due_ms
+                from @.live_runs
+                where not lane.is_grouped and lane = lane.id and line = '' and age >= lane.floor
+                order by age
+                limit 1
+              )
+            ) firsts
+          where lane.queue = of_queue and (
+            (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+              and (lane.route = any(scope.routes)) = scope.has_only_routes)
+            or settings.is_limited
+            or exists (select from unnest(@.lanes_of(of_queue)) other where queue = of_queue and is_grouped)
+          )
+          order by lane.rank, place
+        );
+      else
+        floors := array(
+          select (
+            lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
+            (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+              and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true
+          )::@.candidate
+          from @.lanes lane,
+            lateral (
+              (
+                select place, age, group_id, due_ms
+                from @.heads head
+                where lane.is_grouped and lane = lane.id and head.wake_ms is null and place >= lane.floor
+                order by place
+                limit 1
+              )
+              union all
+              (
+                select age, age, line, due_ms
+                from @.live_runs
+                where not lane.is_grouped and lane = lane.id and line = '' and age >= lane.floor
+                order by age
+                limit 1
+              )
+            ) firsts
+          where lane.queue = of_queue and (
+            (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+              and (lane.route = any(scope.routes)) = scope.has_only_routes)
+            or settings.is_limited
+            or exists (select from @.lanes other where queue = of_queue and is_grouped)
+          )
+          order by lane.rank, place
+        );
+      end if;
       if (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - candidate_blocks
         > 16 + cardinality(floors) + pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks
       then
         lane_blocks := pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks;
-        perform @.raise_floors(array(select lane from @.lanes lane where lane.queue = of_queue and (
+        queue_lanes := @.lanes_of(of_queue);
+        perform @.raise_floors(array(select lane from unnest(queue_lanes) lane where lane.queue = of_queue and (
           (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes)
           or settings.is_limited
-          or exists (select from @.lanes where queue = of_queue and is_grouped)
+          or exists (select from unnest(queue_lanes) other where queue = of_queue and is_grouped)
         )), lane_blocks);
       end if;
       pool := floors;
@@ -2751,7 +3125,9 @@ begin
           );
           continue when taker is null;
           if places is null and (whole.running > 0 or taker = any(takers) or others[taker].has_only_routes) then
-            places := @.places_of(others, served);
+            counted := @.places_of(effects, others, served);
+            effects := counted.effects;
+            places := counted.places;
             taker := (
               select min(ordinality)
               from unnest(served) lane, unnest(others) with ordinality other
@@ -2962,17 +3338,19 @@ begin
       effects.answer || float8send(new_version) || int4send(cardinality(marks)) || @.sized(array_send(marks)),
       effects.claimed || claimed
     )::@.run_effects;
+    if (effects.marks[1] % 4 = -1) then
+      perform @.enrol_runs(effects, scope.module, keys);
+    end if;
     if new_version % 61 < cardinality(keys) then
       foreach first in array floors loop
         update @.lanes
         set floor = substring(first.place, 1, 17),
           version = greatest(version, new_version + case when settings.is_limited or is_waiting then 0 else 1024 end)
-        where queue = of_queue
-          and id = first.lane
+        where ctid = (select ctid from @.lanes where queue = of_queue and id between first.lane and first.lane order by id desc limit 1)
           and first.is_own
           and (floor <> substring(first.place, 1, 17) or version <= new_version - 1024);
       end loop;
-      perform @.rest_lanes(array(select lane from @.lanes lane where queue = of_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+      perform @.rest_lanes(array(select lane from unnest(@.lanes_of(of_queue)) lane where (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
         and (lane.route = any(scope.routes)) = scope.has_only_routes) and version < new_version - 32768), null, new_version);
     end if;
   end if;
@@ -3005,13 +3383,25 @@ begin
     ignored := @.settle_heads(of_queue, groups, ranks, turn_head, turn_names, null, null, new_version, clock_ms);
   end if;
   if keys is null then
-    select array_agg(lane)
-    into own
-    from @.lanes lane
-    where queue = of_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-      and (lane.route = any(scope.routes)) = scope.has_only_routes)
-    having bool_or(wake_ms is null and version <= effects.version)
-      and (may_park or max(version) <= new_version - 1024);
+    if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+      select coalesce(array_agg(lane), '{}')
+      into own
+      from unnest(@.lanes_of(of_queue)) lane
+      where queue = of_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+        and (lane.route = any(scope.routes)) = scope.has_only_routes)
+      having has_roster
+        or bool_or(wake_ms is null and version <= effects.version)
+        and (may_park or max(version) <= new_version - 1024);
+    else
+      select coalesce(array_agg(lane), '{}')
+      into own
+      from @.lanes lane
+      where queue = of_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+        and (lane.route = any(scope.routes)) = scope.has_only_routes)
+      having has_roster
+        or bool_or(wake_ms is null and version <= effects.version)
+        and (may_park or max(version) <= new_version - 1024);
+    end if;
     if found then
       is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
       and not exists (
@@ -3019,7 +3409,10 @@ begin
       )
       and not exists (select from unnest(budgets || whole) where reserved > 0 or interrupted > 0 and floors <> '{}');
       if is_parked then
-        is_parked := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version);
+        if has_roster then
+          perform @.defer_lanes(effects, scope, of_queue, coalesce(retry_ms, 'Infinity'), clock_ms);
+        end if;
+        is_parked := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version) or has_roster is true;
       end if;
     end if;
   end if;
@@ -3053,11 +3446,20 @@ declare
   parked_until_ms float8;
   was_idle bool;
   has_limits bool;
+  reviewed record;
+  roster @.tallies;
+  has_roster bool;
 begin
   effects.answer := '';
   if is_ahead then
     offer.now_ms := clock_ms;
     effects.answer := float8send(clock_ms);
+  end if;
+  if (effects.marks[1] % 4 = -1) or effects.version % 31 = 0 then
+    reviewed := @.lane_roster(effects, offer, clock_ms);
+    effects := reviewed.effects;
+    roster := reviewed.roster;
+    has_roster := roster.turns is not null;
   end if;
   <<rounds>>
   loop
@@ -3066,7 +3468,22 @@ begin
       pending := again;
       again := null;
     else
-      if scope.has_only_queues and cardinality(scope.queues) <= 16 then
+      if has_roster then
+        page_size := 512 + 1;
+        was_idle := (select is_idle from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1);
+        select coalesce(array_agg(distinct queue order by queue) filter (where is_due), '{}'),
+          roster.forget_ms + least(min(wait_ms) filter (where not is_due), 112000)
+        into pending, parked_until_ms
+        from (
+          select name, wait_ms, scope.module,
+            substring(name, 1, position(decode('ff', 'hex') in name) - 1) as queue,
+            substring(name, position(decode('ff', 'hex') in name) + 1) as route
+          from unnest(roster.turns, roster.start_counts) listed(name, wait_ms)
+        ) entry,
+          lateral (select (roster.forget_ms + wait_ms > greatest(offer.now_ms, clock_ms)) is not true as is_due) due
+        where (entry.module = scope.module and (entry.queue = any(scope.queues)) = scope.has_only_queues
+          and (entry.route = any(scope.routes)) = scope.has_only_routes);
+      elsif scope.has_only_queues and cardinality(scope.queues) <= 16 then
         page_size := 16 + 1;
         select array(
           select distinct queue
@@ -3153,7 +3570,7 @@ begin
       else 1
     end;
     foreach of_queue in array pending loop
-      visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= 2, clock_ms);
+      visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= 2, has_roster, clock_ms);
       effects := visit.effects;
       missing := missing - visit.taken;
       retry_ms := least(retry_ms, visit.retry_ms);
@@ -3176,6 +3593,7 @@ begin
 
   if has_limits and retry_ms is not null or parked_until_ms is not null then
     if @.rewind_rates(clock_ms) then
+      effects := @.end_rosters(effects);
       retry_ms := '-Infinity';
     end if;
   end if;
@@ -3196,6 +3614,9 @@ end $$;
 -- wakes another.
 create function @.note_offer(effects @.run_effects, offer @.offer, has_room bool, last_queue bytea)
 returns @.run_effects language plpgsql as $$
+declare
+  queue_lanes @.lanes[];
+  each_lane @.lanes;
 begin
   update @.idle_offers set is_idle = has_room where ctid = (select ctid from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1);
   if has_room then
@@ -3222,11 +3643,18 @@ begin
     end if;
     return effects;
   end if;
-  return @.waking(
-    effects,
-    array(select lane from @.lanes lane where queue = last_queue and (lane.module = (offer.scope).module and (lane.queue = any((offer.scope).queues)) = (offer.scope).has_only_queues
-      and (lane.route = any((offer.scope).routes)) = (offer.scope).has_only_routes) limit 1)
-  );
+  if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+    queue_lanes := array(select lane from unnest(@.lanes_of(last_queue)) lane where queue = last_queue);
+  else
+    queue_lanes := array(select lane from @.lanes lane where queue = last_queue);
+  end if;
+  foreach each_lane in array queue_lanes loop
+    if (each_lane.module = (offer.scope).module and (each_lane.queue = any((offer.scope).queues)) = (offer.scope).has_only_queues
+      and (each_lane.route = any((offer.scope).routes)) = (offer.scope).has_only_routes) then
+      return @.waking(effects, array[each_lane]);
+    end if;
+  end loop;
+  return effects;
 end $$;
 
 -- Answers with the latest version, and with the indexes of the subjects that hold. "name" is a run's key or a queue's
@@ -3371,6 +3799,7 @@ declare
   reason text;
   is_lost bool;
   last_version bigint;
+  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
@@ -3423,11 +3852,11 @@ begin
     end loop;
     lacks_lines := case when is_busy then true else not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) end;
   end if;
-  select latest.version, coalesce(latest.calm_since, latest.version),
+  select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
     (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
     required_keys is not null and not exists (select from @.kv where k = required_keys[1])
-  into last_version, calm_version, is_unflushed, is_plain, is_absent
+  into last_version, kept_marks, calm_version, is_unflushed, is_plain, is_absent
   from @.run_commits latest
   order by latest.version desc
   limit 1;
@@ -3446,11 +3875,11 @@ begin
     if has_restarted then
       head := @.turn(system_id, seen);
     end if;
-    select latest.version, coalesce(latest.calm_since, latest.version),
+    select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
       latest.is_async and latest.version > seen_version,
       latest.version < seen_version
       or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-    into last_version, calm_version, is_unflushed, is_version_lost
+    into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
     from @.run_commits latest
     order by latest.version desc
     limit 1;
@@ -3500,7 +3929,10 @@ begin
       answer := '';
     end if;
   end if;
-  effects := (last_version, null, null, null, null, '{}')::@.run_effects;
+  effects := (last_version, null, kept_marks, null, null, '{}')::@.run_effects;
+  if kept_marks is not null then
+    perform set_config('cardumen.has_dead_lanes', 'on', true);
+  end if;
   foreach run_round in array run_rounds loop
     failed := case when is_absent then run_round.guarded end;
     if lacks_lines then
@@ -3516,16 +3948,18 @@ begin
       elsif not is_busy then
         queued_ms := 0;
       end if;
-      select latest.version, latest.is_async and latest.version > seen_version
-      into last_version, is_unflushed
+      select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, latest.is_async and latest.version > seen_version
+      into last_version, kept_marks, is_unflushed
       from @.run_commits latest
       order by latest.version desc
       limit 1;
-      effects.version := last_version;
-      if early.version is not null then
+      if early.version is null then
+        effects.version := last_version;
+        effects.marks := kept_marks;
+      else
         written_version := early.version;
         effects.version := last_version + 1;
-        effects.marks := early.marks;
+        effects.marks := kept_marks || (run_round.changes).marks;
         if (run_round.changes).enters_lines then
           declare
             entering @.live_runs;
@@ -3549,6 +3983,9 @@ begin
             end loop;
             effects.woken := effects.woken || woken;
           end;
+        end if;
+        if (effects.marks[1] % 4 = -1) then
+          perform @.enrol_puts(effects, (run_round.changes).started || (run_round.changes).changed);
         end if;
         run_round.changes := null;
       end if;
@@ -3629,8 +4066,11 @@ begin
     insert into @.run_commits (version, writer, seq, calm_since, is_async, marks, answer)
     values (effects.version, me, number, calm_version, is_async, effects.marks, answer);
   else
-    -- It waits for the disk only if it has read a commit that may not be there.
-    is_async := is_unflushed or is_absent or current_setting('synchronous_standby_names') <> '';
+    -- It waits for the disk only if it has read a commit that may not be there, or has written a roster.
+    is_async := is_unflushed
+    or is_absent
+    or current_setting('synchronous_standby_names') <> ''
+    or kept_marks is not null and pg_current_xact_id_if_assigned() is not null;
   end if;
   if attempt > 0 then
     insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer);

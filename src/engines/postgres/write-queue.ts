@@ -20,6 +20,7 @@ import type { Database } from './database.ts'
 import { packMarks } from './key-marks.ts'
 import { isPassing } from './postgres-failure.ts'
 import { Contention } from './runs/contention.ts'
+import { isRostersMark } from './runs/marks.ts'
 import { mayOvertakeClaim } from './runs/merged-claims.ts'
 import { Fields } from './runs/records.ts'
 import { type ClaimedRun, claimedRunOf } from './runs/rows.ts'
@@ -276,6 +277,8 @@ export class WriteQueue {
   #onEffects(hasStandby: boolean, fields: Fields): ClaimedRun[] | undefined {
     const version = fields.value<number>()
     const marks = fields.value<number[] | undefined>() ?? []
+    // A request has this mark even if it has changed nothing.
+    if (isRostersMark(marks[0] ?? 0)) marks.shift()
     const offers = fields.value<number[] | undefined>() ?? []
     this.#wakeTurn = fields.value()
     this.#system.seeVersion(version)

@@ -6,7 +6,15 @@
  * lane is *own* if it is in the offer's scope. The lanes of other workers matter only in a queue with limits or groups.
  */
 import { isFullSql, isSpentSql } from './budgets-sql.ts'
-import { candidateBlocksSql, laneBlocksSql, passedBlocksMax, recentBlocks } from './dead-rows-sql.ts'
+import {
+  candidateBlocksSql,
+  findLanes,
+  isLaneSql,
+  laneBlocksSql,
+  passedBlocksMax,
+  recentBlocks,
+  withLanesOf,
+} from './dead-rows-sql.ts'
 import {
   ageHeadBytes,
   behindOthersMs,
@@ -28,19 +36,19 @@ const addBehindToPool = `
   spot := width_bucket(behind, pool);
   pool := pool[: spot] || behind || pool[spot + 1 :];`
 
-const mattersSql = `lane.queue = of_queue and (
+const mattersSql = (lanes: string): string => `lane.queue = of_queue and (
   ${isInScopeSql('scope', 'lane')}
     or settings.is_limited
-    or exists (select from @.lanes where queue = of_queue and is_grouped)
+    or exists (select from ${lanes} other where queue = of_queue and is_grouped)
 )`
 
 /** The first candidate of each lane. */
-const firstsSql = `array(
+const firstsSql = (lanes: string): string => `array(
   select (
     lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
     ${isInScopeSql('scope', 'lane')}, lane.is_grouped, true
   )::@.candidate
-  from @.lanes lane,
+  from ${lanes} lane,
     lateral (
       (
         select place, age, group_id, due_ms
@@ -58,7 +66,7 @@ const firstsSql = `array(
         limit 1
       )
     ) firsts
-  where ${mattersSql}
+  where ${mattersSql(lanes)}
   order by lane.rank, place
 )`
 
@@ -66,17 +74,19 @@ const firstsSql = `array(
 const findFirsts = `
   lane_blocks := ${laneBlocksSql};
   candidate_blocks := ${candidateBlocksSql};
-  floors := ${firstsSql};
+  ${withLanesOf('of_queue', (lanes) => `floors := ${firstsSql(lanes)};`)}
   if ${candidateBlocksSql} - candidate_blocks
     > ${passedBlocksMax + recentBlocks} + cardinality(floors) + ${laneBlocksSql} - lane_blocks
   then
     lane_blocks := ${laneBlocksSql} - lane_blocks;
-    perform @.raise_floors(array(select lane from @.lanes lane where ${mattersSql}), lane_blocks);
+    queue_lanes := @.lanes_of(of_queue);
+    perform @.raise_floors(array(select lane from unnest(queue_lanes) lane where ${mattersSql('unnest(queue_lanes)')}), lane_blocks);
   end if;`
 
 /** Frees the heads whose rates admit a run again. */
 const freeHeads = `
-  foreach each_lane in array array(select lane from @.lanes lane where queue = of_queue and is_grouped) loop
+  foreach each_lane in array queue_lanes loop
+    continue when not each_lane.is_grouped;
     perform @.free_due_heads(each_lane, new_version, clock_ms);
     continue when not ${isInScopeSql('scope', 'each_lane')};
     retry_ms := least(
@@ -93,14 +103,16 @@ const freeHeads = `
 
 /** `rest` has the queue's lanes that are not own, and `served` those of them that other workers take. */
 const prepareLimits = `
-  perform from @.lanes lane
-  where queue = of_queue and (blockers is not null or not ${isInScopeSql('scope', 'lane')})
-  limit 1;
-  if found then
-    rest := (
-      select array_agg(lane) from @.lanes lane where queue = of_queue and not ${isInScopeSql('scope', 'lane')}
-    );
-    served := @.served_lanes(offer, of_queue, rest);
+  ${findLanes('of_queue')}
+  foreach each_lane in array queue_lanes loop
+    if not ${isInScopeSql('scope', 'each_lane')} then
+      rest := rest || each_lane;
+    elsif each_lane.blockers is not null then
+      blocked := blocked || each_lane;
+    end if;
+  end loop;
+  if rest is not null or blocked is not null then
+    served := @.served_lanes(offer, blocked, rest);
   end if;
   if settings.has_group_limits or settings.group_rate_ms is not null then
     ${freeHeads}
@@ -132,7 +144,9 @@ const findTaker = `
   taker := ${takerSql};
   continue when taker is null;
   if places is null and (whole.running > 0 or taker = any(takers) or others[taker].has_only_routes) then
-    places := @.places_of(others, served);
+    counted := @.places_of(effects, others, served);
+    effects := counted.effects;
+    places := counted.places;
     taker := ${takerSql};
     continue when taker is null;
   end if;`
@@ -346,6 +360,8 @@ export const chooseRuns: string = `
     its_turn bytea;
     own_turn_names bytea[];
     is_left bool;
+    queue_lanes @.lanes[];
+    blocked @.lanes[];
     each_lane @.lanes;
     has_slot bool;
     run @.live_runs;
@@ -356,6 +372,7 @@ export const chooseRuns: string = `
     behind_count int;
     ignored_count int;
     others @.scope[];
+    counted record;
     places float8[];
     taker int;
     takers int[];
@@ -439,12 +456,19 @@ create function @.others_of(offer @.offer) returns @.scope[] language sql immuta
   return array(select other from pg_catalog.jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
 
 -- How many places under a queue's limits each scope may take.
-create function @.places_of(scopes @.scope[], lanes @.lanes[]) returns float8[] language plpgsql as $$
+create function @.places_of(inout effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
+language plpgsql as $$
 declare
   other @.scope;
-  places float8[];
+  running record;
 begin
   foreach other in array scopes loop
+    if not exists (select from unnest(lanes) lane where ${isInScopeSql('other', 'lane')}) then
+      places := places || 0::float8;
+      continue;
+    end if;
+    running := @.running_rows(effects, other.module);
+    effects := running.effects;
     places := places || (
       select greatest(
         other.slots - count(*),
@@ -453,13 +477,11 @@ begin
       from (
         select module, route, owner, case when is_exempt then '' else queue end as queue
         from @.live_runs
-        where state = 'running'
+        where ctid = any(running.row_ids)
       ) run
-      where exists (select from unnest(lanes) lane where ${isInScopeSql('other', 'lane')})
-        and (${isInScopeSql('other', 'run')} or run.module = other.module and run.owner = any(other.workers))
+      where ${isInScopeSql('other', 'run')} or run.owner = any(other.workers)
     );
   end loop;
-  return places;
 end $$;
 
 -- Whether one of these lanes has a due run of the candidate's group that goes before it.
@@ -473,9 +495,9 @@ begin
   );
 end $$;
 
--- Those of a queue's other lanes that some worker takes. It frees the own heads that are parked behind any further
--- lane.
-create function @.served_lanes(offer @.offer, of_queue bytea, rest @.lanes[]) returns @.lanes[] language plpgsql as $$
+-- Those of a queue's other lanes that some worker takes. It frees the heads of the own "blocked" lanes that are parked
+-- behind any further lane.
+create function @.served_lanes(offer @.offer, blocked @.lanes[], rest @.lanes[]) returns @.lanes[] language plpgsql as $$
 declare
   served @.lanes[];
   ids bytea[];
@@ -485,12 +507,9 @@ begin
   into served, ids
   from unnest(rest) lane
   where exists (select from unnest(@.others_of(offer)) other where ${isInScopeSql('other', 'lane')});
-  for freed in
-    update @.lanes lane
-    set blockers = null
-    where queue = of_queue and not blockers <@ ids and ${isInScopeSql('(offer.scope)', 'lane')}
-    returning *
-  loop
+  foreach freed in array coalesce(blocked, '{}') loop
+    continue when freed.blockers <@ ids;
+    update @.lanes set blockers = null where ${isLaneSql('freed.queue', 'freed.id')};
     perform @.free_heads(freed, ${behindOthersMs}, ${behindOthersMs});
   end loop;
   return served;

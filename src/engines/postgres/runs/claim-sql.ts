@@ -3,7 +3,9 @@ import { claimedPartBytesMax, claimedPartsMax } from '../../../platform/run-stor
 import { stepMsMin } from '../../../platform/system-time.ts'
 import { clockMsSql } from '../settings-sql.ts'
 import { choiceVariables, chooseRuns } from './choice-sql.ts'
+import { isLaneSql, withLanesOf } from './dead-rows-sql.ts'
 import { behindOthersMs, findSettings, floorSql, headSql, isInScopeSql } from './lanes-sql.ts'
+import { hasRostersSql, mayNeedRosterSql, readRoster, rosterEntriesMax } from './rosters-sql.ts'
 import { packedPartSql, packedRunSql } from './rows.ts'
 import { latestStartSql } from './tables-sql.ts'
 import { ofOfferSql } from './waits-sql.ts'
@@ -48,7 +50,7 @@ const claimedPartsSql = `case
   else ''
 end`
 
-const ownLanesSql = `select lane from @.lanes lane where queue = of_queue and ${isOwn}`
+const ownLanesSql = `select lane from unnest(@.lanes_of(of_queue)) lane where ${isOwn}`
 
 /** Gives the chosen runs to the worker, and adds them to the answer. */
 const takeRuns = `
@@ -75,7 +77,10 @@ const takeRuns = `
     new_version, effects.failed, effects.marks || marks, effects.woken,
     effects.answer || float8send(new_version) || int4send(cardinality(marks)) || @.sized(array_send(marks)),
     effects.claimed || claimed
-  )::@.run_effects;`
+  )::@.run_effects;
+  if ${hasRostersSql} then
+    perform @.enrol_runs(effects, scope.module, keys);
+  end if;`
 
 /** Raises the floors of the own lanes, and deletes those that are unused. A lane whose runs never wait gets a grace. */
 const tendLanes = `
@@ -83,8 +88,7 @@ const tendLanes = `
     update @.lanes
     set floor = ${floorSql('first.place')},
       version = greatest(version, new_version + case when settings.is_limited or is_waiting then 0 else ${idleVersions} end)
-    where queue = of_queue
-      and id = first.lane
+    where ${isLaneSql('of_queue', 'first.lane')}
       and first.is_own
       and (floor <> ${floorSql('first.place')} or version <= new_version - ${idleVersions});
   end loop;
@@ -114,6 +118,19 @@ const settleLimits = `
     retry_ms := '-Infinity';
   end if;`
 
+/** Finds the `own` lanes of a queue that has given no run, if it is time to park it. */
+const findIdleLanes = withLanesOf(
+  'of_queue',
+  (lanes) => `
+    select coalesce(array_agg(lane), '{}')
+    into own
+    from ${lanes} lane
+    where queue = of_queue and ${isOwn}
+    having has_roster
+      or bool_or(wake_ms is null and version <= effects.version)
+        and (may_park or max(version) <= new_version - ${idleVersions});`,
+)
+
 /** Parks a queue that has given no run. The reason must hold for every worker, whichever others it knows. */
 const parkQueue = `
   is_parked := coalesce(retry_ms, 'Infinity') > greatest(offer.now_ms, clock_ms)
@@ -122,7 +139,10 @@ const parkQueue = `
     )
     and not exists (select from unnest(budgets || whole) where reserved > 0 or interrupted > 0 and floors <> '{}');
   if is_parked then
-    is_parked := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version);
+    if has_roster then
+      perform @.defer_lanes(effects, scope, of_queue, coalesce(retry_ms, 'Infinity'), clock_ms);
+    end if;
+    is_parked := @.rest_lanes(own, coalesce(retry_ms, 'Infinity'), effects.version) or has_roster is true;
   end if;`
 
 const readFirstPage = (lanes: string): string => `
@@ -139,7 +159,11 @@ const readFirstPage = (lanes: string): string => `
 
 /** Sets `pending` to the next page of the offer's queues that are not parked, from `after_queue` on and around. */
 const listQueues = `
-  if scope.has_only_queues and cardinality(scope.queues) <= ${namedQueuesMax} then
+  if has_roster then
+    page_size := ${rosterEntriesMax} + 1;
+    was_idle := ${ofOfferSql('is_idle')};
+    ${readRoster}
+  elsif scope.has_only_queues and cardinality(scope.queues) <= ${namedQueuesMax} then
     page_size := ${namedQueuesMax} + 1;
     ${readFirstPage('(select * from @.lanes where queue = any(scope.queues) offset 0)')}
   else
@@ -233,7 +257,7 @@ begin
     );
     update @.lanes
     set blockers = others
-    where queue = of_queue and id = first.lane and blockers is distinct from others;
+    where ${isLaneSql('of_queue', 'first.lane')} and blockers is distinct from others;
   end loop;
 end $$;
 
@@ -269,7 +293,8 @@ end $$;
 -- Claims up to "wanted" runs of one queue. It appends their version, number and marks to the answer, which is stored,
 -- and so must not have a key that may be erased.
 create function @.claim_from(
-  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool, clock_ms float8
+  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool, has_roster bool,
+  clock_ms float8
 ) returns @.visit language plpgsql as $$
 declare
   new_version bigint := effects.version + 1;
@@ -310,12 +335,7 @@ begin
     ignored := @.settle_heads(of_queue, groups, ranks, turn_head, turn_names, null, null, new_version, clock_ms);
   end if;
   if keys is null then
-    select array_agg(lane)
-    into own
-    from @.lanes lane
-    where queue = of_queue and ${isOwn}
-    having bool_or(wake_ms is null and version <= effects.version)
-      and (may_park or max(version) <= new_version - ${idleVersions});
+    ${findIdleLanes}
     if found then
       ${parkQueue}
     end if;
@@ -350,11 +370,20 @@ declare
   parked_until_ms float8;
   was_idle bool;
   has_limits bool;
+  reviewed record;
+  roster @.tallies;
+  has_roster bool;
 begin
   effects.answer := '';
   if is_ahead then
     offer.now_ms := clock_ms;
     effects.answer := float8send(clock_ms);
+  end if;
+  if ${mayNeedRosterSql} then
+    reviewed := @.lane_roster(effects, offer, clock_ms);
+    effects := reviewed.effects;
+    roster := reviewed.roster;
+    has_roster := roster.turns is not null;
   end if;
   <<rounds>>
   loop
@@ -370,7 +399,7 @@ begin
       else 1
     end;
     foreach of_queue in array pending loop
-      visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= ${idleQueuesMax}, clock_ms);
+      visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= ${idleQueuesMax}, has_roster, clock_ms);
       effects := visit.effects;
       missing := missing - visit.taken;
       retry_ms := least(retry_ms, visit.retry_ms);
@@ -393,6 +422,7 @@ begin
 
   if has_limits and retry_ms is not null or parked_until_ms is not null then
     if @.rewind_rates(clock_ms) then
+      effects := @.end_rosters(effects);
       retry_ms := '-Infinity';
     end if;
   end if;

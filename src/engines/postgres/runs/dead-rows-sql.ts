@@ -3,8 +3,8 @@
  *
  * Each write of a lane leaves a row that later claims must pass. Without writes, they pass the dead runs above its floor,
  * and look at it although it has nothing to give. Which is cheaper depends on whether dead rows disappear, so these
- * routines read the server's counts of what the transaction has fetched. The counts decide only when a lane is written,
- * never what a claim returns. Without `track_counts` they are zero, as if there were no old snapshot.
+ * routines read the server's counts of what the transaction has fetched. The counts decide only when a lane or a roster
+ * is written, never which runs a claim takes. Without `track_counts` they are zero, as if there were no old snapshot.
  */
 
 /** The search for a lane's first candidate may read this many blocks more than the search for the lane. */
@@ -22,7 +22,53 @@ export const laneBlocksSql: string = blocksSql('@.lanes')
 export const candidateBlocksSql: string = `(${blocksSql('@.live_runs')} + ${blocksSql('@.heads')})`
 const laneEntriesSql = "pg_stat_get_xact_tuples_returned('@.lanes_pkey'::regclass)"
 
+/** A setting carries this, since it is a hint for routines that know nothing else of their request. */
+const hintName = "'cardumen.has_dead_lanes'"
+/** Makes `withLanesOf` skip dead rows for the rest of the transaction. */
+export const expectDeadLanes: string = `perform set_config(${hintName}, 'on', true);`
+
+/** Statements that read the `lanes` of a queue. Skipping dead rows takes a search for each lane, so it is not the default. */
+export function withLanesOf(queue: string, statementsOf: (lanes: string) => string): string {
+  return `
+    if current_setting(${hintName}, true) = 'on' then
+      ${statementsOf(`unnest(@.lanes_of(${queue}))`)}
+    else
+      ${statementsOf('@.lanes')}
+    end if;`
+}
+
+/** Sets `queue_lanes`. */
+export function findLanes(queue: string): string {
+  return withLanesOf(queue, (lanes) => `queue_lanes := array(select lane from ${lanes} lane where queue = ${queue});`)
+}
+
+/**
+ * Finds a lane. An index has equal keys in the order of the table, so a backward scan meets the current row before the
+ * dead ones. With "=", the planner would drop the order.
+ */
+export function fromLaneSql(queue: string, id: string): string {
+  return `from @.lanes where queue = ${queue} and id between ${id} and ${id} order by id desc limit 1`
+}
+
+/** The condition of a statement that writes a lane. */
+export function isLaneSql(queue: string, id: string): string {
+  return `ctid = (select ctid ${fromLaneSql(queue, id)})`
+}
+
 export const deadRowRoutines: string = `
+create function @.lanes_of(of_queue bytea) returns @.lanes[] language plpgsql stable as $$
+declare
+  lanes @.lanes[] := '{}';
+  lane @.lanes;
+begin
+  select * into lane from @.lanes where queue = of_queue order by id desc limit 1;
+  while found loop
+    lanes := lane || lanes;
+    select * into lane from @.lanes where queue = of_queue and id < lane.id order by id desc limit 1;
+  end loop;
+  return lanes;
+end $$;
+
 -- For how many versions a lane that is now created or parked must not be deleted or parked again.
 create function @.grace_of(of_queue bytea, of_lane bytea) returns bigint language plpgsql as $$
 declare

@@ -14,10 +14,11 @@
  * by the turn if that is later.
  *
  * A lane or a head with `wake_ms` is *parked*: no claim looks at it until that time, or until a write frees it. A lane
- * whose `version` lies ahead is in its *grace*: until then it is neither parked nor deleted.
+ * whose `version` lies ahead is in its *grace*: until then it is neither parked nor deleted, though a roster
+ * (`rosters-sql.ts`) may defer it.
  */
 import { countsSql, isFullSql, isSpentSql } from './budgets-sql.ts'
-import { candidateBlocksSql, passedBlocksMax } from './dead-rows-sql.ts'
+import { candidateBlocksSql, findLanes, fromLaneSql, isLaneSql, passedBlocksMax, withLanesOf } from './dead-rows-sql.ts'
 import { nameBytesMax } from './tables-sql.ts'
 
 /** The first bytes of a lane's id. A hash of the queue, the module and the route follows. */
@@ -112,6 +113,82 @@ export function newTurnSql(rank: string, group: string): string {
 const parkedUntilSql = (hasSlot: string): string =>
   `case when ${isFullSql('budget', hasSlot)} then 'Infinity' when ${isSpentSql('budget')} then @.rate_end(budget) end`
 
+/** Sets `row_id` to the run's head, and `latest_turn` to its group's turn. Returns false if an older run is the head. */
+const findHeads = withLanesOf(
+  'entered.queue',
+  (lanes) => `
+    for head in
+      select latest.ctid, latest.lane, latest.age, latest.turn
+      from ${lanes} lane, lateral (${headSql('lane', 'run.line')}) latest
+      where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
+    loop
+      if head.lane = entered.id then
+        if head.age < run.age then
+          return false;
+        end if;
+        row_id := head.ctid;
+      end if;
+      if latest_turn is null
+        or substring(head.turn, ${turnTimeBytes + 1}) > substring(latest_turn, ${turnTimeBytes + 1})
+      then
+        latest_turn := head.turn;
+      end if;
+    end loop;`,
+)
+
+const updateHeads = withLanesOf(
+  'of_queue',
+  (lanes) => `
+    for lowered_lane, lowered_place in
+      update @.heads head
+      set version = new_version,
+        age = first.age,
+        due_ms = coalesce(first.due_ms, clock_ms),
+        turn = due.turn,
+        place = ${headPlaceSql('due.turn', 'first.age', 'due.is_waiting')},
+        wake_ms = case when first.age is not null then due.wake_ms end
+      from (
+        select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
+          coalesce(${newTurnSql('lane.rank', 'old.group_id')}, old.turn) as turn,
+          case when lane.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+        from (
+          select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
+          from ${lanes} lane
+          where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
+        ) lane,
+          lateral (${headSql('lane', 'groups[nth]')}) old
+        where old.age is not null
+        offset 0
+      ) due
+      left join lateral (
+        select age, due_ms
+        from @.live_runs
+        where lane = due.lane and line = due.group_id and age >= due.age
+        order by age
+        limit 1
+      ) first on true
+      where head.ctid = due.row_id
+        and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+      returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
+    loop
+      if lowered_place is not null then
+        perform @.lower_floor(of_queue, lowered_lane, lowered_place);
+      end if;
+    end loop;`,
+)
+
+const freeMarkers = withLanesOf(
+  'settings.id',
+  (lanes) => `
+    update @.heads
+    set wake_ms = null
+    where ctid = any(array(
+      select marker.ctid
+      from ${lanes} lane, lateral (${headSql('lane', "''")}) marker
+      where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
+    ));`,
+)
+
 export const laneRoutines: string = `
 -- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_line".
 create function @.enter_lane(run @.live_runs, new_version bigint) returns @.lanes language plpgsql as $$
@@ -120,8 +197,7 @@ declare
 begin
   select *
   into entered
-  from @.lanes
-  where queue = case when run.is_exempt then '' else run.queue end and id = run.lane;
+  ${fromLaneSql("case when run.is_exempt then '' else run.queue end", 'run.lane')};
   if not found then
     insert into @.lanes
     values (
@@ -137,14 +213,14 @@ begin
   then
     update @.lanes
     set floor = case when is_grouped then floor else least(floor, ${floorSql('run.age')}) end, wake_ms = null
-    where queue = entered.queue and id = run.lane;
+    where ${isLaneSql('entered.queue', 'run.lane')};
   end if;
   return entered;
 end $$;
 
 create function @.lower_floor(of_queue bytea, of_lane bytea, place bytea) returns void language plpgsql as $$
 begin
-  update @.lanes set floor = ${floorSql('place')} where queue = of_queue and id = of_lane and place < floor;
+  update @.lanes set floor = ${floorSql('place')} where ${isLaneSql('of_queue', 'of_lane')} and place < floor;
 end $$;
 
 -- The place of a lane's first run, or of its first head that is not parked.
@@ -183,7 +259,7 @@ begin
     if ${candidateBlocksSql} - blocks > ${passedBlocksMax} + lane_blocks / cardinality(lanes)
       and new_floor > each_lane.floor
     then
-      update @.lanes set floor = new_floor where queue = each_lane.queue and id = each_lane.id;
+      update @.lanes set floor = new_floor where ${isLaneSql('each_lane.queue', 'each_lane.id')};
     end if;
   end loop;
 end $$;
@@ -196,23 +272,7 @@ declare
   latest_turn bytea;
   new_place bytea;
 begin
-  for head in
-    select latest.ctid, latest.lane, latest.age, latest.turn
-    from @.lanes lane, lateral (${headSql('lane', 'run.line')}) latest
-    where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
-  loop
-    if head.lane = entered.id then
-      if head.age < run.age then
-        return false;
-      end if;
-      row_id := head.ctid;
-    end if;
-    if latest_turn is null
-      or substring(head.turn, ${turnTimeBytes + 1}) > substring(latest_turn, ${turnTimeBytes + 1})
-    then
-      latest_turn := head.turn;
-    end if;
-  end loop;
+  ${findHeads}
   new_place := ${headPlaceSql('latest_turn', 'run.age', 'entered.is_waiting')};
   update @.heads
   set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
@@ -236,42 +296,7 @@ declare
   lowered_lane bytea;
   lowered_place bytea;
 begin
-  for lowered_lane, lowered_place in
-    update @.heads head
-    set version = new_version,
-      age = first.age,
-      due_ms = coalesce(first.due_ms, clock_ms),
-      turn = due.turn,
-      place = ${headPlaceSql('due.turn', 'first.age', 'due.is_waiting')},
-      wake_ms = case when first.age is not null then due.wake_ms end
-    from (
-      select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
-        coalesce(${newTurnSql('lane.rank', 'old.group_id')}, old.turn) as turn,
-        case when lane.rank < ${slotRanks} then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
-      from (
-        select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
-        from @.lanes
-        where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
-      ) lane,
-        lateral (${headSql('lane', 'groups[nth]')}) old
-      where old.age is not null
-      offset 0
-    ) due
-    left join lateral (
-      select age, due_ms
-      from @.live_runs
-      where lane = due.lane and line = due.group_id and age >= due.age
-      order by age
-      limit 1
-    ) first on true
-    where head.ctid = due.row_id
-      and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
-    returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
-  loop
-    if lowered_place is not null then
-      perform @.lower_floor(of_queue, lowered_lane, lowered_place);
-    end if;
-  end loop;
+  ${updateHeads}
 end $$;
 
 -- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run. The heads of
@@ -311,13 +336,7 @@ begin
   end if;
   if 'Infinity' > any(wakes_ms || slot_wakes_ms) then
     -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
-    update @.heads
-    set wake_ms = null
-    where ctid = any(array(
-      select marker.ctid
-      from @.lanes lane, lateral (${headSql('lane', "''")}) marker
-      where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
-    ));
+    ${freeMarkers}
   end if;
   ignored := @.settle_heads(
     settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms
@@ -368,6 +387,7 @@ declare
   ignored text;
   budgets @.budget[];
   unaffected bytea[];
+  queue_lanes @.lanes[];
   each_lane @.lanes;
   hashes bytea[];
   woken @.lanes[];
@@ -389,7 +409,8 @@ begin
       end if;
       ${findSettings('total.queue')}
       if settings.is_limited and total.may_free then
-        foreach each_lane in array array(select lane from @.lanes lane where queue = settings.id) loop
+        ${findLanes('settings.id')}
+        foreach each_lane in array queue_lanes loop
           if each_lane.wake_ms is not null then
             update @.lanes set wake_ms = null where queue = settings.id and id = each_lane.id;
           end if;

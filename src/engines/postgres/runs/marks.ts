@@ -14,6 +14,15 @@ export const deadlineMark = 3
 /** Some queue has recorded an ending. */
 export const endingMark = 7
 
+/** No other mark is negative and has both of its lowest bits set. `rosters-sql.ts` explains it. */
+export function isRostersMark(mark: number): boolean {
+  return mark % 4 === -1
+}
+
+export function isRostersMarkSql(mark: string): string {
+  return `(${mark} % 4 = -1)`
+}
+
 const firstHash = 0x81_1c_9d_c5 | 0
 
 /** The upper 30 bits of FNV-1a over the UTF-16 units. */

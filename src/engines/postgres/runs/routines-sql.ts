@@ -8,6 +8,7 @@ import { laneRoutines } from './lanes-sql.ts'
 import { queueRoutines } from './queues-sql.ts'
 import { readRoutines } from './read-sql.ts'
 import { requestRoutines } from './request-sql.ts'
+import { rosterRoutines } from './rosters-sql.ts'
 import { searchRoutine } from './search-sql.ts'
 import { versionRoutines } from './versions-sql.ts'
 import { waitRoutines } from './waits-sql.ts'
@@ -18,6 +19,7 @@ export const runRoutines: string = [
   budgetRoutines,
   deadRowRoutines,
   laneRoutines,
+  rosterRoutines,
   writeRoutines,
   expiryRoutines,
   queueRoutines,

@@ -4,7 +4,8 @@
  *
  * An old snapshot, as of `pg_dump`, keeps every dead row and its index entries. So no lookup of a job's path may pass
  * over those of earlier jobs. A scan of a queue begins at its lane's *floor*. A row that changes with each job has its
- * version at the end of its primary key, and is read from the highest version down.
+ * version at the end of its primary key, and is read from the highest version down. `rosters-sql.ts` serves the
+ * searches that have neither.
  */
 import { vacuumed } from '../settings-sql.ts'
 

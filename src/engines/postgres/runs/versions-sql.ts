@@ -16,6 +16,7 @@
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { asOwner, callerSql, runsLock, tidyLock, turnLock } from '../commit-order-sql.ts'
 import { byIndex, clockMsSql, hasStandbySql, ownPath, skippedSql } from '../settings-sql.ts'
+import { isRostersMarkSql } from './marks.ts'
 import { latestVersionSql, runTableNames } from './tables-sql.ts'
 
 /** A request can find its lost answer for this long, and among this many versions whatever the server's clock says. */
@@ -37,21 +38,25 @@ const headBlocksPerTurn = 128
 /** A copy of the tables alone has an unused sequence. If 0.4.0 writes there first, no other sign of the copy is left. */
 export const areIdsUnsetSql = `pg_sequence_last_value('@.run_ids'::regclass) is null`
 
+/** What a request takes over from the marks of the `latest` commit. */
+export const keptMarksSql: string = `case when ${isRostersMarkSql('latest.marks[1]')} then latest.marks[: 1] end`
+
 export const versionVariables = `
   last_version bigint;
+  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;`
 /**
- * Sets `last_version` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if `seen_version`
- * was lost.
+ * Sets `last_version`, `kept_marks` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if
+ * `seen_version` was lost.
  */
-export const findVersion = `
-  select latest.version, coalesce(latest.calm_since, latest.version),
+export const findVersion: string = `
+  select latest.version, ${keptMarksSql}, coalesce(latest.calm_since, latest.version),
     latest.is_async and latest.version > seen_version,
     latest.version < seen_version
       or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-  into last_version, calm_version, is_unflushed, is_version_lost
+  into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;

@@ -9,6 +9,7 @@
  */
 import { waitsLock } from '../commit-order-sql.ts'
 import { byIndex, ownPath } from '../settings-sql.ts'
+import { findLanes } from './dead-rows-sql.ts'
 import { isInScopeSql, laneHashSql } from './lanes-sql.ts'
 import { channelPrefix } from './marks.ts'
 import { latestVersionSql } from './tables-sql.ts'
@@ -25,8 +26,8 @@ const notifySql = (listener: string, news: string): string =>
   end`
 
 /**
- * The last offer of a work in a range of ids. Each job of a worker with one slot changes its row twice. An index has
- * equal keys in the order of the table, so a backward scan meets the current row before those that an old snapshot keeps.
+ * The last offer of a work in a range of ids. Each job of a worker with one slot changes its row twice. So it is read
+ * backward, as in `fromLaneSql`.
  */
 const lastOfferSql = (columns: string, work: string, range: string): string =>
   `(select ${columns} from @.idle_offers where work_mark = ${work}.work_mark and id ${range} order by id desc limit 1)`
@@ -115,6 +116,9 @@ export const waitRoutines: string = `
 -- wakes another.
 create function @.note_offer(effects @.run_effects, offer @.offer, has_room bool, last_queue bytea)
 returns @.run_effects language plpgsql as $$
+declare
+  queue_lanes @.lanes[];
+  each_lane @.lanes;
 begin
   update @.idle_offers set is_idle = has_room where ctid = ${ofOfferSql('ctid')};
   if has_room then
@@ -131,10 +135,13 @@ begin
     end if;
     return effects;
   end if;
-  return @.waking(
-    effects,
-    array(select lane from @.lanes lane where queue = last_queue and ${isInScopeSql('(offer.scope)', 'lane')} limit 1)
-  );
+  ${findLanes('last_queue')}
+  foreach each_lane in array queue_lanes loop
+    if ${isInScopeSql('(offer.scope)', 'each_lane')} then
+      return @.waking(effects, array[each_lane]);
+    end if;
+  end loop;
+  return effects;
 end $$;
 
 -- Answers with the latest version, and with the indexes of the subjects that hold. "name" is a run's key or a queue's

@@ -5,8 +5,10 @@
  */
 import { clockMsSql } from '../settings-sql.ts'
 import { countsSql } from './budgets-sql.ts'
+import { isLaneSql } from './dead-rows-sql.ts'
 import { findSettings } from './lanes-sql.ts'
 import { endingMark } from './marks.ts'
+import { enrolChanges, hasRostersSql } from './rosters-sql.ts'
 import { putColumns } from './tables-sql.ts'
 import { areIdsUnsetSql } from './versions-sql.ts'
 
@@ -110,8 +112,7 @@ const leaveQueue = `
     -- The lane may be parked until a time that only this run has needed.
     update @.lanes
     set wake_ms = null
-    where queue = case when old.is_exempt then '' else old.queue end
-      and id = old.lane
+    where ${isLaneSql("case when old.is_exempt then '' else old.queue end", 'old.lane')}
       and nullif(wake_ms, 'Infinity') is not null;
   end if;
   if settings.keep_slot and old.keeps_slot and (new.keeps_slot and new.queue = old.queue) is not true then
@@ -265,6 +266,9 @@ begin
     end if;
   end loop;
   effects.woken := effects.woken || lanes;
+  if ${hasRostersSql} then
+    perform @.enrol_woken(effects, lanes);
+  end if;
   return effects;
 end $$;
 
@@ -329,8 +333,11 @@ begin
   if changes.changed is not null then
     ${updateRuns}
   end if;
-  if changes.enters_lines and not is_early then
-    ${enterLines('changes', 'new_version', reviewHead)}
+  if not is_early then
+    if changes.enters_lines then
+      ${enterLines('changes', 'new_version', reviewHead)}
+    end if;
+    ${enrolChanges('changes')}
   end if;
 
   if accounted is not null then
