@@ -139,6 +139,17 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.equal((await bed.read('d')).facts.state, 'running')
   })
 
+  it('closing the engine ends a pause, and stores the outcome', async (t) => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: { state: 'running' } })
+    const outcome = changeOf(await bed.read('a'), doneAfterLong)
+    t.mock.method(Contention.prototype, 'pauseMs', () => hourMs)
+    const ending = bed.write(outcome)
+    await roundTrip()
+    await within(Promise.all([bed.engine.close(), ending]), 'the outcome')
+    assert.equal((await bed.read('a')).facts.state, 'done')
+  })
+
   it('a pause ends by itself, also under fake timers', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: { state: 'running' } })
