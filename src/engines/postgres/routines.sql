@@ -351,7 +351,7 @@ begin
     end if;
     effects := (last_version, null, kept_marks, null, null, '{}')::@.run_effects;
     if kept_marks is not null then
-      perform set_config('cardumen.has_dead_lanes', 'on', true);
+      perform set_config('cardumen.expects_dead_rows', 'on', true);
     end if;
   end if;
   if seen < head then
@@ -564,19 +564,27 @@ begin
           foreach woken in array effects.woken loop
             if substring(woken.id, 5) is distinct from substring(previous, 5) then
               previous := woken.id;
-              offers := array(
-                with recursive listed as (
-                  (select * from @.idle_offers where work_mark = woken.work_mark and id is not null order by id desc limit 1)
-                  union all
-                  select earlier.* from listed, lateral (select * from @.idle_offers where work_mark = woken.work_mark and id < listed.id order by id desc limit 1) earlier
-                )
-                select row(listed.*)::@.idle_offers
-                from listed
-                where is_idle
-                  and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
-                    and (woken.route = any((scope).routes)) = (scope).has_only_routes)
-                  and (select revision from @.kv where k = present_key) is not null
-              );
+              if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+                offers := array(
+                  select idle
+                  from @.offers_of(woken) idle
+                  where work_mark = woken.work_mark
+                    and is_idle
+                    and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
+                      and (woken.route = any((scope).routes)) = (scope).has_only_routes)
+                    and (select revision from @.kv where k = present_key) is not null
+                );
+              else
+                offers := array(
+                  select idle
+                  from @.idle_offers idle
+                  where work_mark = woken.work_mark
+                    and is_idle
+                    and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
+                      and (woken.route = any((scope).routes)) = (scope).has_only_routes)
+                    and (select revision from @.kv where k = present_key) is not null
+                );
+              end if;
               asleep := cardinality(offers);
             end if;
             continue when asleep = 0;
@@ -1522,7 +1530,7 @@ declare
   latest_turn bytea;
   new_place bytea;
 begin
-  if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+  if current_setting('cardumen.expects_dead_rows', true) = 'on' then
     for head in
     select latest.ctid, latest.lane, latest.age, latest.turn
     from unnest(@.lanes_of(entered.queue)) lane, lateral (
@@ -1592,7 +1600,7 @@ declare
   lowered_lane bytea;
   lowered_place bytea;
 begin
-  if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+  if current_setting('cardumen.expects_dead_rows', true) = 'on' then
     for lowered_lane, lowered_place in
     update @.heads head
     set version = new_version,
@@ -1722,7 +1730,7 @@ begin
   end if;
   if 'Infinity' > any(wakes_ms || slot_wakes_ms) then
     -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
-    if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+    if current_setting('cardumen.expects_dead_rows', true) = 'on' then
       update @.heads
       set wake_ms = null
       where ctid = any(array(
@@ -1827,7 +1835,7 @@ begin
       select * into settings from @.queues where id = total.queue;
       settings.id := total.queue;
       if settings.is_limited and total.may_free then
-        if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+        if current_setting('cardumen.expects_dead_rows', true) = 'on' then
           queue_lanes := array(select lane from unnest(@.lanes_of(settings.id)) lane where queue = settings.id);
         else
           queue_lanes := array(select lane from @.lanes lane where queue = settings.id);
@@ -2047,16 +2055,17 @@ begin
 end $$;
 
 -- The first search marks the dead entries that no snapshot needs, so only the second counts.
-create function @.has_dead_lanes(of_work int) returns bool language plpgsql as $$
+create function @.has_dead_rows(of_work int) returns bool language plpgsql as $$
 declare
   entries bigint;
   live_count int;
 begin
   for search in 1 .. 2 loop
-    entries := pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx'));
+    entries := (pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx')) + pg_stat_get_xact_tuples_returned(to_regclass('@.idle_offers_pkey')));
     perform from @.lanes where work_mark = of_work and wake_ms is null order by queue limit 64;
     get diagnostics live_count = row_count;
-    if (pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx')) - entries - live_count > 16) is not true then
+    live_count := live_count + (select count(*) from @.idle_offers where work_mark = of_work);
+    if ((pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx')) + pg_stat_get_xact_tuples_returned(to_regclass('@.idle_offers_pkey'))) - entries - live_count > 16) is not true then
       return false;
     end if;
   end loop;
@@ -2073,7 +2082,7 @@ begin
     effects := @.end_rosters(effects);
     roster := null;
   end if;
-  if roster.version is null and @.has_dead_lanes(offer.work_mark) then
+  if roster.version is null and @.has_dead_rows(offer.work_mark) then
     effects := @.begin_rosters(effects);
     roster := @.roster_of(effects, 'lanes', (offer.scope).module);
     select coalesce(array_agg(queue || decode('ff', 'hex') || route), '{}'), array_agg(case when wake_ms > roster.forget_ms then floor(least(wake_ms - roster.forget_ms, 112000))::int end)
@@ -2149,7 +2158,7 @@ begin
   perform @.save_roster(effects, roster);
 end $$;
 
--- Finds the rows of a work's running runs. As in "has_dead_lanes", only a second search shows an old snapshot.
+-- Finds the rows of a work's running runs. As in "has_dead_rows", only a second search shows an old snapshot.
 create function @.running_rows(inout effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
 declare
   roster @.tallies := @.roster_of(effects, 'runs', of_module);
@@ -2195,6 +2204,12 @@ begin
     roster.kept := least(cardinality(roster.turns) * 3 / 2 + 8, 512);
   end if;
   perform @.save_roster(effects, roster);
+end $$;
+
+-- Most writes expect one part at most, and do not pay for preparing this.
+create function @.have_parts_changed(run_id bigint, parts @.part_version[]) returns bool language plpgsql stable as $$
+begin
+  return exists (select from unnest(parts) expected where expected.version <> coalesce((select version from @.run_parts where run = run_id and name = expected.name), 0));
 end $$;
 
 -- Makes a request wake a worker for each of these lanes.
@@ -2248,13 +2263,8 @@ begin
       when given.if_version <> coalesce(stored.version, 0)
         or given.needs_run and stored.id is null
         or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-        or given.if_parts is not null
-        and exists (
-          select from (select unnest(given.if_parts) as part) expected
-          where (part).version <> coalesce(
-            (select version from @.run_parts where run = stored.id and name = (part).name), 0
-          )
-        )
+        or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+        or cardinality(given.if_parts) > 1 and @.have_parts_changed(stored.id, given.if_parts)
         then 0
       when has_settings
         or stored.state <> 'running'
@@ -2684,6 +2694,15 @@ end $$;
 create function @.others_of(offer @.offer) returns @.scope[] language sql immutable
   return array(select other from pg_catalog.jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
 
+create function @.has_groups(of_queue bytea) returns bool language plpgsql stable as $$
+begin
+  if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+    return exists (select from unnest(@.lanes_of(of_queue)) lane where queue = of_queue and is_grouped);
+  else
+    return exists (select from @.lanes lane where queue = of_queue and is_grouped);
+  end if;
+end $$;
+
 -- How many places under a queue's limits each scope may take.
 create function @.places_of(inout effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
 language plpgsql as $$
@@ -2773,11 +2792,13 @@ begin
   );
 end $$;
 
--- False if only a write can give the lane a head that a claim may take.
-create function @.may_have_heads(of_lane @.lanes) returns bool language plpgsql stable as $$
+-- False if only a write can give the lane a run that a claim may take.
+create function @.may_give_runs(of_lane @.lanes) returns bool language plpgsql stable as $$
 begin
   if of_lane.blockers is not null or @.first_place(of_lane) is not null then
     return true;
+  elsif not of_lane.is_grouped then
+    return false;
   end if;
   perform from @.heads
   where lane = of_lane.id
@@ -2940,7 +2961,7 @@ begin
       candidate_blocks bigint;
     begin
       if settings.is_limited then
-        if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+        if current_setting('cardumen.expects_dead_rows', true) = 'on' then
           queue_lanes := array(select lane from unnest(@.lanes_of(of_queue)) lane where queue = of_queue);
         else
           queue_lanes := array(select lane from @.lanes lane where queue = of_queue);
@@ -2981,7 +3002,7 @@ begin
       end if;
       lane_blocks := pg_stat_get_xact_blocks_fetched('@.lanes'::regclass);
       candidate_blocks := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
-      if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+      if current_setting('cardumen.expects_dead_rows', true) = 'on' then
         floors := array(
           select (
             lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
@@ -3010,7 +3031,7 @@ begin
             (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
               and (lane.route = any(scope.routes)) = scope.has_only_routes)
             or settings.is_limited
-            or exists (select from unnest(@.lanes_of(of_queue)) other where queue = of_queue and is_grouped)
+            or (select @.has_groups(of_queue))
           )
           order by lane.rank, place
         );
@@ -3043,7 +3064,7 @@ begin
             (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
               and (lane.route = any(scope.routes)) = scope.has_only_routes)
             or settings.is_limited
-            or exists (select from @.lanes other where queue = of_queue and is_grouped)
+            or (select @.has_groups(of_queue))
           )
           order by lane.rank, place
         );
@@ -3052,12 +3073,11 @@ begin
         > 16 + cardinality(floors) + pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks
       then
         lane_blocks := pg_stat_get_xact_blocks_fetched('@.lanes'::regclass) - lane_blocks;
-        queue_lanes := @.lanes_of(of_queue);
-        perform @.raise_floors(array(select lane from unnest(queue_lanes) lane where lane.queue = of_queue and (
+        perform @.raise_floors(array(select lane from unnest(@.lanes_of(of_queue)) lane where lane.queue = of_queue and (
           (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes)
           or settings.is_limited
-          or exists (select from unnest(queue_lanes) other where queue = of_queue and is_grouped)
+          or (select @.has_groups(of_queue))
         )), lane_blocks);
       end if;
       pool := floors;
@@ -3383,7 +3403,7 @@ begin
     ignored := @.settle_heads(of_queue, groups, ranks, turn_head, turn_names, null, null, new_version, clock_ms);
   end if;
   if keys is null then
-    if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+    if current_setting('cardumen.expects_dead_rows', true) = 'on' then
       select coalesce(array_agg(lane), '{}')
       into own
       from unnest(@.lanes_of(of_queue)) lane
@@ -3491,8 +3511,7 @@ begin
           where work_mark = offer.work_mark and lane.wake_ms is null and true and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
               when lane.version <= effects.version or lane.queue = offer.after_queue then true
-              when lane.is_grouped then @.may_have_heads(lane::@.lanes)
-              else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
+              else @.may_give_runs(lane::@.lanes)
             end
           order by queue
           limit page_size
@@ -3514,8 +3533,7 @@ begin
           where work_mark = offer.work_mark and lane.wake_ms is null and true and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
             and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
               when lane.version <= effects.version or lane.queue = offer.after_queue then true
-              when lane.is_grouped then @.may_have_heads(lane::@.lanes)
-              else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
+              else @.may_give_runs(lane::@.lanes)
             end
           order by queue
           limit page_size
@@ -3549,8 +3567,7 @@ begin
             where work_mark = offer.work_mark and lane.wake_ms is null and queue > offer.after_queue and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
               and (lane.route = any(scope.routes)) = scope.has_only_routes) and case
                 when lane.version <= effects.version or lane.queue = offer.after_queue then true
-                when lane.is_grouped then @.may_have_heads(lane::@.lanes)
-                else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
+                else @.may_give_runs(lane::@.lanes)
               end
             order by queue
             limit page_size
@@ -3610,6 +3627,18 @@ begin
   return effects;
 end $$;
 
+-- The offers of a lane's work, read without their dead rows.
+create function @.offers_of(woken @.lanes) returns setof @.idle_offers language plpgsql stable as $$
+begin
+  return query
+  with recursive listed as (
+    (select * from @.idle_offers where work_mark = woken.work_mark and id is not null order by id desc limit 1)
+    union all
+    select earlier.* from listed, lateral (select * from @.idle_offers where work_mark = woken.work_mark and id < listed.id order by id desc limit 1) earlier
+  )
+  select * from listed;
+end $$;
+
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it
 -- wakes another.
 create function @.note_offer(effects @.run_effects, offer @.offer, has_room bool, last_queue bytea)
@@ -3643,7 +3672,7 @@ begin
     end if;
     return effects;
   end if;
-  if current_setting('cardumen.has_dead_lanes', true) = 'on' then
+  if current_setting('cardumen.expects_dead_rows', true) = 'on' then
     queue_lanes := array(select lane from unnest(@.lanes_of(last_queue)) lane where queue = last_queue);
   else
     queue_lanes := array(select lane from @.lanes lane where queue = last_queue);
@@ -3931,7 +3960,7 @@ begin
   end if;
   effects := (last_version, null, kept_marks, null, null, '{}')::@.run_effects;
   if kept_marks is not null then
-    perform set_config('cardumen.has_dead_lanes', 'on', true);
+    perform set_config('cardumen.expects_dead_rows', 'on', true);
   end if;
   foreach run_round in array run_rounds loop
     failed := case when is_absent then run_round.guarded end;
@@ -4031,19 +4060,27 @@ begin
         foreach woken in array effects.woken loop
           if substring(woken.id, 5) is distinct from substring(previous, 5) then
             previous := woken.id;
-            offers := array(
-              with recursive listed as (
-                (select * from @.idle_offers where work_mark = woken.work_mark and id is not null order by id desc limit 1)
-                union all
-                select earlier.* from listed, lateral (select * from @.idle_offers where work_mark = woken.work_mark and id < listed.id order by id desc limit 1) earlier
-              )
-              select row(listed.*)::@.idle_offers
-              from listed
-              where is_idle
-                and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
-                  and (woken.route = any((scope).routes)) = (scope).has_only_routes)
-                and (select revision from @.kv where k = present_key) is not null
-            );
+            if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+              offers := array(
+                select idle
+                from @.offers_of(woken) idle
+                where work_mark = woken.work_mark
+                  and is_idle
+                  and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
+                    and (woken.route = any((scope).routes)) = (scope).has_only_routes)
+                  and (select revision from @.kv where k = present_key) is not null
+              );
+            else
+              offers := array(
+                select idle
+                from @.idle_offers idle
+                where work_mark = woken.work_mark
+                  and is_idle
+                  and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
+                    and (woken.route = any((scope).routes)) = (scope).has_only_routes)
+                  and (select revision from @.kv where k = present_key) is not null
+              );
+            end if;
             asleep := cardinality(offers);
           end if;
           continue when asleep = 0;

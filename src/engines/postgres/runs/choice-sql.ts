@@ -36,10 +36,11 @@ const addBehindToPool = `
   spot := width_bucket(behind, pool);
   pool := pool[: spot] || behind || pool[spot + 1 :];`
 
-const mattersSql = (lanes: string): string => `lane.queue = of_queue and (
+/** The subquery runs once at most, and is cheaper to prepare than the search itself. */
+const mattersSql = `lane.queue = of_queue and (
   ${isInScopeSql('scope', 'lane')}
     or settings.is_limited
-    or exists (select from ${lanes} other where queue = of_queue and is_grouped)
+    or (select @.has_groups(of_queue))
 )`
 
 /** The first candidate of each lane. */
@@ -66,7 +67,7 @@ const firstsSql = (lanes: string): string => `array(
         limit 1
       )
     ) firsts
-  where ${mattersSql(lanes)}
+  where ${mattersSql}
   order by lane.rank, place
 )`
 
@@ -79,8 +80,7 @@ const findFirsts = `
     > ${passedBlocksMax + recentBlocks} + cardinality(floors) + ${laneBlocksSql} - lane_blocks
   then
     lane_blocks := ${laneBlocksSql} - lane_blocks;
-    queue_lanes := @.lanes_of(of_queue);
-    perform @.raise_floors(array(select lane from unnest(queue_lanes) lane where ${mattersSql('unnest(queue_lanes)')}), lane_blocks);
+    perform @.raise_floors(array(select lane from unnest(@.lanes_of(of_queue)) lane where ${mattersSql}), lane_blocks);
   end if;`
 
 /** Frees the heads whose rates admit a run again. */
@@ -454,6 +454,11 @@ export const chooseRuns: string = `
 export const choiceRoutines: string = `
 create function @.others_of(offer @.offer) returns @.scope[] language sql immutable
   return array(select other from pg_catalog.jsonb_populate_recordset(null::@.scope, offer.others::jsonb) other);
+
+create function @.has_groups(of_queue bytea) returns bool language plpgsql stable as $$
+begin
+  ${withLanesOf('of_queue', (lanes) => `return exists (select from ${lanes} lane where queue = of_queue and is_grouped);`)}
+end $$;
 
 -- How many places under a queue's limits each scope may take.
 create function @.places_of(inout effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])

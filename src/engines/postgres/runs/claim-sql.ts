@@ -33,8 +33,7 @@ const isOwn = isInScopeSql('scope', 'lane')
  */
 const needsVisitSql = `case
   when lane.version <= effects.version or lane.queue = offer.after_queue then true
-  when lane.is_grouped then @.may_have_heads(lane::@.lanes)
-  else (select true from @.live_runs where lane = lane.id and line = '' and age >= lane.floor order by age limit 1)
+  else @.may_give_runs(lane::@.lanes)
 end`
 const awakeQueuesSql = (lanes: string, range: string): string => `array(
   select distinct queue
@@ -204,11 +203,13 @@ begin
   );
 end $$;
 
--- False if only a write can give the lane a head that a claim may take.
-create function @.may_have_heads(of_lane @.lanes) returns bool language plpgsql stable as $$
+-- False if only a write can give the lane a run that a claim may take.
+create function @.may_give_runs(of_lane @.lanes) returns bool language plpgsql stable as $$
 begin
   if of_lane.blockers is not null or @.first_place(of_lane) is not null then
     return true;
+  elsif not of_lane.is_grouped then
+    return false;
   end if;
   perform from @.heads
   where lane = of_lane.id

@@ -23,14 +23,15 @@ export const candidateBlocksSql: string = `(${blocksSql('@.live_runs')} + ${bloc
 const laneEntriesSql = "pg_stat_get_xact_tuples_returned('@.lanes_pkey'::regclass)"
 
 /** A setting carries this, since it is a hint for routines that know nothing else of their request. */
-const hintName = "'cardumen.has_dead_lanes'"
-/** Makes `withLanesOf` skip dead rows for the rest of the transaction. */
-export const expectDeadLanes: string = `perform set_config(${hintName}, 'on', true);`
+const hintName = "'cardumen.expects_dead_rows'"
+export const expectsDeadRowsSql: string = `current_setting(${hintName}, true) = 'on'`
+/** Makes the searches for lanes and offers skip dead rows for the rest of the transaction. */
+export const expectDeadRows: string = `perform set_config(${hintName}, 'on', true);`
 
 /** Statements that read the `lanes` of a queue. Skipping dead rows takes a search for each lane, so it is not the default. */
 export function withLanesOf(queue: string, statementsOf: (lanes: string) => string): string {
   return `
-    if current_setting(${hintName}, true) = 'on' then
+    if ${expectsDeadRowsSql} then
       ${statementsOf(`unnest(@.lanes_of(${queue}))`)}
     else
       ${statementsOf('@.lanes')}

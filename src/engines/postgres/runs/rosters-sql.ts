@@ -31,10 +31,10 @@ const listedLanesMax = 8 * rosterEntriesMax
 const tickMs = 16_000
 /** Rosters must end before `answersKeptMs`, after which their rows are tidied away. */
 const lifeMs = 7 * tickMs
-/** Without rosters, a claim looks for dead lanes at one in so many versions. It is a prime, since a job takes several. */
+/** Without rosters, a claim looks for dead rows at one in so many versions. It is a prime, since a job takes several. */
 const versionsPerReview = 31
-/** A work gets a lane roster if the search for its first awake lanes passes more than this many dead entries. */
-const deadLanesMax = 16
+/** A work gets a lane roster if the searches for its offers and first awake lanes pass more than this many dead entries. */
+const deadEntriesMax = 16
 const reviewedLanesMax = 64
 /** A work gets a run roster if the search for running runs reads more than this many blocks, and some for each run. */
 const searchedBlocksMax = 24
@@ -46,7 +46,8 @@ const endedRunsMax = 8
 const separatorSql = "decode('ff', 'hex')"
 const rostersIdSql = `${separatorSql} || int4send(effects.marks[1])`
 const beginMsSql = `effects.marks[1] / -4 * ${tickMs}::float8`
-const awakeEntriesSql = "pg_stat_get_xact_tuples_returned(to_regclass('@.lanes_work_mark_queue_idx'))"
+const returnedSql = (index: string): string => `pg_stat_get_xact_tuples_returned(to_regclass('${index}'))`
+const reviewedEntriesSql = `(${returnedSql('@.lanes_work_mark_queue_idx')} + ${returnedSql('@.idle_offers_pkey')})`
 
 export const hasRostersSql: string = isRostersMarkSql('effects.marks[1]')
 export const mayNeedRosterSql: string = `${hasRostersSql} or effects.version % ${versionsPerReview} = 0`
@@ -143,16 +144,17 @@ end $$;
 
 const ofLanes = `
 -- The first search marks the dead entries that no snapshot needs, so only the second counts.
-create function @.has_dead_lanes(of_work int) returns bool language plpgsql as $$
+create function @.has_dead_rows(of_work int) returns bool language plpgsql as $$
 declare
   entries bigint;
   live_count int;
 begin
   for search in 1 .. 2 loop
-    entries := ${awakeEntriesSql};
+    entries := ${reviewedEntriesSql};
     perform from @.lanes where work_mark = of_work and wake_ms is null order by queue limit ${reviewedLanesMax};
     get diagnostics live_count = row_count;
-    if (${awakeEntriesSql} - entries - live_count > ${deadLanesMax}) is not true then
+    live_count := live_count + (select count(*) from @.idle_offers where work_mark = of_work);
+    if (${reviewedEntriesSql} - entries - live_count > ${deadEntriesMax}) is not true then
       return false;
     end if;
   end loop;
@@ -169,7 +171,7 @@ begin
     effects := @.end_rosters(effects);
     roster := null;
   end if;
-  if roster.version is null and @.has_dead_lanes(offer.work_mark) then
+  if roster.version is null and @.has_dead_rows(offer.work_mark) then
     effects := @.begin_rosters(effects);
     roster := @.roster_of(effects, 'lanes', (offer.scope).module);
     select coalesce(array_agg(${entryOfSql('queue')}), '{}'), array_agg(${waitMsSql('wake_ms')})
@@ -246,7 +248,7 @@ const listedRunsSql = `unnest(roster.turns) listed,
   where state = 'running' and module = of_module`
 
 const ofRuns = `
--- Finds the rows of a work's running runs. As in "has_dead_lanes", only a second search shows an old snapshot.
+-- Finds the rows of a work's running runs. As in "has_dead_rows", only a second search shows an old snapshot.
 create function @.running_rows(inout effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
 declare
   roster @.tallies := @.roster_of(effects, 'runs', of_module);

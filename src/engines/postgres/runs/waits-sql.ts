@@ -9,7 +9,7 @@
  */
 import { waitsLock } from '../commit-order-sql.ts'
 import { byIndex, ownPath } from '../settings-sql.ts'
-import { findLanes } from './dead-rows-sql.ts'
+import { expectsDeadRowsSql, findLanes } from './dead-rows-sql.ts'
 import { isInScopeSql, laneHashSql } from './lanes-sql.ts'
 import { channelPrefix } from './marks.ts'
 import { latestVersionSql } from './tables-sql.ts'
@@ -37,6 +37,15 @@ export function ofOfferSql(column: string): string {
   return lastOfferSql(column, 'offer', 'between offer.id and offer.id')
 }
 
+const idleOffersSql = (offers: string): string => `array(
+  select idle
+  from ${offers} idle
+  where work_mark = woken.work_mark
+    and is_idle
+    and ${isInScopeSql('(scope)', 'woken')}
+    and (select revision from @.kv where k = present_key) is not null
+)`
+
 /**
  * Each woken lane gets the next of its idle offers, counted by the writer's `wake_turn`. Those of the writer go to
  * `own_offers`.
@@ -52,18 +61,11 @@ const wakeWorkers = `
     foreach woken in array effects.woken loop
       if ${laneHashSql('woken.id')} is distinct from ${laneHashSql('previous')} then
         previous := woken.id;
-        offers := array(
-          with recursive listed as (
-            ${lastOfferSql('*', 'woken', 'is not null')}
-            union all
-            select earlier.* from listed, lateral ${lastOfferSql('*', 'woken', '< listed.id')} earlier
-          )
-          select row(listed.*)::@.idle_offers
-          from listed
-          where is_idle
-            and ${isInScopeSql('(scope)', 'woken')}
-            and (select revision from @.kv where k = present_key) is not null
-        );
+        if ${expectsDeadRowsSql} then
+          offers := ${idleOffersSql('@.offers_of(woken)')};
+        else
+          offers := ${idleOffersSql('@.idle_offers')};
+        end if;
         asleep := cardinality(offers);
       end if;
       continue when asleep = 0;
@@ -112,6 +114,18 @@ function overlapsSql(list: 'queues' | 'routes'): string {
 }
 
 export const waitRoutines: string = `
+-- The offers of a lane's work, read without their dead rows.
+create function @.offers_of(woken @.lanes) returns setof @.idle_offers language plpgsql stable as $$
+begin
+  return query
+  with recursive listed as (
+    ${lastOfferSql('*', 'woken', 'is not null')}
+    union all
+    select earlier.* from listed, lateral ${lastOfferSql('*', 'woken', '< listed.id')} earlier
+  )
+  select * from listed;
+end $$;
+
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it
 -- wakes another.
 create function @.note_offer(effects @.run_effects, offer @.offer, has_room bool, last_queue bytea)

@@ -23,6 +23,9 @@ const standingOf = (run: string): string =>
 const storedIn = (table: string): string =>
   `select id, version, state, owner, queue from ${table} where key = given.key`
 
+const hasChangedSql = (part: string, runId: string): string =>
+  `${part}.version <> coalesce((select version from @.run_parts where run = ${runId} and name = ${part}.name), 0)`
+
 /**
  * The id of each write's run. It is 0 if a condition fails. It is negated if the write is *accounted*: it may change
  * more than its own rows, or must first remove some.
@@ -32,13 +35,8 @@ const checkedIdsSql = `array(
     when given.if_version <> coalesce(stored.version, 0)
       or given.needs_run and stored.id is null
       or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-      or given.if_parts is not null
-        and exists (
-          select from (select unnest(given.if_parts) as part) expected
-          where (part).version <> coalesce(
-            (select version from @.run_parts where run = stored.id and name = (part).name), 0
-          )
-        )
+      or given.if_parts is not null and ${hasChangedSql('given.if_parts[1]', 'stored.id')}
+      or cardinality(given.if_parts) > 1 and @.have_parts_changed(stored.id, given.if_parts)
       then 0
     when has_settings
       or stored.state <> 'running'
@@ -255,6 +253,12 @@ const reviewHead = `
   end if;`
 
 export const writeRoutines: string = `
+-- Most writes expect one part at most, and do not pay for preparing this.
+create function @.have_parts_changed(run_id bigint, parts @.part_version[]) returns bool language plpgsql stable as $$
+begin
+  return exists (select from unnest(parts) expected where ${hasChangedSql('expected', 'run_id')});
+end $$;
+
 -- Makes a request wake a worker for each of these lanes.
 create function @.waking(effects @.run_effects, lanes @.lanes[]) returns @.run_effects language plpgsql as $$
 declare
