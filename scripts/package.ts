@@ -50,7 +50,12 @@ const bundledPackages = [
   '@dagrejs/graphlib',
 ]
 const documents = ['README.md', 'CHANGELOG.md', 'LICENSE']
-const leftOut = /package-lock\.json$|^docs\/(?:contributing|explanation\/decisions)\//
+const leftOut = [
+  /package-lock\.json$/,
+  /^docs\/(?:contributing|explanation\/decisions)\//,
+  // Of the protocols, users need only the page that explains refused certificates.
+  /^docs\/reference\/protocols\/(?!links-between-hosts)/,
+]
 const own = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
 
 export const entryPoints = Object.values(own.exports).map((entryPoint) => entryPoint.default.replace('./', ''))
@@ -102,7 +107,9 @@ async function stagePackage(): Promise<void> {
     ...sourceFiles(root, ['deploy'], ['']),
     ...sourceFiles(root, ['examples/apps'], ['.tsx', '.mts', '.html', '.json', '.md']),
   ]
-  const paths = [...documents, ...others.map(({ path }) => path)].filter((path) => !leftOut.test(path))
+  const paths = [...documents, ...others.map(({ path }) => path)].filter(
+    (path) => !leftOut.some((pattern) => pattern.test(path)),
+  )
   for (const path of paths) stage(join(root, path), path)
   for (const path of paths) if (path.endsWith('.md')) repairLinks(path)
   for (const name of bundledPackages)
