@@ -381,6 +381,11 @@ export const leftToFull: readonly Omission[] = [
     samples: ['an old snapshot does not slow later jobs'],
   },
   {
+    path: 'test/engines/postgres-run-rosters.test.ts',
+    reason: 'The tests of their size need hundreds of queues.',
+    samples: ['give the results of the model', 'begin only beside an old snapshot', 'miss no run that 0.4.0'],
+  },
+  {
     path: 'test/engines/postgres-run-shapes.test.ts',
     reason: 'Each shape runs hundreds of jobs, one at a time.',
     samples: [
