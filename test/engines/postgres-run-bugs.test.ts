@@ -15,7 +15,7 @@ const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, r
   ['a limit admits one run too many', 'claim_from', /whole.concurrency < 1/g, 'whole.concurrency < 0'],
   ['a delayed run begins early', 'claim_from', /first.due_ms > offer.now_ms/, 'false'],
   ['a rate forgets its starts', 'budget_of', /sum\(count\)/, 'sum(0)'],
-  ['a group keeps no turn', 'settle_heads', /due.turn \|\| first.age/, 'null'],
+  ['a group keeps no turn', 'settle_heads', /due.turn \|\| first.age/g, 'null'],
   ['a run stays below the floor', 'enter_lane', /not entered.is_grouped/, 'false'],
   ['a head stays below the floor', 'lower_floor', /where/, 'where false and'],
   ['new limits leave heads parked', 'change_queue', /and is_grouped/, 'and false'],
