@@ -10,7 +10,8 @@ import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { until } from '../support/until.ts'
 import { jobsOf, shapes } from './fixtures/job-shapes.ts'
-import { holdSnapshot } from './fixtures/old-snapshot.ts'
+import { forcedRosters, holdSnapshot } from './fixtures/old-snapshot.ts'
+import { editRoutine } from './fixtures/routines.ts'
 
 const measuredJobs = 48
 /** Indexes get deeper, and a lane is still written now and then. */
@@ -68,6 +69,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
     await using bed = await PostgresRunBed.on(server)
     await listen(t, bed)
     await using _snapshot = await holdSnapshot(server)
+    for (const edit of forcedRosters) await editRoutine(server, bed.engine, ...edit)
     const workers = ['w1', 'w2', 'w3']
     for (const worker of workers) {
       const claim = () => bed.store.claim(bed.offer({ worker, runsMax: 1 }))
