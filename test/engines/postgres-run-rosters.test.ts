@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { isCommit } from '../../scripts/test-imports.ts'
-import { rosterEntriesMax } from '../../src/engines/postgres/runs/rosters-sql.ts'
+import { listedLanesMax, rosterBytesMax, rosterEntriesMax } from '../../src/engines/postgres/runs/rosters-sql.ts'
 import { Comparison } from '../conformance/run-store-against-model.ts'
 import { hourMs, scopeOf } from '../conformance/run-store-bed.ts'
 import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
@@ -122,8 +122,7 @@ describe('the rosters', needsPostgres, () => {
       await bed.claim()
       await bed.fill(count, (index) => ({ queue: `${index}` }))
       assert.equal(await bed.countOf(`${rostersSql} and turns is null`), count - rosterEntriesMax)
-      for (let left = count; left > 0; left -= 100)
-        assert.equal((await bed.claim({ runsMax: 100 })).length, Math.min(left, 100))
+      await claimRuns(bed, count)
     })
 
     it(`count all of ${count} running runs`, async () => {
@@ -136,6 +135,30 @@ describe('the rosters', needsPostgres, () => {
       assert.equal(await bed.countOf(`${rostersSql} and turns is null`), count - rosterEntriesMax)
       assert.deepEqual(await claimBeside(count + 1), [])
       assert.deepEqual(await claimBeside(count), ['own'])
+    })
+  }
+
+  for (const excess of [0, 1]) {
+    const side = excess === 0 ? 'within' : 'beyond'
+
+    it(`lose no queue just ${side} their limit of bytes`, async () => {
+      const nameBytes = 900
+      const count = Math.floor(rosterBytesMax / nameBytes) + excess
+      await using bed = await forcedBed()
+      await bed.claim()
+      await bed.fill(count, (index) => ({ queue: `${index}`.padEnd(nameBytes, '-') }))
+      assert.equal(await bed.countOf(`${rostersSql} and turns is null`), excess)
+      await claimRuns(bed, count)
+    })
+
+    it(`lose no queue just ${side} their limit of lanes`, async () => {
+      const priorities = 16
+      const count = listedLanesMax - 1 + excess
+      await using bed = await forcedBed()
+      await bed.fill(count, (index) => ({ queue: `${Math.floor(index / priorities)}`, priority: index % priorities }))
+      await claimRuns(bed, 100)
+      assert.equal(await bed.countOf(`${rostersSql} and turns is null`), excess)
+      await claimRuns(bed, count - 100)
     })
   }
 
@@ -154,6 +177,11 @@ describe('the rosters', needsPostgres, () => {
     assert.deepEqual(await bed.claim({ nowMs: dueMs }), ['parked'])
   })
 })
+
+async function claimRuns(bed: PostgresRunBed, count: number): Promise<void> {
+  for (let left = count; left > 0; left -= 100)
+    assert.equal((await bed.claim({ runsMax: 100 })).length, Math.min(left, 100))
+}
 
 async function compare(bed: PostgresRunBed, seedCount: number): Promise<void> {
   for (let seed = 1; seed <= seedCount; seed++) {

@@ -24,9 +24,9 @@ import { latestVersionSql } from './tables-sql.ts'
 
 /** Each change rewrites the whole roster. A work that needs a larger one goes without. */
 export const rosterEntriesMax = 512
-const rosterBytesMax = 65_536
+export const rosterBytesMax = 65_536
 /** Several lanes may share an entry. */
-const listedLanesMax = 8 * rosterEntriesMax
+export const listedLanesMax: number = 8 * rosterEntriesMax
 /** The mark has the time at which the rosters began, in this unit. */
 const tickMs = 16_000
 /** Rosters must end before `answersKeptMs`, after which their rows are tidied away. */
