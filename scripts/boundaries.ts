@@ -6,10 +6,10 @@
  * examples are written like a user's program. It also checks each tsconfig.json against the same table.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
-import { entryPoints, folderOf, folders, isTest, type Layer, layerOf, layers, runLayers, runsFolder } from './layers.ts'
+import { entryPoints, folderOf, folders, innerLayers, isTest, type Layer, layerOf, layers } from './layers.ts'
 import { importsOf, type SourceFile, sourceFiles } from './source-files.ts'
 
 /** Returns one sentence per violation under the root, each with its file; empty if there are none. */
@@ -50,7 +50,7 @@ function layerComplaint(layer: Layer, path: string, target: string): string | un
     return `${layer.name} may not import ${other.name} (${target})`
   return (
     orderComplaint(path, target) ??
-    runsComplaint(path, target) ??
+    innerComplaint(path, target) ??
     neighbourComplaint(layer, path, target) ??
     serviceComplaint(path, target)
   )
@@ -65,13 +65,15 @@ function orderComplaint(path: string, target: string): string | undefined {
   return rankOf(other) > rankOf(own) ? `${own} may not import ${other ?? 'an entry point'} (${target})` : undefined
 }
 
-function runsComplaint(path: string, target: string): string | undefined {
-  if (!path.startsWith(runsFolder) || !target.startsWith(runsFolder)) return undefined
-  const order = [...runLayers, 'client.ts']
-  const [own = '', other = ''] = [path, target].map((file) => file.slice(runsFolder.length).split('/')[0])
+function innerComplaint(path: string, target: string): string | undefined {
+  const [folder, order] = Object.entries(innerLayers).find(([each]) => path.startsWith(each)) ?? []
+  if (folder === undefined || order === undefined || !target.startsWith(folder)) return undefined
+  const parent = basename(folder)
+  const [own = '', other = ''] = [path, target].map((file) => file.slice(folder.length).split('/')[0])
   const unknown = [own, other].find((name) => !order.includes(name))
-  if (unknown !== undefined) return `runs/${unknown} is missing in runLayers (scripts/layers.ts)`
-  return order.indexOf(other) > order.indexOf(own) ? `runs/${own} may not import runs/${other} (${target})` : undefined
+  if (unknown !== undefined) return `${parent}/${unknown} is missing in innerLayers (scripts/layers.ts)`
+  if (order.indexOf(other) <= order.indexOf(own)) return undefined
+  return `${parent}/${own} may not import ${parent}/${other} (${target})`
 }
 
 function packageComplaint(layer: Layer, target: string): string | undefined {

@@ -60,24 +60,21 @@ export const folders: readonly string[] = [
   'cli',
 ]
 
-export const runsFolder = 'src/services/durable/runs/'
-/** The folders of that one service, from the bottom up. Its `client.ts` is above them all. */
-export const runLayers: readonly string[] = [
-  'state',
-  'decide',
-  'code',
-  'wait',
-  'undos',
-  'create',
-  'end',
-  'read',
-  'control',
-  'start',
-  'output',
-  'execute',
-  'claim',
-  'conversion',
-]
+/** The folders that have layers of their own: what each contains, from the bottom up. Everything in it must be listed. */
+export const innerLayers: Readonly<Record<string, readonly string[]>> = {
+  'src/services/durable/runs/': [
+    ...['state', 'decide', 'code', 'wait', 'undos', 'create', 'end', 'read', 'control', 'start', 'output'],
+    ...['execute', 'claim', 'conversion', 'client.ts'],
+  ],
+  'src/node/': [
+    'local',
+    ...['buckets', 'telemetry', 'platform', 'programs', 'reloads'],
+    ...['jobs', 'bundles', 'mount', 'working-folders'],
+    ...['hosts', 'conversion', 'detached'],
+    'join.ts',
+    ...['daemons', 'operations', 'lending', 'client', 'export', 'network'],
+  ],
+}
 
 const belowKernel = ['base', 'protocols', 'platform']
 const belowServices = [...belowKernel, 'kernel', 'store']

@@ -229,6 +229,12 @@ export const boundaryPlants: readonly Plant[] = [
     'src/services/durable/runs/claim/planted-target.ts',
     'runs/state may not import runs/claim',
   ),
+  importing('src/node/mount/planted-up.ts', 'src/node/hosts/planted-target.ts', 'node/mount may not import node/hosts'),
+  importing(
+    'src/node/planted/unlisted.ts',
+    'src/node/local/planted-target.ts',
+    'node/planted is missing in innerLayers',
+  ),
   plant(
     'two files that import each other',
     'src/base/planted-one.ts',

@@ -20,7 +20,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       'system',
       'Join a system',
       'members/join-a-system',
-      'node/join node/exit-on-signal node/logger node/state-folder engines/ services/system kernel/membership kernel/ending kernel/closing platform/clock',
+      'node/join node/local/exit-on-signal node/local/logger node/local/state-folder engines/ services/system kernel/membership kernel/ending kernel/closing platform/clock',
     ],
     ['errors', 'Handle errors', '../reference/errors', 'base/cardumen-error base/error-codes'],
   ],
@@ -80,7 +80,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       /^system\.(?:standard|revoke|audit)$|^Revoke|^Audit/,
     ],
     ['directory', 'Name things', 'naming/directory', 'services/naming/', /^system\.\w*directory$/i],
-    ['http', 'Serve HTTP and WebDAV', 'http/http', 'http/ node/access-log'],
+    ['http', 'Serve HTTP and WebDAV', 'http/http', 'http/ node/local/access-log'],
     ['gateway', 'Connect systems and networks', 'http/gateway', 'gateway/ node/network/'],
   ],
   'Files and compute': [

@@ -9,7 +9,7 @@ import { bigintOf } from '../base/exact-json.ts'
 import { hiddenMark } from '../base/hidden-fields.ts'
 import { redacted } from '../base/safe-text.ts'
 import { attempt } from '../base/thrown.ts'
-import { plain } from '../node/plain-value.ts'
+import { plain } from '../node/local/plain-value.ts'
 import { hiddenFields } from './hiding.ts'
 
 /** What `redacted` leaves of a secret. */

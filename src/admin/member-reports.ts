@@ -16,8 +16,8 @@ import {
   livenessOf,
   ownHostOf,
   runningDaemons,
-} from '../node/daemons/daemon-records.ts'
-import { isPostgresFolder } from '../node/state-folder.ts'
+} from '../node/local/daemon-records.ts'
+import { isPostgresFolder } from '../node/local/state-folder.ts'
 import type { Engine } from '../platform/engine.ts'
 import { MemberService, memberServiceName, type ProcessStatus } from '../services/members/status/interface.ts'
 import type { System } from '../services/system.ts'

@@ -1,9 +1,9 @@
 /** The process of a host's agent. `up` starts it like a daemon; `cardumen host serve` runs it in the foreground. */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { agentName } from '../node/daemons/daemon-records.ts'
 import { ignoreLogErrors, logFormatOf, setLogFormat } from '../node/daemons/log.ts'
-import { stateFolderOf } from '../node/state-folder.ts'
+import { agentName } from '../node/local/daemon-records.ts'
+import { stateFolderOf } from '../node/local/state-folder.ts'
 import { runAgent } from './hosts/run-agent.ts'
 import { Interruption } from './shell/interruption.ts'
 

@@ -7,7 +7,7 @@ import { cardumenVersion } from '../base/version.ts'
 import { Pooler } from '../engines/postgres/pooler.ts'
 import type { Greeting } from '../engines/postgres/pooler-messages.ts'
 import { SocketPort } from '../engines/postgres/socket-port.ts'
-import { holdLifeLock } from '../node/daemons/life-lock.ts'
+import { holdLifeLock } from '../node/local/life-lock.ts'
 import { ownIdentity } from '../os/process-life.ts'
 import { onInterruption } from './shell/interruption.ts'
 

@@ -10,7 +10,7 @@ import type { Served } from '../kernel/serving.ts'
 import { settlesWithin } from '../kernel/sleep.ts'
 import { namesToRow } from '../services/naming/directory/client.ts'
 import type { System } from '../services/system.ts'
-import { enterAt, identityAt } from '../node/served-path.ts'
+import { enterAt, identityAt } from '../node/local/served-path.ts'
 import { GatewayLink } from './gateway-link.ts'
 import { parseInvitation } from './invitation.ts'
 

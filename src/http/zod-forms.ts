@@ -4,7 +4,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { Capability } from '../kernel/capabilities/capability.ts'
-import { plain } from '../node/plain-value.ts'
+import { plain } from '../node/local/plain-value.ts'
 import { type JsonSchema, orNull, type Side, typeKeyword } from './json-schema.ts'
 
 /** What zod documents for authors of libraries. Each type has only some of the fields of `def`. */

@@ -13,7 +13,7 @@ import { openSqliteEngine } from '../engines/sqlite/sqlite-engine.ts'
 import { AsyncScope, outsideRequests, QuickStorage } from '../os/async-scope.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { SystemEnvironment } from '../services/wiring.ts'
-import { bundleProject, isConfined, isUserProcess } from './bundles/bundle-variables.ts'
+import { bundleProject, isConfined, isUserProcess } from './local/bundle-variables.ts'
 import { openConverted } from './conversion/open-converted.ts'
 import { captureConsole } from './jobs/run-output.ts'
 import { ProjectFiles } from './jobs/project-files.ts'
@@ -63,12 +63,12 @@ import {
   stateFolderOf,
   type SystemLocation,
   variablesFor,
-} from './state-folder.ts'
-import { type Logger, logOf } from './logger.ts'
+} from './local/state-folder.ts'
+import { type Logger, logOf } from './local/logger.ts'
 import type { MountOptions } from './mount/mount.ts'
-import { drawMemberName } from './member-name.ts'
-import { createsByDefault, warnOfImplicitSqlite, warnOfMisspeltVariables, warnOfSystemName } from './settings.ts'
-import { rejoiningOf } from './rejoining.ts'
+import { drawMemberName } from './local/member-name.ts'
+import { createsByDefault, warnOfImplicitSqlite, warnOfMisspeltVariables, warnOfSystemName } from './local/settings.ts'
+import { rejoiningOf } from './local/rejoining.ts'
 import { type JoinSite, joinSite } from './reloads/join-site.ts'
 import { joinShared, noteServed } from './reloads/joins.ts'
 import { withSystemTime } from '../platform/system-time.ts'
@@ -338,7 +338,7 @@ async function joinNow(options: JoinOptions, thread?: JobThread, site?: JoinSite
       connectToPager && (async () => (await import('./jobs/pager-port.ts')).pagerBehind(connectToPager()))
     const onFirstImport = (): void => {
       if (jobThread === undefined && process.execArgv.some((argument) => argument.startsWith('--env-file')))
-        void import('./daemons/environment-warning.ts').then(({ warnOfOtherVariables }) => warnOfOtherVariables(system))
+        void import('./local/environment-warning.ts').then(({ warnOfOtherVariables }) => warnOfOtherVariables(system))
     }
     // By default a command reports its own end, and the member of a thread is replaced at its next use.
     const rejoining =

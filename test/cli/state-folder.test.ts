@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, statfsSync, symlinkSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
-import { networkFileSystem } from '../../src/node/state-folder.ts'
+import { networkFileSystem } from '../../src/node/local/state-folder.ts'
 import { onlyIf } from '../support/effort.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 

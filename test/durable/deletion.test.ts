@@ -10,7 +10,7 @@ import { defineWork, join, type RunFilter, step, type System } from '../../src/c
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { trimLog } from '../../src/engines/postgres/watches.ts'
 import { backUpState } from '../../src/engines/sqlite/backup.ts'
-import { backUpWithContents } from '../../src/node/hosts/moving/backup-contents.ts'
+import { backUpWithContents } from '../../src/node/operations/backup-contents.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
 import { withJobs } from '../support/job-bed.ts'

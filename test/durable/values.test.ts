@@ -8,7 +8,7 @@ import { checkJournals, saveJournal, testRun } from 'cardumen/testing'
 import { z } from 'zod'
 import { encode } from '../../src/base/codec/codec.ts'
 import { capabilitiesIn } from '../../src/gateway/boundary.ts'
-import { plain } from '../../src/node/plain-value.ts'
+import { plain } from '../../src/node/local/plain-value.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const { path: folder } = temporaryFolder()

@@ -1,6 +1,6 @@
 /** The problems of members and hosts: deaths, silence and deadlocks. */
 import { hostReports, lendingRows } from '../../node/hosts/host-rows.ts'
-import { isEnrolled } from '../../node/state-folder.ts'
+import { isEnrolled } from '../../node/local/state-folder.ts'
 import { shellWord } from '../../os/command-word.ts'
 import { stepText } from '../../platform/system-time.ts'
 import { type Death, readDeaths } from '../../services/members/metrics/inspect.ts'
@@ -11,7 +11,7 @@ import { isSuspected } from '../../services/members/wait-operations.ts'
 import { waitsOfMembers } from '../member-waits.ts'
 import { type Problem, problem, renewalMs } from './problem.ts'
 import type { Found } from './work.ts'
-import { ownHostOf } from '../../node/daemons/daemon-records.ts'
+import { ownHostOf } from '../../node/local/daemon-records.ts'
 import { isClockWrong, offsetText } from '../clock-offset.ts'
 
 /**

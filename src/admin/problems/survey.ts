@@ -42,7 +42,7 @@ import {
   type SubscriptionFacts,
   subscriptionProblems,
 } from './work.ts'
-import { isPostgresFolder } from '../../node/state-folder.ts'
+import { isPostgresFolder } from '../../node/local/state-folder.ts'
 import type { PostgresEngine } from '../../engines/postgres/postgres-engine.ts'
 
 export interface Survey {

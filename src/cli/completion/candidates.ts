@@ -8,7 +8,7 @@
 import { homedir } from 'node:os'
 import { membersOf, namesOf } from '../../admin/members.ts'
 import { visible } from '../../base/safe-text.ts'
-import type { SystemLocation } from '../../node/state-folder.ts'
+import type { SystemLocation } from '../../node/local/state-folder.ts'
 import { fileNameOf, otherFormsOf, rowPathOf, shownNameOf } from '../../services/files/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from '../shell/command.ts'

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import process from 'node:process'
 import { isHostVariable } from '../../os/host-variables.ts'
-import { systemFolderOf } from '../../node/mount/mount-table.ts'
+import { systemFolderOf } from '../../node/local/mount-table.ts'
 
 export function callerVariables(): [name: string, value: string][] {
   return Object.entries(process.env).flatMap(([name, value = '']) => (isHostVariable(name) ? [] : [[name, value]]))

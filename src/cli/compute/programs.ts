@@ -202,7 +202,7 @@ async function signalProcess(system: System, wanted: string, name: SignalName): 
 }
 
 async function signalMember(system: System, wanted: string, name: SignalName): Promise<string> {
-  const { ownHostOf, runningDaemons } = await import('../../node/daemons/daemon-records.ts')
+  const { ownHostOf, runningDaemons } = await import('../../node/local/daemon-records.ts')
   const { signalMemberProcess } = await import('../../node/daemons/member-signals.ts')
   const entry = membersOf(system).find((member) => member.id === wanted)
   if (entry !== undefined && entry.host !== ownHostOf(system))

@@ -63,7 +63,7 @@ async function failed(error: unknown): Promise<RecipeEnd> {
 async function join(): Promise<System> {
   const { commandTag } = await import('../../admin/members.ts')
   const { join: joinSystem } = await import('../../node/join.ts')
-  const { locationAt } = await import('../../node/state-folder.ts')
+  const { locationAt } = await import('../../node/local/state-folder.ts')
   await (await import('../shell/remembered-system.ts')).useRememberedSystem(locationAt(stateFolder))
   const joined = joinSystem({ ...locationAt(stateFolder), create: false, tags: { [commandTag]: 'sh' } })
   const stopListening = (): void => void server.close()

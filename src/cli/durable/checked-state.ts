@@ -1,8 +1,8 @@
 /** What `work check` reads of a system. It joins one of this release, and reads an earlier one without converting it. */
 import { recoverWith } from '../../base/cardumen-error.ts'
 import { lazyBundleFiles } from '../../node/bundles/sent-code.ts'
+import { projectFolderOf } from '../../node/local/state-folder.ts'
 import { ContentFolder } from '../../node/platform/content-folder.ts'
-import { projectFolderOf } from '../../node/state-folder.ts'
 import type { PinnedArchive } from '../../platform/bundle-files.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { Contents } from '../../services/contents/client.ts'

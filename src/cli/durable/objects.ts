@@ -6,7 +6,7 @@ import { argument, defineCommand, option, type OptionsOf, wholeNumber } from '..
 import { printByPath, printFacts, timeText, valueText } from '../shell/facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
-import { plain } from '../../node/plain-value.ts'
+import { plain } from '../../node/local/plain-value.ts'
 import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { duration, size } from '../../admin/units.ts'

@@ -12,7 +12,7 @@ import { argument, chosenAction, defineCommand, option, repeated } from '../shel
 import { countColumn, errorFacts, printByPath, printFacts, timeText, valueText } from '../shell/facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
-import { plain } from '../../node/plain-value.ts'
+import { plain } from '../../node/local/plain-value.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { confirmMany, mayAsk } from '../shell/question.ts'
 import type { Column } from '../shell/table.ts'

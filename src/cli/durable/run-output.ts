@@ -1,7 +1,7 @@
 /** Prints the events of a run, and its log. */
 import { hiddenFields } from '../../admin/hiding.ts'
 import { oneLine, safeLine } from '../../base/safe-text.ts'
-import { plain } from '../../node/plain-value.ts'
+import { plain } from '../../node/local/plain-value.ts'
 import { isOfStep } from '../../platform/run-output.ts'
 import type { LogLine, RunHandle } from '../../services/durable/types.ts'
 import { type Log, type LogOptions, printLogs } from '../shell/log-printer.ts'

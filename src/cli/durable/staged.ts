@@ -1,7 +1,7 @@
 /** `cardumen work staged`: lists the writes that were committed with a program's transaction, and refused afterwards. */
 import { decode } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
-import { plain } from '../../node/plain-value.ts'
+import { plain } from '../../node/local/plain-value.ts'
 import { refusedPrefix, type RefusedWrite, refusedWrites } from '../../store/staged-rows.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { usageError } from '../../admin/errors.ts'

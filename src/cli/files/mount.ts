@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { usageError } from '../../admin/errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
-import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/state-folder.ts'
+import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/local/state-folder.ts'
 import { pastShells } from '../../os/past-shells.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
@@ -105,7 +105,7 @@ export const shellCommand = defineCommand({
 /** Beside a chosen path, the files also stay at the mount's own folder, which stored files may contain. */
 async function mountPointOfShell(stateFolder: string, mountFolder: string): Promise<string> {
   const { checkedMountPoint, chosenMountPoint, commonPathHint, defaultMountPointOf } = await import(
-    '../../node/working-folders/mount-points.ts'
+    '../../node/mount/mount-points.ts'
   )
   const chosen = chosenMountPoint(stateFolder)
   const usual = defaultMountPointOf(process.getuid?.())

@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
-import { enrolmentFolderOf } from '../../node/state-folder.ts'
+import { enrolmentFolderOf } from '../../node/local/state-folder.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { atBootOption, engineCaOption, globalOption, hostOptions, passwordOption, startHost } from './host-options.ts'
 import { note, print } from '../shell/terminal.ts'

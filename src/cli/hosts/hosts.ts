@@ -4,7 +4,7 @@ import type { LocalHost } from '../../node/daemons/local-host.ts'
 import type { Administration, TokenReport } from '../../node/hosts/administration.ts'
 import type { HostReport } from '../../node/hosts/host-rows.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
-import { isPostgresFolder, stateFolderOf } from '../../node/state-folder.ts'
+import { isPostgresFolder, stateFolderOf } from '../../node/local/state-folder.ts'
 import {
   argument,
   type CommandDefinition,
@@ -151,7 +151,7 @@ const leaveHost = defineCommand({
     const folder = stateFolderOf(options)
     const name = isPostgresFolder(folder)
       ? await (await import('./postgres-host.ts')).leavePostgres(folder)
-      : await (await import('../../node/hosts/enrolment.ts')).leave(folder, options)
+      : await (await import('../../node/operations/leave.ts')).leave(folder, options)
     await (await import('./boot-service.ts')).removeBootService(folder)
     print(`The host "${name}" has left.`)
   },
@@ -182,7 +182,7 @@ const hostReady = defineCommand({
   examples: [['cardumen host ready', 'the health check of a container']],
   exitCodes: '0 ready, 1 not ready.',
   async run(options) {
-    const { agentName, runningDaemons, unreadyDaemons } = await import('../../node/daemons/daemon-records.ts')
+    const { agentName, runningDaemons, unreadyDaemons } = await import('../../node/local/daemon-records.ts')
     const folder = stateFolderOf(options)
     const { name, hasAgent } = await localHost(options)
     const running = runningDaemons(folder).map((each) => each.name)

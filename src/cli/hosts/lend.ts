@@ -1,7 +1,7 @@
 /** `cardumen lend`: prints what `src/node/lending/` does. */
 import { duration } from '../../admin/units.ts'
 import { lend } from '../../node/lending/lend.ts'
-import { locationOf } from '../../node/state-folder.ts'
+import { locationOf } from '../../node/local/state-folder.ts'
 import { defineCommand, option, timeOption } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { rememberCapacity } from '../shell/amounts.ts'

@@ -10,13 +10,13 @@ import { visible } from '../../base/safe-text.ts'
 import { attempt } from '../../base/thrown.ts'
 import { parsePostgresAddress } from '../../engines/postgres/address.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { runningDaemons } from '../../node/daemons/daemon-records.ts'
 import { down } from '../../node/daemons/down.ts'
 import { neighboursOf, refuseTakenNames } from '../../node/daemons/other-hosts.ts'
 import { hostIdentityOf } from '../../node/hosts/host-identity.ts'
 import { checkHostLocation } from '../../node/hosts/host-location.ts'
 import { pooledMarkPath } from '../../node/hosts/pooler-location.ts'
-import { writePrivateFile } from '../../node/hosts/private-file.ts'
+import { runningDaemons } from '../../node/local/daemon-records.ts'
+import { writePrivateFile } from '../../node/local/private-file.ts'
 import {
   defaultSystem,
   engineVariable,
@@ -27,7 +27,7 @@ import {
   locationAt,
   needsNoEnrolment,
   stateFolderOf,
-} from '../../node/state-folder.ts'
+} from '../../node/local/state-folder.ts'
 import { userName } from '../../os/user-name.ts'
 import { joinAs } from '../shell/joined.ts'
 import { hostVariablesOf, readRemembered, rememberedPath, type RememberedSystem } from '../shell/remembered-system.ts'

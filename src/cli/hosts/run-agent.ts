@@ -4,12 +4,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { timerMsMax } from '../../kernel/sleep.ts'
-import { agentName, type DaemonState, setDaemonState, writeDaemonRecord } from '../../node/daemons/daemon-records.ts'
 import { keepRunning } from '../../node/daemons/keep-running.ts'
 import { log } from '../../node/daemons/log.ts'
-import { type AgentEvents, serveAgent } from '../../node/hosts/agent.ts'
 import { openEngine } from '../../node/join.ts'
-import { isPostgresFolder } from '../../node/state-folder.ts'
+import { agentName, type DaemonState, setDaemonState, writeDaemonRecord } from '../../node/local/daemon-records.ts'
+import { isPostgresFolder } from '../../node/local/state-folder.ts'
+import { type AgentEvents, serveAgent } from '../../node/operations/agent.ts'
 import { settleSoon } from '../shell/settle.ts'
 import { watchHealth } from './host-health.ts'
 

@@ -18,7 +18,7 @@ import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinServed } from '../shell/joined.ts'
 import { jsonOperand } from '../shell/json-operand.ts'
-import { plain } from '../../node/plain-value.ts'
+import { plain } from '../../node/local/plain-value.ts'
 import { clientTargetOf, targetHelp } from '../shell/target.ts'
 import { printUnredacted } from '../shell/terminal.ts'
 

@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { InvalidArgumentError } from 'commander'
 import type { Amounts } from '../../node/detached/pool/room.ts'
-import { stateFolderOf, type SystemLocation } from '../../node/state-folder.ts'
+import { stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
 import { option, wholeNumber } from './command.ts'
 import { note } from './terminal.ts'
 

@@ -15,8 +15,8 @@ import {
   projectFolder,
   stateFolderOf,
   type SystemLocation,
-} from '../../node/state-folder.ts'
-import { workspaceRootOf } from '../../node/workspaces.ts'
+} from '../../node/local/state-folder.ts'
+import { workspaceRootOf } from '../../node/local/workspaces.ts'
 import { readEnvFiles } from '../../os/env-files.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { note } from './terminal.ts'

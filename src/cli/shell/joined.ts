@@ -7,8 +7,14 @@
 import { commandTag, membersOf } from '../../admin/members.ts'
 import type { MemberEntry, Tags } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { warnOfMisspeltVariables } from '../../node/settings.ts'
-import { engineAddressOf, hasState, isPostgresFolder, locationOf, stateFolderOf } from '../../node/state-folder.ts'
+import { warnOfMisspeltVariables } from '../../node/local/settings.ts'
+import {
+  engineAddressOf,
+  hasState,
+  isPostgresFolder,
+  locationOf,
+  stateFolderOf,
+} from '../../node/local/state-folder.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from './command.ts'

@@ -1,6 +1,6 @@
 /** `--mount-point`: the common path of the files, for the commands that set up a machine and for `shell`. */
 import { InvalidArgumentError } from 'commander'
-import { stateFolderOf, type SystemLocation } from '../../node/state-folder.ts'
+import { stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
 import { option } from './command.ts'
 
 export const mountPointOption = option(
@@ -15,6 +15,6 @@ export const mountPointOption = option(
 export async function rememberMountPoint(options: SystemLocation & { readonly mountPoint?: string }): Promise<void> {
   const { mountPoint } = options
   if (mountPoint === undefined) return
-  const { checkedMountPoint, chooseMountPoint } = await import('../../node/working-folders/mount-points.ts')
+  const { checkedMountPoint, chooseMountPoint } = await import('../../node/mount/mount-points.ts')
   chooseMountPoint(stateFolderOf(options), mountPoint === 'default' ? undefined : await checkedMountPoint(mountPoint))
 }

@@ -22,7 +22,7 @@ import {
   mountedLocation,
   stateFolderOf,
   type SystemLocation,
-} from '../../node/state-folder.ts'
+} from '../../node/local/state-folder.ts'
 
 export interface RememberedSystem {
   readonly engine: string
@@ -43,8 +43,8 @@ export async function readRemembered(home: string): Promise<RememberedSystem | u
   const path = rememberedPath(home)
   if (!existsSync(path)) return undefined
   const { objectOf, optional, text, truth } = await import('../../kernel/schemas.ts')
-  const { checkedJson } = await import('../../node/hosts/checked-json.ts')
-  const { readPrivateFile } = await import('../../node/hosts/private-file.ts')
+  const { checkedJson } = await import('../../node/local/checked-json.ts')
+  const { readPrivateFile } = await import('../../node/local/private-file.ts')
   const word = optional(text(Infinity))
   const fields = {
     engine: text(Infinity),

@@ -7,8 +7,8 @@ import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { CopyOptions } from '../../engines/snapshot.ts'
 import type { BackedUp, Restored } from '../../engines/sqlite/backup.ts'
 import type { HostLocationOptions } from '../../node/hosts/host-location.ts'
-import type { PackingOptions } from '../../node/hosts/moving/backup-contents.ts'
-import { engineAddressOf, hasState, isEnrolled, stateFolderOf } from '../../node/state-folder.ts'
+import type { PackingOptions } from '../../node/operations/backup-contents.ts'
+import { engineAddressOf, hasState, isEnrolled, stateFolderOf } from '../../node/local/state-folder.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, jsonOption, option, type StandardOptions } from '../shell/command.ts'
 import { adviseNewHost, engineCaOption, passwordOption, hostLocationOptions } from '../hosts/host-options.ts'
@@ -99,8 +99,8 @@ export const restoreCommand = defineCommand({
     const restored = await withProgress(async (copying): Promise<Restored & { readonly engine?: string }> => {
       const all = { ...options, ...copying, folder, onNote: note, revives: options.engine !== undefined }
       if (isEtcd || engine !== undefined)
-        return (await import('../../node/hosts/moving/server-backup.ts')).restoreOnServer(file, engine, all)
-      const { restoreWithContents } = await import('../../node/hosts/moving/backup-contents.ts')
+        return (await import('../../node/operations/server-backup.ts')).restoreOnServer(file, engine, all)
+      const { restoreWithContents } = await import('../../node/operations/backup-contents.ts')
       const { restoreState } = await import('../../engines/sqlite/backup.ts')
       return restoreWithContents(file, folder, all, (restoring) => restoreState(file, folder, restoring))
     })
@@ -175,7 +175,7 @@ export async function backUp(
   options: StandardOptions & Pick<Options, 'engine' | 'moved'>,
   file: string,
 ): Promise<BackedUp & { readonly incomplete?: readonly string[] }> {
-  const { backUpWithContents } = await import('../../node/hosts/moving/backup-contents.ts')
+  const { backUpWithContents } = await import('../../node/operations/backup-contents.ts')
   const joining = { ...options, tags: { [commandTag]: options.command } }
   return await withProgress((copying) =>
     backUpWithContents(joining, copying, (completing) => backUpRows(options, file, completing)),
@@ -222,7 +222,7 @@ async function backUpRows(options: Options, file: string, copying: PackingOption
   const folder = stateFolderOf(options)
   if (address === undefined && !isEnrolled(existingFolder(folder)))
     return (await import('../../engines/sqlite/backup.ts')).backUpState(folder, file, copying)
-  const { backUpServer } = await import('../../node/hosts/moving/server-backup.ts')
+  const { backUpServer } = await import('../../node/operations/server-backup.ts')
   const { enrolledHost } = await import('../../node/hosts/host-file.ts')
   return backUpServer(address === undefined ? enrolledHost(folder) : { engine: { address } }, file, {
     ...copying,
@@ -231,10 +231,7 @@ async function backUpRows(options: Options, file: string, copying: PackingOption
 }
 
 async function warnOfValuesElsewhere(stateFile: string, folder: string): Promise<void> {
-  const holders = await (await import('../../node/hosts/moving/backup-contents.ts')).holdersWithoutFile(
-    stateFile,
-    folder,
-  )
+  const holders = await (await import('../../node/operations/backup-contents.ts')).holdersWithoutFile(stateFile, folder)
   if (holders.length === 0) return
   note(`Large values of ${someOf(holders)} are only on other hosts.`)
   note(`Copy the folder "contents" from the state folder of each into ${folder}.`)

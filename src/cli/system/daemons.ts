@@ -1,6 +1,6 @@
 /** `cardumen up` and `cardumen down`: show the progress and the results of `src/node/daemons/`, which does the work. */
 import { byName } from '../../admin/members.ts'
-import { locationOf } from '../../node/state-folder.ts'
+import { locationOf } from '../../node/local/state-folder.ts'
 import { defineCommand, jsonOption, timeOption } from '../shell/command.ts'
 import { mountPointOption, rememberMountPoint } from '../shell/mount-point.ts'
 import { daemonOptions, startDaemons, tellDaemons } from '../shell/start-daemons.ts'
@@ -50,7 +50,7 @@ export const downCommand = defineCommand({
     }
     const ended = (await down({ ...locationOf(options), timeoutMs: options.timeout, onProgress })).toSorted(byName)
     if (options.json === true) return print(JSON.stringify(ended))
-    const { agentName } = await import('../../node/daemons/daemon-records.ts')
+    const { agentName } = await import('../../node/local/daemon-records.ts')
     const members = ended.filter(({ name }) => name !== agentName)
     for (const { name, pid, how } of members)
       print(`${name}  pid ${pid}  ${how === 'asked' ? 'left' : styled('yellow', `ended by ${how}`)}`)

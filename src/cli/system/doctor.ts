@@ -46,7 +46,7 @@ export const doctorCommand = defineCommand({
 /** It needs only the schema's name, so it does not connect. */
 export async function printUpgradeSql(options: StandardOptions, shutsOut = false): Promise<void> {
   const [{ postgresAddressOf }, { parsePostgresAddress }, { upgradeScript }] = await Promise.all([
-    import('../../node/state-folder.ts'),
+    import('../../node/local/state-folder.ts'),
     import('../../engines/postgres/address.ts'),
     import('../../engines/postgres/schema.ts'),
   ])

@@ -14,7 +14,7 @@ import type { Variant } from '../protocol/variant.ts'
 import { openDisk } from '../../node/platform/folder-disk.ts'
 import { join } from '../../node/join.ts'
 import { installGuards } from '../../simulator/node/guards/guards.ts'
-import { engineAddressOf, isEnrolled, locationAt, stateFolderOf } from '../../node/state-folder.ts'
+import { engineAddressOf, isEnrolled, locationAt, stateFolderOf } from '../../node/local/state-folder.ts'
 import { System } from '../../services/system.ts'
 import { hasUserCode } from './definition.ts'
 

@@ -9,7 +9,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { listOf, objectOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { cannotSend } from '../../services/compute/bundles/interface.ts'
-import { checkedJson } from '../hosts/checked-json.ts'
+import { checkedJson } from '../local/checked-json.ts'
 
 export const bundleFilesMax = 20_000
 export const archiveFormat = 1

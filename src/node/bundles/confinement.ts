@@ -7,7 +7,7 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { siblingModule } from '../../os/sibling-module.ts'
-import { hostFilePath } from '../state-folder.ts'
+import { hostFilePath } from '../local/state-folder.ts'
 import { ownPaths } from './own-package.ts'
 import { filesOf } from './unpacked.ts'
 

@@ -1,7 +1,7 @@
 /** The little that every member knows about sent code: whether it is such code itself, and whether its host accepts any. */
 import { existsSync } from 'node:fs'
 import type { BundleFiles, LazyBundleFiles } from '../../platform/bundle-files.ts'
-import { isConfined, bundlesPath } from './bundle-variables.ts'
+import { isConfined, bundlesPath } from '../local/bundle-variables.ts'
 import type { HostPaths } from './confinement.ts'
 
 const acceptVariable = 'CARDUMEN_ACCEPT_CODE'

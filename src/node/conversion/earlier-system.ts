@@ -13,7 +13,7 @@ import { readHostFile } from '../hosts/host-file.ts'
 import { memberRows } from '../hosts/host-rows.ts'
 import { ContentReader } from '../hosts/moving/stored-contents.ts'
 import { beginTransfer, snapshotOf } from '../hosts/moving/transfer-steps.ts'
-import { engineAddressOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { engineAddressOf, stateFolderOf, type SystemLocation } from '../local/state-folder.ts'
 import { earlierMembersRunning, raiseFormatIfStopped } from './earlier-members.ts'
 
 export interface SystemToOpen {

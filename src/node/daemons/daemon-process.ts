@@ -28,10 +28,10 @@ import {
   stateFolderOf,
   type SystemLocation,
   variablesFor,
-} from '../state-folder.ts'
-import { agentName, checkRoomForRecord } from './daemon-records.ts'
+} from '../local/state-folder.ts'
+import { agentName, checkRoomForRecord } from '../local/daemon-records.ts'
 import { type LogFormat, logFormatVariable } from './log.ts'
-import { isPassedOn, type MemberEnvironment } from './member-environment.ts'
+import { isPassedOn, type MemberEnvironment } from '../local/member-environment.ts'
 
 export interface DaemonStart extends SystemLocation {
   /** Worker threads. */

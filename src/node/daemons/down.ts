@@ -11,7 +11,7 @@ import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { SignalName } from '../../platform/processes.ts'
 import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
-import { hasState, isHostFolder, locationOf, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { hasState, isHostFolder, locationOf, stateFolderOf, type SystemLocation } from '../local/state-folder.ts'
 import { join } from '../join.ts'
 import type { System } from '../../services/system.ts'
 import {
@@ -22,9 +22,9 @@ import {
   livenessOf,
   livingDaemons,
   runningDaemons,
-} from './daemon-records.ts'
+} from '../local/daemon-records.ts'
 import { isMembershipProof, sendSignal } from './member-signals.ts'
-import { until } from './until.ts'
+import { until } from '../local/until.ts'
 
 /** A daemon that `down` has ended, and what that took. */
 export interface StoppedDaemon {

@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { backoffMs } from '../../base/backoff.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { isHostFolder } from '../state-folder.ts'
-import { runningDaemons } from './daemon-records.ts'
+import { runningDaemons } from '../local/daemon-records.ts'
+import { isHostFolder } from '../local/state-folder.ts'
 import { log } from './log.ts'
 
 const pauseMsMin = 250

@@ -1,6 +1,6 @@
 /** This machine as a host, as far as daemons and commands need to know it, whichever engine it has. */
 import type { HostLocation } from '../hosts/host-file.ts'
-import { isPostgresFolder } from '../state-folder.ts'
+import { isPostgresFolder } from '../local/state-folder.ts'
 
 export type LocalHost = Pick<HostLocation, 'name' | 'ports'> & {
   /** Only a host that is enrolled in etcd has an agent. */

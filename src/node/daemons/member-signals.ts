@@ -8,8 +8,8 @@ import type { SignalName } from '../../platform/processes.ts'
 import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
 import type { System } from '../../services/system.ts'
 import { ownIdentity } from '../../os/process-life.ts'
-import { checkSignal, hasSignals } from '../windows-signals.ts'
-import { type DaemonRecord, requestStop, runningDaemons } from './daemon-records.ts'
+import { checkSignal, hasSignals } from '../local/windows-signals.ts'
+import { type DaemonRecord, requestStop, runningDaemons } from '../local/daemon-records.ts'
 
 const answerMsMax = 3_000
 

@@ -5,7 +5,7 @@ import { attempt } from '../../base/thrown.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
 import type { System } from '../../services/system.ts'
-import { livingDaemons } from './daemon-records.ts'
+import { livingDaemons } from '../local/daemon-records.ts'
 
 const answerTimeoutMs = 10_000
 

@@ -14,7 +14,7 @@ import { executableMsMax } from '../../services/compute/interface.ts'
 import type { StartOptions } from '../../services/durable/types.ts'
 import type { WorkFunction } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
-import { until } from '../daemons/until.ts'
+import { until } from '../local/until.ts'
 import {
   type Command,
   type GangRequest,

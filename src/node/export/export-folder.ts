@@ -36,7 +36,7 @@ async function exportOnMember(system: System, folder: string, path: string): Pro
   // Loaded here, so that programs that export nothing do not pay for it.
   const { ExportServer } = await import('./export-server.ts')
   const { HostFolder } = await import('./host-folder.ts')
-  const { enterAt, identityAt, removeAt } = await import('../served-path.ts')
+  const { enterAt, identityAt, removeAt } = await import('../local/served-path.ts')
   const { rowPathOf } = await import('../../services/files/interface.ts')
   const { directory } = system
   const { member } = system.internals

@@ -4,7 +4,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { agentName, runningDaemons } from '../daemons/daemon-records.ts'
+import { agentName, runningDaemons } from '../local/daemon-records.ts'
 import { fingerprintOf } from './certificates.ts'
 import { enrolledHost } from './host-file.ts'
 import { hostReports } from './host-rows.ts'

@@ -2,7 +2,7 @@
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { crc32 } from '../../base/crc32.ts'
 import type { Schema } from '../../kernel/schemas.ts'
-import { checkedJson } from './checked-json.ts'
+import { checkedJson } from '../local/checked-json.ts'
 
 const checksumBytes = 4
 

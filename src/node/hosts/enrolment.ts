@@ -1,5 +1,5 @@
 /**
- * The life of a state folder's enrolment: joining with a token, changing its address or the engine's, and leaving.
+ * The life of a state folder's enrolment: joining with a token, and changing its address or the engine's.
  *
  * Before a host asks for anything, it stores a random number, its attempt. The system recognises a repeated command by it,
  * so a kill before `host.json` is written costs neither the token nor the name.
@@ -8,11 +8,8 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
-import { EtcdClient } from '../../engines/etcd/client.ts'
-import { setAsideIfMoved } from '../../engines/sqlite/backup.ts'
-import { down } from '../daemons/down.ts'
-import { hasState, hostFilePath, locationAt } from '../state-folder.ts'
-import { Administration, removeHost } from './administration.ts'
+import { writePrivateFileOnce } from '../local/private-file.ts'
+import { hasState } from '../local/state-folder.ts'
 import { fingerprintOf } from './certificates.ts'
 import { refuseCopy } from './copied-host.ts'
 import { newSecret } from './etcd-users.ts'
@@ -20,9 +17,8 @@ import { openHostRows } from './host-engine.ts'
 import { enrolledHost, type HostFile, parseHostFile, readHostFile, writeHostFile } from './host-file.ts'
 import { hostLocationOf, type HostLocationOptions } from './host-location.ts'
 import { engineAddressKey, hostRows } from './host-rows.ts'
-import { writePrivateFileOnce } from './private-file.ts'
 import { redeem } from './redeeming/joiner.ts'
-import { type PasswordOptions, readEngineCa, rootPassword } from './root-access.ts'
+import { readEngineCa } from './root-access.ts'
 import type { Token } from './token.ts'
 
 /** @throws CardumenError `token-refused`, `state-in-use`, `name-taken`, `unreachable`. */
@@ -81,40 +77,6 @@ export async function changeAddress(folder: string, given: string | undefined): 
   return isTold
 }
 
-/**
- * Stops this host, removes it from the system, and returns its name. Its user in etcd is deleted now if the root
- * password is at hand, and otherwise by the next administrative command. With `force`, the system is not told.
- */
-export async function leave(folder: string, options: PasswordOptions & { readonly force?: boolean }): Promise<string> {
-  const { name } = enrolledHost(folder)
-  await down(locationAt(folder))
-  try {
-    if (options.force !== true) await withdraw(folder, options)
-  } catch (error) {
-    if (!isCardumenError(error)) throw error
-    throw restated(error, { hint: 'To leave without telling the system, add --force.' })
-  }
-  await setAsideIfMoved(folder)
-  for (const path of [attemptPath(folder), hostFilePath(folder)]) rmSync(path, { force: true })
-  return name
-}
-
-async function withdraw(folder: string, options: PasswordOptions): Promise<void> {
-  const host = enrolledHost(folder)
-  try {
-    await using engine = await openHostRows(folder, host)
-    await refuseCopy(folder, engine)
-    using client = new EtcdClient(host.engine)
-    if ((await hostRows.get(engine, host.name))?.value.id === host.id) await removeHost(engine, client, host)
-  } catch (error) {
-    if (isCardumenError(error, 'engine-refused')) return // It was expelled.
-    throw error
-  }
-  if (rootPassword(folder, options) === undefined) return
-  await using administration = await Administration.open(folder, options)
-  await administration.clearUsers()
-}
-
 export function attemptOf(folder: string): string {
   return writePrivateFileOnce(attemptPath(folder), newSecret())
 }
@@ -146,6 +108,6 @@ export function alreadyEnrolled(folder: string, { name, engine }: HostFile): Car
   )
 }
 
-function attemptPath(folder: string): string {
+export function attemptPath(folder: string): string {
   return join(folder, 'enrolling')
 }

@@ -9,9 +9,9 @@ import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { hostAndPort } from '../../engines/etcd/address.ts'
+import { readPrivateFile, writePrivateFile } from '../local/private-file.ts'
 import { createAuthority, type Credentials, fingerprintOf, issueLeaf } from './certificates.ts'
 import { isLoopbackAddress } from './host-location.ts'
-import { readPrivateFile, writePrivateFile } from './private-file.ts'
 
 export interface EtcdConfigOptions {
   /** Each is `HOST[:CLIENTPORT[:PEERPORT]]`. */

@@ -7,9 +7,9 @@
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { EtcdAccess } from '../../engines/etcd/address.ts'
 import { objectOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
-import { hostFilePath, isPostgresFolder, needsNoEnrolment } from '../state-folder.ts'
-import { checkedJson } from './checked-json.ts'
-import { readPrivateFile, writePrivateFile } from './private-file.ts'
+import { checkedJson } from '../local/checked-json.ts'
+import { readPrivateFile, writePrivateFile } from '../local/private-file.ts'
+import { hostFilePath, isPostgresFolder, needsNoEnrolment } from '../local/state-folder.ts'
 
 export const hostFormat = 1
 const addressPollMs = 2_000

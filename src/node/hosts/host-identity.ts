@@ -11,7 +11,7 @@ import { homedir, hostname } from 'node:os'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { ownIdentity, statOf } from '../../os/process-life.ts'
-import { hostNameVariable } from '../state-folder.ts'
+import { hostNameVariable } from '../local/state-folder.ts'
 import type { PortRange } from './host-file.ts'
 import { isHostAddress, parsePortRange } from './listen-on-host.ts'
 

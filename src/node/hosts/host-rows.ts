@@ -14,7 +14,7 @@ import type { Tags } from '../../kernel/membership.ts'
 import { checked, listOf, objectOf, oneOf, optional, type Schema, text, wholeNumber } from '../../kernel/schemas.ts'
 import type { Condition, Engine, Entry, LeaseId, Operation } from '../../platform/engine.ts'
 import { drainedPrefix, readDrainedHosts } from '../../services/members/drained-hosts.ts'
-import { checkedJson } from './checked-json.ts'
+import { checkedJson } from '../local/checked-json.ts'
 
 export interface Row<Value> {
   readonly name: string

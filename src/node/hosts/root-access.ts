@@ -10,9 +10,9 @@ import type { EtcdAccess } from '../../engines/etcd/address.ts'
 import { EtcdClient } from '../../engines/etcd/client.ts'
 import { prefixEnd, range, rangeAnswer } from '../../engines/etcd/kv.ts'
 import { layoutOf } from '../../engines/etcd/layout.ts'
+import { readEditedFile, readPrivateFile, writePrivateFileOnce } from '../local/private-file.ts'
 import { addRole, addUser, ignoring, namesOf, newSecret, roleOf } from './etcd-users.ts'
 import { enrolledHost } from './host-file.ts'
-import { readEditedFile, readPrivateFile, writePrivateFileOnce } from './private-file.ts'
 
 export interface PasswordOptions {
   readonly passwordFile?: string | undefined

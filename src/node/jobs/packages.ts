@@ -16,7 +16,7 @@ import {
   type Packages,
   type Project,
 } from '../../platform/project.ts'
-import { workspaceMembersOf } from '../workspaces.ts'
+import { workspaceMembersOf } from '../local/workspaces.ts'
 
 interface Package {
   readonly folder: string

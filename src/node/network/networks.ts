@@ -56,7 +56,7 @@ async function offerOnMember(system: System, path: string, options: OfferNetwork
   const names = namesToRow(path)
   const destinations = (await import('./destinations.ts')).dialsOf(options)
   const { NetworkServer } = await import('../../services/network/server.ts')
-  const { enterAt, identityAt, removeAt } = await import('../served-path.ts')
+  const { enterAt, identityAt, removeAt } = await import('../local/served-path.ts')
   const { member, directory } = await internalsOf(system)
   const identity = identityAt('network', directory, names)
   const server = await NetworkServer.start(member, { path, identity, destinations, idleMs, connectionsMax })

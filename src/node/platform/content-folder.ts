@@ -13,7 +13,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { ContentFiles, ContentHashes, Hash, OpenFile } from '../../platform/content-files.ts'
 import type { OpenBucket } from '../../platform/object-store.ts'
-import { isConfined } from '../bundles/bundle-variables.ts'
+import { isConfined } from '../local/bundle-variables.ts'
 
 /** Up to this size, bytes are hashed and read on the member's thread. */
 const inLineBytesMax = 65_536

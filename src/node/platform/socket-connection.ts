@@ -8,7 +8,7 @@ import { plainView } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
 import { hostClock } from '../../os/clock.ts'
-import { earlyCollection } from '../early-collection.ts'
+import { earlyCollection } from '../local/early-collection.ts'
 
 /**
  * A write costs as much as several small calls. Writing before the turn ends lets the peer start early, which pays only

@@ -32,7 +32,7 @@ import { leaveRemovedFolder } from '../../os/working-folder.ts'
 import { answerFaults } from './fault-reports.ts'
 import { type ChildStreams, hostedChild } from './hosted-child.ts'
 import { TreePriority } from './priority.ts'
-import { hasSignals, signalsAsMessages } from '../windows-signals.ts'
+import { hasSignals, signalsAsMessages } from '../local/windows-signals.ts'
 
 /** On Windows, only a child that is not detached ends with its parent. */
 const hasSessions = process.platform !== 'win32'

@@ -8,7 +8,7 @@ import { attempt } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { otherMountPointsMax, type SystemFolder as ProgramFolder } from '../../platform/processes.ts'
-import { mountedFolders, type SystemFolder, systemFolderOf } from '../mount/mount-table.ts'
+import { mountedFolders, type SystemFolder, systemFolderOf } from '../local/mount-table.ts'
 
 /** See `FindInMount`. @throws CardumenError like `placeOf`. */
 export async function findInMount(
@@ -28,7 +28,7 @@ export async function findInMount(
 /** Where this process sees the root, or would in `cardumen shell`. The current folder's mount comes first. */
 async function mountPointsOf(ownFolder: string, ownRoot: Capability | undefined): Promise<string[]> {
   const [{ chosenMountPoint }, { privateFolder }] = await Promise.all([
-    import('./mount-points.ts'),
+    import('../mount/mount-points.ts'),
     import('../mount/mount.ts'),
   ])
   const realFolder = await realPathOf(ownFolder)

@@ -14,7 +14,7 @@ import { readBackup, type Restored } from '../../../src/engines/sqlite/backup.ts
 import { openSqliteEngine } from '../../../src/engines/sqlite/sqlite-engine.ts'
 import { pagesOf } from '../../../src/kernel/engine-rows.ts'
 import { migrate, type Migrated } from '../../../src/node/hosts/moving/migration.ts'
-import { backUpServer, restoreOnServer } from '../../../src/node/hosts/moving/server-backup.ts'
+import { backUpServer, restoreOnServer } from '../../../src/node/operations/server-backup.ts'
 import { type Engine, keyBytesMax, valueBytesMax } from '../../../src/platform/engine.ts'
 import { graceMs } from '../../../src/services/contents/collect.ts'
 import { objectRowPrefix } from '../../../src/services/contents/interface.ts'

@@ -10,7 +10,7 @@ import {
 } from '../../../src/node/hosts/certificates.ts'
 import { hostFormat, writeHostFile } from '../../../src/node/hosts/host-file.ts'
 import type { NetworkHost } from '../../../src/node/hosts/host-network.ts'
-import { stateFolderOf } from '../../../src/node/state-folder.ts'
+import { stateFolderOf } from '../../../src/node/local/state-folder.ts'
 
 export const authority = createAuthority({ name: 'system-under-test' })
 

@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
-import { readPrivateFile, writePrivateFile } from '../../hosts/private-file.ts'
+import { readPrivateFile, writePrivateFile } from '../../local/private-file.ts'
 import type { Program } from '../interface.ts'
 
 const gpusVariable = 'CUDA_VISIBLE_DEVICES'

@@ -25,7 +25,7 @@ import {
 } from '../../../engines/sqlite/backup.ts'
 import { makeStateFolder, stateFiles, syncFolder } from '../../../engines/sqlite/state-folder.ts'
 import { hasAllRows, type Transfer } from '../../../engines/transfer.ts'
-import { hostFilePath } from '../../state-folder.ts'
+import { hostFilePath } from '../../local/state-folder.ts'
 import { type HostFile, readHostFile } from '../host-file.ts'
 import { withMovedContents } from './content-copy.ts'
 import { fileSource, serverSource, type Source } from './migration-source.ts'

@@ -12,7 +12,7 @@
 import { createHmac } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { objectOf, optional, type Schema, text, wholeNumber } from '../../../kernel/schemas.ts'
-import { checkedJson } from '../checked-json.ts'
+import { checkedJson } from '../../local/checked-json.ts'
 
 const word = text(256)
 const long = text(1_048_576)

@@ -5,7 +5,7 @@
  * since output is often saved; their secret text is included only on request. The result is for reading and for scripts: it
  * can be converted back only with a schema (`src/http/revived-value.ts`).
  */
-import { Capability } from '../kernel/capabilities/capability.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
 
 export function plain(
   value: unknown,

@@ -1,10 +1,10 @@
 /** Whether a process may create its system, and warnings of settings that may select another system than was meant. */
-import { invalidOption } from '../base/cardumen-error.ts'
-import { intendedName } from '../base/misspelling.ts'
-import { warnOnce } from '../base/options.ts'
+import { invalidOption } from '../../base/cardumen-error.ts'
+import { intendedName } from '../../base/misspelling.ts'
+import { warnOnce } from '../../base/options.ts'
 import type { MemberLog } from './logger.ts'
 import { choosesSqlite, engineVariable, isPostgresFolder, type SystemLocation } from './state-folder.ts'
-import { closeTimeoutMsDefault } from '../kernel/closing-time.ts'
+import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 
 const prefix = 'CARDUMEN_'
 const graceVariable = 'CARDUMEN_GRACE_MS'

@@ -1,11 +1,11 @@
 /** How a real process joins again after it has lost its lease, and how it reports a member that has ended for good. */
 import process from 'node:process'
-import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import type { Member } from '../kernel/member.ts'
-import { outsideRequests } from '../os/async-scope.ts'
-import type { Engine } from '../platform/engine.ts'
-import type { Signal } from '../base/signal.ts'
-import type { Rejoining } from '../services/wiring.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import type { Member } from '../../kernel/member.ts'
+import { outsideRequests } from '../../os/async-scope.ts'
+import type { Engine } from '../../platform/engine.ts'
+import type { Signal } from '../../base/signal.ts'
+import type { Rejoining } from '../../services/wiring.ts'
 import type { MemberLog } from './logger.ts'
 import { hasState } from './state-folder.ts'
 

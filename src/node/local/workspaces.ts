@@ -1,7 +1,7 @@
 /** The packages of a workspace of npm, Yarn or pnpm, as its root lists them. */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { attempt } from '../base/thrown.ts'
+import { attempt } from '../../base/thrown.ts'
 
 /** The root of the nearest workspace that lists this package, and does not exclude it. */
 export function workspaceRootOf(member: string): string | undefined {

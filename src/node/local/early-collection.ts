@@ -6,8 +6,8 @@
  * messages to free what a young collection frees in a fraction of the time. A larger initial heap helps as well, but
  * every V8 flag slows the start of a process.
  */
-import type { Clock } from '../platform/clock.ts'
-import { hostClock } from '../os/clock.ts'
+import type { Clock } from '../../platform/clock.ts'
+import { hostClock } from '../../os/clock.ts'
 
 export const collectionBytes = 4_194_304
 /** The next collection waits this many times as long as the last one took, in case the program has many young objects. */

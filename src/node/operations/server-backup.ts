@@ -1,24 +1,16 @@
 /** Backs up and restores a system in etcd or PostgreSQL. The file is the same as for SQLite, so each engine takes the others'. */
-import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
-import { isPostgresAddress } from '../../../engines/engine-address.ts'
-import type { EtcdAccess } from '../../../engines/etcd/address.ts'
-import { revisionAfterLoss } from '../../../engines/snapshot.ts'
-import {
-  type BackedUp,
-  backUpSnapshot,
-  readBackup,
-  replacedPath,
-  type Restored,
-} from '../../../engines/sqlite/backup.ts'
-import { makeStateFolder, stateFiles } from '../../../engines/sqlite/state-folder.ts'
-import { hasAllRows, type Transfer } from '../../../engines/transfer.ts'
-import type { Origins } from '../../../services/contents/inspect.ts'
-import { hasState } from '../../state-folder.ts'
-import { enrolledHost, readHostFile } from '../host-file.ts'
-import { isHostsKey } from '../host-rows.ts'
-import { checkBackup, completeReplaced, PackedContents, type PackingOptions } from './backup-contents.ts'
-import { withRestoredContents } from './content-copy.ts'
-import { originsOf } from './stored-contents.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { isPostgresAddress } from '../../engines/engine-address.ts'
+import type { EtcdAccess } from '../../engines/etcd/address.ts'
+import { revisionAfterLoss } from '../../engines/snapshot.ts'
+import { type BackedUp, backUpSnapshot, readBackup, replacedPath, type Restored } from '../../engines/sqlite/backup.ts'
+import { makeStateFolder, stateFiles } from '../../engines/sqlite/state-folder.ts'
+import { hasAllRows, type Transfer } from '../../engines/transfer.ts'
+import type { Origins } from '../../services/contents/inspect.ts'
+import { enrolledHost, readHostFile } from '../hosts/host-file.ts'
+import { isHostsKey } from '../hosts/host-rows.ts'
+import { withRestoredContents } from '../hosts/moving/content-copy.ts'
+import { originsOf } from '../hosts/moving/stored-contents.ts'
 import {
   beginTransfer,
   checkSameSystem,
@@ -28,7 +20,9 @@ import {
   thaw,
   type TransferOptions,
   writeTo,
-} from './transfer-steps.ts'
+} from '../hosts/moving/transfer-steps.ts'
+import { hasState } from '../local/state-folder.ts'
+import { checkBackup, completeReplaced, PackedContents, type PackingOptions } from './backup-contents.ts'
 
 export interface RestoredOnServer extends Restored {
   /** The address, without a password. */

@@ -1,10 +1,10 @@
 /** Shuts a process down gracefully when its platform asks, within the time that the platform gives. */
 import { constants } from 'node:os'
 import process from 'node:process'
-import { invalidOption } from '../base/cardumen-error.ts'
-import { settlesWithin } from '../kernel/sleep.ts'
-import { StopRequests } from '../os/stop-requests.ts'
-import type { System } from '../services/system.ts'
+import { invalidOption } from '../../base/cardumen-error.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
+import { StopRequests } from '../../os/stop-requests.ts'
+import type { System } from '../../services/system.ts'
 import { drainMs } from './settings.ts'
 
 /**

@@ -11,8 +11,8 @@ import { dirname, join, resolve } from 'node:path'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { readPrivateFile, writePrivateFile } from '../hosts/private-file.ts'
-import { systemFolderOf } from '../mount/mount-table.ts'
+import { systemFolderOf } from '../local/mount-table.ts'
+import { readPrivateFile, writePrivateFile } from '../local/private-file.ts'
 
 const fileName = 'mount-point'
 const writableByAll = 0o002

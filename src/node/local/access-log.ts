@@ -7,9 +7,9 @@
 import { appendFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import process from 'node:process'
-import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
-import { redacted } from '../base/safe-text.ts'
-import { messageOf } from '../base/thrown.ts'
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { redacted } from '../../base/safe-text.ts'
+import { messageOf } from '../../base/thrown.ts'
 
 const unwrittenCharactersMax = 4 * 1_024 * 1_024
 const pathCharactersMax = 2_048

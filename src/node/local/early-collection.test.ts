@@ -1,7 +1,7 @@
 /** When reading large messages leads to a collection of young garbage. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { instant } from '../base/identifiers.ts'
+import { instant } from '../../base/identifiers.ts'
 import { collectionBytes, EarlyCollection, restFactor } from './early-collection.ts'
 
 test('bytes count from when there is a gc function, and each portion leads to one young collection', () => {

@@ -5,8 +5,8 @@
  */
 import type { ChildProcess } from 'node:child_process'
 import type { Duplex } from 'node:stream'
-import { CardumenError } from '../base/cardumen-error.ts'
-import type { SignalName } from '../platform/processes.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import type { SignalName } from '../../platform/processes.ts'
 
 /** A program that does not answer within this time is blocked, and is treated like one that does not listen. */
 const answerMsMax = 3_000

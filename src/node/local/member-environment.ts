@@ -10,7 +10,7 @@ import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { readEnvFiles } from '../../os/env-files.ts'
 import { resolveImport, valuesOfOption } from '../../os/node-arguments.ts'
 import type { MemberSettings } from '../../services/compute/keeper/interface.ts'
-import { engineAddressOf, locationAt, stateFolderOf, type SystemLocation } from '../state-folder.ts'
+import { engineAddressOf, locationAt, stateFolderOf, type SystemLocation } from './state-folder.ts'
 
 export interface MemberEnvironment {
   /** Absolute paths. */

@@ -5,15 +5,15 @@
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
-import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
-import { messageOf } from '../../../base/thrown.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { messageOf } from '../../base/thrown.ts'
 import {
   type CopyOptions,
   hasHolder,
   type NoteOptions,
   type SnapshotRow,
   throwIfCopyCancelled,
-} from '../../../engines/snapshot.ts'
+} from '../../engines/snapshot.ts'
 import {
   anotherBackup,
   type BackedUp,
@@ -22,22 +22,22 @@ import {
   type Restored,
   type RestoreOptions,
   verifyBackup,
-} from '../../../engines/sqlite/backup.ts'
-import { seal, unseal } from '../../../engines/sqlite/backup-seal.ts'
-import { type DatabaseSync, openDatabase } from '../../../engines/sqlite/node-sqlite.ts'
-import { hasRunTables, hasTable } from '../../../engines/sqlite/schema.ts'
-import { countersOf, rowReaderOf, runsOf } from '../../../engines/sqlite/state-snapshot.ts'
-import type { Entry } from '../../../platform/engine.ts'
-import type { ObjectStore } from '../../../platform/object-store.ts'
-import type { Contents } from '../../../services/contents/client.ts'
-import { choiceKey, freshOrigins, locationKey } from '../../../services/contents/inspect.ts'
-import { decodeHold, type ContentHold, holdPrefix, objectRowPrefix } from '../../../services/contents/interface.ts'
-import { blockBytes } from '../../../services/members/content-operations.ts'
-import type { System } from '../../../services/system.ts'
-import type { JoinOptions } from '../../join.ts'
-import { contentsPath } from '../../platform/content-folder.ts'
-import { hostCrypto } from '../../platform/crypto.ts'
-import { stateFolderOf } from '../../state-folder.ts'
+} from '../../engines/sqlite/backup.ts'
+import { seal, unseal } from '../../engines/sqlite/backup-seal.ts'
+import { type DatabaseSync, openDatabase } from '../../engines/sqlite/node-sqlite.ts'
+import { hasRunTables, hasTable } from '../../engines/sqlite/schema.ts'
+import { countersOf, rowReaderOf, runsOf } from '../../engines/sqlite/state-snapshot.ts'
+import type { Entry } from '../../platform/engine.ts'
+import type { ObjectStore } from '../../platform/object-store.ts'
+import type { Contents } from '../../services/contents/client.ts'
+import { choiceKey, freshOrigins, locationKey } from '../../services/contents/inspect.ts'
+import { decodeHold, type ContentHold, holdPrefix, objectRowPrefix } from '../../services/contents/interface.ts'
+import { blockBytes } from '../../services/members/content-operations.ts'
+import type { System } from '../../services/system.ts'
+import type { JoinOptions } from '../join.ts'
+import { contentsPath } from '../platform/content-folder.ts'
+import { hostCrypto } from '../platform/crypto.ts'
+import { stateFolderOf } from '../local/state-folder.ts'
 import {
   type ContentStorage,
   ContentReader,
@@ -46,7 +46,7 @@ import {
   type Pieces,
   progressAt,
   unlessLost,
-} from './stored-contents.ts'
+} from '../hosts/moving/stored-contents.ts'
 
 /** Small contents are read and hashed synchronously. After this many, signals and the member's lease get a turn. */
 const contentsPerTurnMax = 64
@@ -72,7 +72,7 @@ export async function backUpWithContents(
   await using stack = new AsyncDisposableStack()
   let system: System | undefined
   const joined = async (): Promise<Contents> => {
-    system ??= stack.use(await (await import('../../join.ts')).join(joining))
+    system ??= stack.use(await (await import('../join.ts')).join(joining))
     return system.internals.contents
   }
   let incomplete: readonly string[] = []

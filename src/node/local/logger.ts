@@ -1,7 +1,7 @@
 /** Where the warnings of a member and its lines about failed runs go: to the program's logger, or else to stderr. */
-import { invalidOption } from '../base/cardumen-error.ts'
-import { safeText } from '../base/safe-text.ts'
-import { outsideRequests } from '../os/async-scope.ts'
+import { invalidOption } from '../../base/cardumen-error.ts'
+import { safeText } from '../../base/safe-text.ts'
+import { outsideRequests } from '../../os/async-scope.ts'
 
 /** A logger such as that of pino, winston or NestJS, or `console`. */
 export interface Logger {

@@ -3,9 +3,9 @@
  * a time, and it recognises the row that an earlier server of that path has left.
  */
 import { createHash } from 'node:crypto'
-import { isCardumenError } from '../base/cardumen-error.ts'
-import { Capability } from '../kernel/capabilities/capability.ts'
-import type { Directory } from '../services/naming/directory/client.ts'
+import { isCardumenError } from '../../base/cardumen-error.ts'
+import { Capability } from '../../kernel/capabilities/capability.ts'
+import type { Directory } from '../../services/naming/directory/client.ts'
 
 type Found = Awaited<ReturnType<Directory['lookup']>>
 
