@@ -7,7 +7,7 @@
  */
 
 /** The version of the running code. package.json has the same, but may be replaced under a running process. */
-export const cardumenVersion = '0.5.0'
+export const cardumenVersion = '0.6.0'
 
 /** The level of each release. 0.1.1 calls itself 0.1.0, and 0.2.1 calls itself 0.2.0. */
 export const levels = {
@@ -18,7 +18,10 @@ export const levels = {
   '0.3.0': 5,
   '0.4.0': 6,
   '0.5.0': 7,
+  '0.6.0': 8,
 } as const
+
+export type CardumenVersion = keyof typeof levels
 
 export const ownLevel: number = levels[cardumenVersion]
 /** Members below this level cannot open a converted system. Their rows only remain until their leases end. */

@@ -17,6 +17,12 @@ async function disguise({ engine }: Member, name: string, fields: object): Promi
 
 const cases: readonly { what: string; fields?: object; message?: RegExp }[] = [
   { what: 'the row of a member that the conversion has shut out', fields: { level: levels['0.3.0'] } },
+  {
+    what: 'the release before the previous',
+    fields: { level: ownLevel - 2 },
+    message: /m2 \(pid.* cannot work beside/,
+  },
+  { what: 'the previous release', fields: { level: ownLevel - 1 } },
   { what: 'the next release', fields: { level: ownLevel + 1 } },
   { what: 'the release after the next', fields: { level: ownLevel + 2 }, message: /m2 \(pid.* 2 releases after/ },
 ]

@@ -63,7 +63,7 @@ function countIn(text: string): number {
 it('each line of each rank is shown in its place or counted there, whatever is lost on the way', () => {
   const round = fc.record({
     counts: fc.array(fc.constantFrom(0, 1, 3, 9, 150), { minLength: 3, maxLength: 3 }),
-    event: fc.constantFrom('commit', 'second', 'lost poll', 'new step', 'dead owner', 'older owner'),
+    event: fc.constantFrom('commit', 'second', 'lost poll', 'new step', 'dead owner'),
   })
   const property = fc.property(fc.array(round, { minLength: 4, maxLength: 10 }), (rounds) => {
     const log = new Log()
@@ -78,10 +78,10 @@ it('each line of each rank is shown in its place or counted there, whatever is l
           'log',
           Array.from({ length: counts[each.rank] ?? 0 }, () => `${++each.printed}${filler}`),
         )
-        const report = each.lines.report(event === 'older owner' ? undefined : each.copy.after)
+        const report = each.lines.report(each.copy.after)
         if (event !== 'lost poll') each.copy.add({ ...report, outcome: undefined })
       }
-      if (event === 'commit' || event === 'older owner') log.store()
+      if (event === 'commit') log.store()
     }
     for (const { copy, lines } of ranks) {
       copy.add({ ...lines.report(copy.after), outcome: undefined })
@@ -89,8 +89,6 @@ it('each line of each rank is shown in its place or counted there, whatever is l
     }
     log.store()
     log.assertAccountsFor(ranks.reduce((sum, { printed }) => sum + printed, 0))
-    // An older owner keeps the sum, but not the places.
-    if (rounds.some(({ event }) => event === 'older owner')) return
     for (const { rank } of ranks) {
       let number = 0
       for (const { text, level } of log.lines.filter((line) => line.text.startsWith(`[${rank}]`))) {

@@ -118,7 +118,7 @@ it('without releases, the later defaults hold, and a queue that they have left k
     )
   }))
 
-it('no declaration counts while a newer worker declares nothing, as one of 0.4.0', () =>
+it('no declaration counts while a newer worker has declared nothing', () =>
   play(async (world, web) => {
     const { engine } = web.internals.member
     const keyOf = (member: string) =>
@@ -131,7 +131,6 @@ it('no declaration counts while a newer worker declares nothing, as one of 0.4.0
     await engine.put(await keyOf('m2'), encodeRow(row))
     await world.sleep(settleMs)
     assert.equal(await priorityAtStart(web), undefined)
-    await assert.rejects(web.open(named).job.with({ group: 'acme' }).start(), /0\.4\.0/)
     await engine.delete(await keyOf('m2'))
     await world.sleep(6_000)
     assert.equal(await priorityAtStart(web), 1)

@@ -17,7 +17,8 @@ import { jobsOf } from './fixtures/job-shapes.ts'
 import { forcedRosters, holdSnapshot } from './fixtures/old-snapshot.ts'
 import { type Edit, editRoutine } from './fixtures/routines.ts'
 
-const neighbour = commitOf('0.4.0')
+/** Its procedures stay in an upgraded schema, and keep no rosters. */
+const rosterless = commitOf('0.4.0')
 const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 12 : 3))
 const seedsPerBugMax = 40
 const steps = 150
@@ -162,9 +163,9 @@ describe('the rosters', needsPostgres, () => {
     })
   }
 
-  it('miss no run that 0.4.0 starts or frees', onlyIf(isCommit(neighbour), 'in a whole clone'), async () => {
+  it('miss no run that 0.4.0 starts or frees', onlyIf(isCommit(rosterless), 'in a whole clone'), async () => {
     using folder = temporaryFolder()
-    const openOld = await earlierOpener(neighbour, folder.path)
+    const openOld = await earlierOpener(rosterless, folder.path)
     await using bed = await forcedBed()
     await using old = await openOld({ address: bed.address })
     const dueMs = bed.nowMs() + 80_000

@@ -7,7 +7,7 @@ import { expanded } from '../../src/engines/postgres/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { isThorough, onlyIf } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
-import { commitOf } from '../support/releases.ts'
+import { previousCommit } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { earlierOpener } from './fixtures/earlier-engine.ts'
 import { forcedRosters } from './fixtures/old-snapshot.ts'
@@ -16,7 +16,7 @@ import { RunStress } from './fixtures/run-stress.ts'
 
 type Opener = typeof openPostgresEngine
 
-const neighbour = commitOf('0.4.0')
+const neighbour = previousCommit()
 const current = [openPostgresEngine, openPostgresEngine, openPostgresEngine, openPostgresEngine]
 const jobsPerClient = isThorough ? 150 : 25
 const seedsPerBugMax = 8
@@ -74,7 +74,7 @@ describe('racing requests of runs', needsPostgres, () => {
 
   it('do so with rosters', () => stress(3, current, forcedRosters))
 
-  it('do so beside engines of 0.4.0', onlyIf(isCommit(neighbour), 'in a whole clone'), async () => {
+  it('do so beside engines of the previous release', onlyIf(isCommit(neighbour), 'in a whole clone'), async () => {
     using folder = temporaryFolder()
     const openOld = await earlierOpener(neighbour, folder.path)
     await stress(2, [openOld, openOld, openPostgresEngine, openPostgresEngine])

@@ -17,7 +17,7 @@ import { bytes, textOf } from '../conformance/engine-assertions.ts'
 import { onlyIf } from '../support/effort.ts'
 import { assertGolden } from '../support/golden.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
-import { commitOf } from '../support/releases.ts'
+import { commitOf, previousCommit } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
 import { earlierOpener } from './fixtures/earlier-engine.ts'
@@ -27,8 +27,8 @@ import { offerOfAll, readyJob } from './fixtures/ready-job.ts'
 const release = commitOf('0.2.0')
 /** A commit with each version of the procedures. The second was never released. */
 const commits = [release, 'd81225af', commitOf('0.2.1'), commitOf('0.3.0')]
-/** Its procedures keep working beside the current ones. */
-const neighbour = commitOf('0.4.0')
+/** Their procedures keep working beside the current ones. The schema of 0.4.0 lacks those. */
+const converted = { '0.4.0': commitOf('0.4.0'), 'the previous release': previousCommit() }
 
 it('routines.sql shows the procedures whole, and their version changes with their text', () => {
   const head = `-- The routines of version ${routinesVersion}, assembled from the files *-sql.ts. "@" stands for the schema.
@@ -50,7 +50,8 @@ describe(
     const openerOf = (commit: string): typeof openPostgresEngine => openers.get(commit) ?? assert.fail()
     before(async () => {
       const { path } = stack.use(temporaryFolder())
-      for (const commit of [...commits, neighbour]) openers.set(commit, await earlierOpener(commit, path))
+      for (const commit of [...commits, ...Object.values(converted)])
+        openers.set(commit, await earlierOpener(commit, path))
       openOld = openerOf(release)
       server = stack.use(await TestPostgres.start())
       // Every upgrade fires this trigger, which needs the path of the login.
@@ -121,34 +122,35 @@ describe(
         assert.equal(await textOf(engine, 'k'), 'before')
       })
 
-    it('0.4.0 continues and starts again after an upgrade, which waits for no open transaction', async () => {
-      const address = server.newSystem()
-      await using old = await openerOf(neighbour)({ address })
-      await using stack = new AsyncDisposableStack()
-      const client = new pg.Client(server.url)
-      await client.connect()
-      stack.defer(() => client.end())
-      const tables = expanded([...runTableNames, '@.kv', '@.leases'].join(), old.database.address.schema)
-      await client.query(`begin; lock table ${tables} in row exclusive mode`)
-      await old.staging.addIn(client, { id: 'open', lane: '', value: bytes('x') })
-      await using engine = await openPostgresEngine({ address })
-      await client.query('commit')
-      await assertWorks(engine, 0)
-      await using restarted = await openerOf(neighbour)({ address })
-      for (const [key, starter, worker] of [
-        ['a', old, engine],
-        ['b', engine, old],
-        ['c', engine, restarted],
-      ] as const) {
-        const put = { ...readyJob, facts: { ...readyJob.facts, queue: '' }, input: bytes(key) }
-        await starter.transact({ then: [], runs: [{ key, ifVersion: 0, put }] })
-        const { runs } = await worker.runs.claim(offerOfAll('worker'))
-        assert.deepEqual(
-          runs.map(({ input }) => Buffer.from(input).toString()),
-          [key],
-        )
-      }
-    })
+    for (const [name, commit] of Object.entries(converted))
+      it(`an engine of ${name} continues and starts again after an upgrade, which waits for no open transaction`, async () => {
+        const address = server.newSystem()
+        await using old = await openerOf(commit)({ address })
+        await using stack = new AsyncDisposableStack()
+        const client = new pg.Client(server.url)
+        await client.connect()
+        stack.defer(() => client.end())
+        const tables = expanded([...runTableNames, '@.kv', '@.leases'].join(), old.database.address.schema)
+        await client.query(`begin; lock table ${tables} in row exclusive mode`)
+        await old.staging.addIn(client, { id: 'open', lane: '', value: bytes('x') })
+        await using engine = await openPostgresEngine({ address })
+        await client.query('commit')
+        await assertWorks(engine, 0)
+        await using restarted = await openerOf(commit)({ address })
+        for (const [key, starter, worker] of [
+          ['a', old, engine],
+          ['b', engine, old],
+          ['c', engine, restarted],
+        ] as const) {
+          const put = { ...readyJob, facts: { ...readyJob.facts, queue: '' }, input: bytes(key) }
+          await starter.transact({ then: [], runs: [{ key, ifVersion: 0, put }] })
+          const { runs } = await worker.runs.claim(offerOfAll('worker'))
+          assert.deepEqual(
+            runs.map(({ input }) => Buffer.from(input).toString()),
+            [key],
+          )
+        }
+      })
 
     it('the SQL of an upgrade shuts a member out only if it was asked to', async () => {
       await using old = await openOld({ address: server.newSystem() })

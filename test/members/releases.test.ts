@@ -78,6 +78,16 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
           await assert.rejects(deployment.startMember(folderOf(version)), /state-newer/)
         })
 
+      it('from 0.4.0 is refused beside its member, and keeps its jobs when that has left', async () => {
+        await using deployment = new Deployment(newAddress())
+        const old = await deployment.startMember(folderOf('0.4.0'))
+        const keys = await old.add(3)
+        await assert.rejects(deployment.join(), { code: 'release-mismatch', message: /member old \(pid.* 0\.4\.0/ })
+        await old.close()
+        await deployment.assertJobsRun(await deployment.join(), keys)
+        await assert.rejects(deployment.startMember(folderOf('0.4.0')), /release-mismatch/)
+      })
+
       it('is not begun by the commands that only look, whether or not a member runs', async () => {
         await using deployment = new Deployment(newAddress())
         const old = await deployment.startMember(folderOf('0.3.0'))

@@ -12,6 +12,10 @@ export function commitOf(version: string): string {
   )
 }
 
+export function previousCommit(): string {
+  return earlierReleases()[0]?.commit ?? assert.fail('Nothing is released.')
+}
+
 /** Returns the new folder in `parent` that has the commit's `src`, or these parts of it. */
 export function extractSources(commit: string, parent: string, parts: readonly string[] = ['src']): string {
   const folder = join(parent, commit)

@@ -8,7 +8,6 @@ import { daemonsOn, refusalOfDrain, servicesOn } from '../../admin/host-drain.ts
 import { membersOf } from '../../admin/members.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
-import { levels } from '../../base/version.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { agentName, runningDaemons } from '../../node/local/daemon-records.ts'
 import { log } from '../../node/daemons/log.ts'
@@ -128,7 +127,6 @@ async function drain(
   const { engine } = system.internals.member
   const refusal = await refusalOfDrain(system, host)
   if (refusal !== undefined) throw refusal
-  if (waitForPrograms) checkCanAwaitPrograms(system, host)
   await markDrained(engine, host, { untilRestart, awaitsPrograms: waitForPrograms })
   // A mark until the restart leaves an earlier one as it is.
   const awaitsPrograms = await keepsPrograms(engine, host)
@@ -157,15 +155,6 @@ async function drain(
   const others = membersOf(system).filter((entry) => entry.host === host)
   if (others.length > 0)
     note(`These joined on their own, and still run there: ${others.map(({ id }) => id).join(', ')}.`)
-}
-
-/** Fallback for level 6: its daemons would stop their programs as in any drain. */
-function checkCanAwaitPrograms(system: System, host: string): void {
-  const { member } = system.internals
-  if (!daemonsOn(system, host).some(({ address }) => member.levelOf(address) === levels['0.4.0'])) return
-  throw new CardumenError('drain-refused', `The host "${host}" runs 0.4.0, whose drain cannot wait for programs.`, {
-    hint: 'Wait for them with "cardumen wait", or leave out --wait-for-programs to move them.',
-  })
 }
 
 /** Describes the detached programs that still run on the host. A daemon that does not answer is left to `leftOn`. */

@@ -14,7 +14,7 @@ import { type ChangeAnswer, changeMany, type Outcome } from './many-changes.ts'
 import type { RunAction } from './run-actions.ts'
 
 const prefix = 'console/change/'
-/** Fallback for level 6: its page fails on an action that it does not know, so it must not find these rows. */
+/** The rows of deletions. A page fails on an action that it does not know, so a new action gets its own prefix. */
 const deletionPrefix = 'console/deletion/'
 const reportEveryMs = 1_000
 /** Well below the time for which a proxy waits. */

@@ -1,6 +1,6 @@
 /** Copies the reports of one attempt into the log of its run. */
 import type { LineCount, LogLevel } from '../../platform/run-output.ts'
-import type { Line, Report } from './interface.ts'
+import type { Report } from './interface.ts'
 
 type Print = (level: LogLevel, values: readonly [string], count: LineCount) => void
 
@@ -20,21 +20,15 @@ export class AttemptLog {
     return this.#numbers.end
   }
 
-  add({ lines, numbers, outcome }: Omit<Report, 'pid'>): void {
+  add({ lines, numbers = this.#numbers, outcome }: Omit<Report, 'pid'>): void {
     const { after } = this
     for (const [index, line] of lines.entries()) {
-      const place = numbers && { ...this.#origin, end: numbers.end - lines.length + index + 1 }
-      this.#print(line.level, [this.#origin.label + line.text], place === undefined ? countOf(line) : { place })
+      const place = { ...this.#origin, end: numbers.end - lines.length + index + 1 }
+      this.#print(line.level, [this.#origin.label + line.text], { place })
     }
-    this.#numbers = numbers ?? this.#numbers
+    this.#numbers = numbers
     // A mark reveals the loss of the last lines: to the log's rate, or with their daemon.
     const end = outcome === undefined ? this.#numbers.end : this.#numbers.printed
     if (end > after) this.#print('warn', [''], { weight: 0, place: { ...this.#origin, end } })
   }
-}
-
-/** Fallback for level 6: such a supervisor counts dropped lines only in the text of a notice. */
-function countOf({ level, text }: Line): LineCount {
-  const digits = level === 'warn' ? /^\[(\d+) lines were left out/.exec(text)?.[1] : undefined
-  return digits === undefined ? {} : { weight: Number(digits) }
 }

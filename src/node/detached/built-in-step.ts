@@ -1,6 +1,6 @@
 /**
  * A step of a detached program that is attempted until it succeeds. Its entries have no hash of the body, whose minified text differs
- * between releases. A daemon of 0.4.0 would add a second hash to the journal, and no release could then replay the run.
+ * between releases.
  */
 import { type StepContext, type StepOptions, type UndoOption, unhashedKey } from '../../services/durable/replay/step.ts'
 import { step } from '../jobs/step.ts'

@@ -26,7 +26,6 @@ import {
 } from './interface.ts'
 import { countOf, itemName, type Items } from './items.ts'
 import { describe, type Detached, findDetached, inputOf, nameInUse } from './listing.ts'
-import { checkDaemonsKnow, newerOptionOf } from './older-daemons.ts'
 import { prepareOutput } from './output-pattern.ts'
 import { resolvedGang } from './mpi/request.ts'
 import { checkPlaceable } from './pool/survey.ts'
@@ -78,7 +77,6 @@ export async function detach(
   const { name, stopTimeoutMs, on, timeoutMs, retries, needs, gang: _gang, output, ...rest } = single
   const gang = given.gang && (await resolvedGang(system, given.gang, given))
   if (items !== undefined) checkSweep(items, name)
-  if (failuresMax !== undefined) checkDaemonsKnow(system, '--max-failures')
   // The time in the queue does not count for the limit.
   const deadlineMs = (items ?? needs) === undefined ? timeoutMs : undefined
   const options = { ...rest, ...(deadlineMs === undefined && { timeoutMs }), capabilities: system.environment }
@@ -102,7 +100,6 @@ export async function detach(
     throw new CardumenError('too-large', `The arguments and variables are over ${programBytesMax} bytes.`, {
       hint: 'Put them into a file of its folder.',
     })
-  checkDaemonsKnow(system, newerOptionOf(program))
   await awaitSupervisors(system)
   await checkPlaceable(system, program, { on })
   await prepareOutput(system, program, items !== undefined)
@@ -129,11 +126,8 @@ export async function resubmit(system: System, ended: Detached, limits: Limits):
   if (ended.program.round !== undefined)
     throw new CardumenError('option-invalid', `${key} is an item of a sweep.`, { hint: "Give the sweep's name." })
   const { failuresMax = sweep?.failuresMax } = limits
-  if (failuresMax !== undefined) {
-    if (sweep === undefined)
-      throw new CardumenError('option-invalid', `--max-failures needs a sweep, and ${key} is a single program.`)
-    checkDaemonsKnow(system, '--max-failures')
-  }
+  if (failuresMax !== undefined && sweep === undefined)
+    throw new CardumenError('option-invalid', `--max-failures needs a sweep, and ${key} is a single program.`)
   for (const name of ['timeoutMs', 'memoryMegabytesMax'] as const)
     if (limits[name] !== undefined) checkCount(name, limits[name], 1, executableMsMax)
   await awaitSupervisors(system)

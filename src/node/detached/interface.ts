@@ -172,7 +172,7 @@ export interface Line {
 
 export interface Report {
   readonly lines: readonly Line[]
-  /** The numbers of the last line of this report, and of the last one so far. Only if the request has `after`. */
+  /** The numbers of the last line of this report, and of the last one so far. Unset if the attempt is lost, and then there are no lines. */
   readonly numbers?: { readonly end: number; readonly printed: number }
   readonly pid: number | undefined
   /** Set once the attempt has ended and no lines are left to report. */
@@ -186,7 +186,7 @@ const pollRequest = objectOf({
   program: checked('a program', (value): value is Program => 'origin' in Object(value)),
   shouldStop: truth(),
   /** The `end` of the last report that has arrived, or 0. */
-  after: optional(wholeNumber()),
+  after: wholeNumber(),
 })
 export type PollRequest = typeof pollRequest extends Schema<infer Value> ? Value : never
 

@@ -1,25 +1,41 @@
-/** Fallback for level 6: such a daemon would ignore the newer options of a program, and report a success. */
+/**
+ * Finds the daemons that are too old for an option of a program. They would ignore it, and report a success.
+ *
+ * For a new option, call `checkDaemonsKnow` where the program is submitted (`client.ts`), and `releaseObstacleOf` where its
+ * daemon is chosen (`pool/survey.ts`). Mark those calls as fallbacks (`src/base/version.ts`); this file outlives them.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../base/identifiers.ts'
-import { levels } from '../../base/version.ts'
-import type { System } from '../../services/system.ts'
-import type { Program } from './interface.ts'
+import { type CardumenVersion, levels } from '../../base/version.ts'
+import type { MemberEntry } from '../../kernel/membership.ts'
 
-/** The option of this program that needs 0.5.0, if it has one. */
-export function newerOptionOf({ output, gang }: Program): string | undefined {
-  if (gang?.isMpi === true) return 'An MPI gang'
-  return output === undefined ? undefined : '--output'
+export interface NewerOption {
+  /** Begins a sentence, such as "--output" or "An MPI gang". */
+  readonly name: string
+  /** The first release that knows it. */
+  readonly since: CardumenVersion
 }
 
-export function releaseObstacleOf(system: System, option: string | undefined, daemon: Address): string | undefined {
-  const isOlder = (system.internals.member.levelOf(daemon) ?? Infinity) < levels['0.5.0']
-  return option !== undefined && isOlder ? `${option} needs 0.5.0, and ${memberOf(daemon)} is older` : undefined
+/** What a `Member` knows of the others. */
+export interface KnownMembers {
+  members(): readonly Pick<MemberEntry, 'address' | 'tags'>[]
+  levelOf(member: Address): number | undefined
+}
+
+/** Undefined if the daemon knows the option, or has left. */
+export function releaseObstacleOf(
+  known: KnownMembers,
+  { name, since }: NewerOption,
+  daemon: Address,
+): string | undefined {
+  const isOlder = (known.levelOf(daemon) ?? Infinity) < levels[since]
+  return isOlder ? `${name} needs ${since}, and ${memberOf(daemon)} is older` : undefined
 }
 
 /** Any daemon may come to own the program's run, so all must know the option. @throws CardumenError `release-mismatch`. */
-export function checkDaemonsKnow(system: System, option: string | undefined): void {
-  for (const { address, tags } of system.members()) {
-    const obstacle = tags['daemon'] === 1 ? releaseObstacleOf(system, option, address) : undefined
+export function checkDaemonsKnow(known: KnownMembers, option: NewerOption): void {
+  for (const { address, tags } of known.members()) {
+    const obstacle = tags['daemon'] === 1 ? releaseObstacleOf(known, option, address) : undefined
     if (obstacle !== undefined)
       throw new CardumenError('release-mismatch', `${obstacle}.`, { hint: 'Finish the upgrade, and submit it again.' })
   }

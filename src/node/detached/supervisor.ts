@@ -129,7 +129,7 @@ class Attempt {
     await settlesWithin(this.#system.internals.member.clock, unattendedMs, this.#reported.promise)
   }
 
-  async report(after: number | undefined): Promise<Report> {
+  async report(after: number): Promise<Report> {
     const { member } = this.#system.internals
     this.#wasPolled = true
     if (this.#outcome === undefined || (!this.#lines.fitsOneReport && !member.isClosing))

@@ -33,8 +33,7 @@ export class UnreportedLines {
   }
 
   /** @param after - the last number that the caller has got. If it lacks the latest report, it gets that again. */
-  report(after: number | undefined): Pick<Report, 'lines' | 'numbers'> {
-    if (after === undefined) return { lines: this.#unnumbered() }
+  report(after: number): Pick<Report, 'lines' | 'numbers'> {
     if (after >= this.#sent.end) {
       const lines = this.#take(reportBytesMax)
       this.#sent = { lines, end: this.#sent.end + this.#droppedCount + lines.length }
@@ -47,15 +46,6 @@ export class UnreportedLines {
   /** Frees the lines of the latest report. */
   forgetSent(): void {
     this.#sent = { ...this.#sent, lines: [] }
-  }
-
-  /** Fallback for level 6: such an owner stores no numbers, so its lines use up none. */
-  #unnumbered(): Line[] {
-    const lines = this.#take(reportBytesMax)
-    if (this.#droppedCount > 0)
-      lines.unshift({ level: 'warn', text: `[${this.#droppedCount} lines were left out: they came too fast]` })
-    this.#droppedCount = 0
-    return lines
   }
 
   /** Removes and returns the oldest lines, until they add up to at least `sizeBytes` or none is left. */

@@ -321,7 +321,7 @@ describe('a run that has recorded an edited body continues', () => {
     assert.equal(await resultOfRounds([pair(a, c), pair(b, c), pair(c, b)]), 'stopped')
   })
 
-  it('in a detached program, whose steps store no hash that 0.4.0 could compare', async () => {
+  it('in a detached program, whose steps store no hash that another release could compare', async () => {
     const run = new VirtualRun(thenWaits(() => builtInStep('items', () => Promise.resolve(1))))
     await run.finish()
     assert.partialDeepStrictEqual(run.journal[0], { kind: 'done', name: 'items' })

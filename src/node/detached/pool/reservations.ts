@@ -36,7 +36,7 @@ export interface Reservation extends Holding, Pick<Request, 'id' | 'run'> {
 
 interface Waiting {
   readonly tickets: readonly Ticket[]
-  /** See `Standing`. 0.4.0 ignores and drops these. */
+  /** See `Standing`. */
   readonly expected: readonly (Turn & { readonly untilMs: number })[]
 }
 

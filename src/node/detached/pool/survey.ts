@@ -3,7 +3,6 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import type { System } from '../../../services/system.ts'
 import { type Offer, type Program, supervisorAt, supervisorName, type Where } from '../interface.ts'
-import { newerOptionOf, releaseObstacleOf } from '../older-daemons.ts'
 import { allocate, type Amounts, amountsText, type Demand, demandText, timesIn } from './room.ts'
 
 const answerTimeoutMs = 5_000
@@ -50,7 +49,7 @@ export async function ableDaemons(
     if (host === awayFrom) return 'it runs there now'
     if (failedOn?.includes(host)) return 'it has failed there'
     if (!supervisors.includes(address)) return `${memberOf(address)} takes no detached programs`
-    return refusals?.[address] ?? releaseObstacleOf(system, newerOptionOf(program), address)
+    return refusals?.[address]
   }
   return await (await system.internals.executables()).ableMembers(program, on, obstacleOf, onUnable)
 }

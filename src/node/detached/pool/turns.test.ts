@@ -118,10 +118,10 @@ describe('the next program', () => {
     assert.equal(model.programsOf('ana'), 2)
   })
 
-  it('is that of the first ticket while a request of 0.4.0 waits', () => {
+  it('is that of the person who holds least, also behind a ticket that 0.4.0 has stored', () => {
     const model = new Model([2])
     model.ask({ user: 'ana', seconds: Infinity })
     model.tickets = [{ id: 'old', user: 'ana', group: 'ana', reason: '', needs: { cores: 1 }, hosts: [['h0']] }]
-    assert.equal(model.ask({ user: 'bob', seconds: 1 }), false)
+    assert.equal(model.ask({ user: 'bob', seconds: 1 }), true)
   })
 })

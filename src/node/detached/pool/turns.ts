@@ -17,7 +17,7 @@ export interface Turn extends Demand {
   readonly user: string
   readonly group: string
   readonly reason: string
-  /** What its hosts offer. 0.4.0 does not store this. */
+  /** What its hosts offer. A ticket that 0.4.0 has stored lacks this until its request asks again. */
   readonly capacities?: readonly (readonly [host: string, Amounts])[]
   /** How often a smaller, later request has started before it. */
   readonly passes?: number
@@ -26,7 +26,7 @@ export interface Turn extends Demand {
 }
 
 export interface Holding extends Allocation {
-  /** 0.4.0 does not store this. */
+  /** Unset if 0.4.0 has stored the reservation. */
   readonly user?: string
 }
 
@@ -47,12 +47,7 @@ export function takeTurn<Ticket extends Turn>(
   const line = stored === undefined ? [...tickets, own] : tickets.with(tickets.indexOf(stored), own)
   const all = [...line, ...expected.filter(({ group }) => !line.some((ticket) => ticket.group === group))]
   const totals = totalsOf(all)
-  // Fallback for level 6: its requests follow the order of the tickets, so all must while one of them waits.
-  const isByTurns = line.some(({ capacities }) => capacities === undefined)
-  const rankOf = (turn: Turn, holdings = held): number => {
-    if (isByTurns) return 0
-    return turn.isDue ? -1 : heldFractionOf(turn, holdings, totals)
-  }
+  const rankOf = (turn: Turn, holdings = held): number => (turn.isDue ? -1 : heldFractionOf(turn, holdings, totals))
   const order = all.toSorted((left, right) => rankOf(left) - rankOf(right))
   const ahead = order.slice(0, order.indexOf(own))
   const behind = order.slice(order.indexOf(own) + 1)

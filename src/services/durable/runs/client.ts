@@ -104,7 +104,6 @@ import {
 import { completeToken } from './wait/tokens.ts'
 import { checkChangeOptions, exclusionOf, type Reason, refusedRetry, unchangedRun } from './control/unchanged.ts'
 import { retryUndos, waiveUndos } from './control/retry-and-waive.ts'
-import { obstacleOfOlderWorkers, withOlderWorkers } from './control/retry-beside-older.ts'
 
 export {
   delayedState,
@@ -695,7 +694,7 @@ export class DurableClient implements Runs {
 
   #retry(key: string, options: RetryOptions): Promise<true | Reason | UnchangedRun> {
     warnOfUnknownOptions('retry', options, ['skipUnasked', 'force', 'unless', ...changeOptionNames])
-    const { member, versions, workers } = this.#parts
+    const { member, versions } = this.#parts
     let run: StoredRun | undefined
     return request(member, about('retry', key, options), async (guard): Promise<true | Reason | UnchangedRun> => {
       // Read only once: a repeated attempt must not retry a run that has failed again since.
@@ -718,13 +717,7 @@ export class DurableClient implements Runs {
       run = judged.run
       const { refusal, warning } = judged
       const hasUndoneChild = refusal !== undefined && refusal.key !== run.key
-      if (refusal !== undefined && options.force !== true)
-        return await withOlderWorkers(workers, refusal, refusedRetry(key, refusal, hasUndoneChild))
-      const obstacle = await obstacleOfOlderWorkers(workers, judged, options.force === true)
-      if (obstacle !== undefined) {
-        this.#parts.warnings?.warnOnce(obstacle, `retry run ${JSON.stringify(key)}: ${obstacle}`)
-        return { ...unchangedRun(key, 'no-worker'), message: obstacle }
-      }
+      if (refusal !== undefined && options.force !== true) return refusedRetry(key, refusal, hasUndoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))
       const mode = {
         skipsUnasked: options.skipUnasked === true,

@@ -27,7 +27,6 @@ import { enter } from '../state/transitions.ts'
 import { takeOwedNotices } from '../undos/notices.ts'
 import { moveToQueues } from '../execute/late-defaults.ts'
 import type { RunContext } from '../execute/run-record.ts'
-import { newerOptionsOf, olderMembersText, olderWorkersOf } from '../code/older-workers.ts'
 
 const runsAtOnce = 256
 const retryDelayMs = 500
@@ -50,7 +49,6 @@ export class RunUpkeep {
   onWorkersChanged(): void {
     const { member, workers } = this.#context
     this.#reviewHandlers()
-    this.#warnOfOlderWorkers()
     this.#setDividedWorks([...(workers.known(member.address)?.modules ?? [])].filter((each) => this.#isDivided(each)))
     if (oldestAmong(workers.all()) !== member.address) return this.#resign()
     if (this.#asOldest === undefined) this.#becomeOldest()
@@ -82,26 +80,6 @@ export class RunUpkeep {
       if (oldestAmong(alike) === member.address) duties.push(module)
     }
     this.#setHandledWorks(duties)
-  }
-
-  /** Fallback for level 6. */
-  #warnOfOlderWorkers(): void {
-    const { member, workers, offer, warnings } = this.#context
-    for (const module of workers.known(member.address)?.modules ?? []) {
-      const older = olderWorkersOf(workers.all(), module)
-      const own = offer.workOf(module, undefined)?.declaration
-      if (older.length === 0 || own === undefined) continue
-      for (const option of newerOptionsOf(own)) {
-        const effect =
-          option === 'onFailure'
-            ? 'The handler of a run that fails there starts a few seconds late, and not at all if the run is retried or replaced first.'
-            : 'A run that is started there takes no key from its arguments.'
-        warnings?.warnOnce(
-          `${option} ${module}`,
-          `The option ${option} of ${module} is not fully in force, because ${olderMembersText(older)}. ${effect} Finish the upgrade.`,
-        )
-      }
-    }
   }
 
   #resign(): void {

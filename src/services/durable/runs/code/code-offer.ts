@@ -30,7 +30,6 @@ import { OwnRow } from './own-row.ts'
 import { PinnedBundles } from './pinned-bundles.ts'
 import { type KnownWorkers, servingFor, type WorkerLimits } from './workers.ts'
 import type { Versions } from './versions.ts'
-import { newerOptionsOf } from './older-workers.ts'
 
 /** How often a member checks whether the files of a missing module have arrived. */
 const filesPollMs = 2_000
@@ -127,11 +126,7 @@ export class CodeOffer {
     this.#options.workers.changed.add(() => {
       this.#options.onWorkersChanged()
       if (this.#publishedWorks.size > 0) void this.#declarer.review()
-      // Fallback for level 6: the rank of such a work depends on the other workers.
-      const hasNewerOptions = [...this.#works.values()].some(
-        ({ declaration }) => newerOptionsOf(declaration).length > 0,
-      )
-      if (this.#modules.size > 0 || hasNewerOptions) void this.review()
+      if (this.#modules.size > 0) void this.review()
     })
     void this.review()
   }

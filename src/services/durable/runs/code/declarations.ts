@@ -21,7 +21,7 @@ import type { KnownVersion, ReleaseOrder } from './release-order.ts'
 import type { LiveCode } from '../decide/routing.ts'
 import type { KnownWorkers } from './workers.ts'
 
-/** Workers of 0.4.0 arrive without touching these keys. So a row that no worker keeps current is trusted only this long. */
+/** A worker may come and go without touching these keys. So a row that no worker keeps current is trusted only this long. */
 const unattendedMs = 5_000
 const worksKeptMax = 1_024
 

@@ -107,7 +107,7 @@ export class Declarer {
     const commit = async (then: readonly Operation[]): Promise<boolean> =>
       then.length === 0 || (await member.engine.transact({ conditions: [stored.unchanged], then })).succeeded
     if (current?.declaration !== declaration.id) {
-      // The newer worker may be one of 0.4.0, which does not replace the row.
+      // The newer worker may not have replaced the row yet.
       await this.#unmark(module)
       if (stored.row !== undefined && !(await commit(writesOf(module, stored, { ...stored.row, order }))))
         await this.#declare(work)

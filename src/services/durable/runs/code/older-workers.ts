@@ -1,35 +1,29 @@
 /**
- * Fallback for level 6: finds and names the workers of 0.4.0, for the features that they would misread.
+ * Finds and names the workers that are too old for a feature, and would misread it. `since` is always the first release
+ * that has the feature. Mark each use as a fallback (`src/base/version.ts`); this file outlives them.
  *
- * None of these features delays or fails `system.serve`, since a rolling deployment ends the old processes only when the new
- * ones are healthy. docs/guides/operations/upgrading.md lists what each does instead.
+ * No feature may delay or fail `system.serve`, since a rolling deployment ends the old processes only when the new ones
+ * are healthy. Say in docs/guides/operations/upgrading.md what it does instead.
  */
 import { type Address, memberOf } from '../../../../base/identifiers.ts'
-import { levels } from '../../../../base/version.ts'
-import type { Declaration } from './declarations.ts'
+import { type CardumenVersion, levels } from '../../../../base/version.ts'
 import type { KnownWorker } from './workers.ts'
 
 const namedMax = 5
 
-export function isOlder({ level }: Pick<KnownWorker, 'level'>): boolean {
-  return level < levels['0.5.0']
+export function isOlder({ level }: Pick<KnownWorker, 'level'>, since: CardumenVersion): boolean {
+  return level < levels[since]
 }
 
-/** Those of the workers that have 0.4.0, and code or a bundle of the module. */
-export function olderWorkersOf(workers: readonly KnownWorker[], module: string): KnownWorker[] {
-  return workers.filter((worker) => isOlder(worker) && (worker.code.has(module) || worker.bundles.has(module)))
+/** The older workers that have code or a bundle of the module. */
+export function olderWorkersOf(workers: readonly KnownWorker[], module: string, since: CardumenVersion): KnownWorker[] {
+  return workers.filter((worker) => isOlder(worker, since) && (worker.code.has(module) || worker.bundles.has(module)))
 }
 
-/** Returns a clause such as "the members a, b have Cardumen 0.4.0". */
-export function olderMembersText(members: readonly { readonly address: Address }[]): string {
+/** Returns a clause such as "the members a, b have a Cardumen before 0.6.0". */
+export function olderMembersText(members: readonly { readonly address: Address }[], since: CardumenVersion): string {
   const names = [...new Set(members.map(({ address }) => memberOf(address)))]
-  if (names.length === 1) return `the member ${names[0]} has Cardumen 0.4.0`
+  if (names.length === 1) return `the member ${names[0]} has a Cardumen before ${since}`
   const rest = names.length > namedMax ? ` and ${names.length - namedMax} more` : ''
-  return `the members ${names.slice(0, namedMax).join(', ')}${rest} have Cardumen 0.4.0`
-}
-
-/** The declared options that 0.4.0 does not know. */
-export function newerOptionsOf({ functions }: Declaration): string[] {
-  const names = ['fromArguments', 'onFailure'] as const
-  return names.filter((name) => functions.some(([, defaults]) => defaults[name] !== undefined))
+  return `the members ${names.slice(0, namedMax).join(', ')}${rest} have a Cardumen before ${since}`
 }

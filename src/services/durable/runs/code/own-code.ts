@@ -18,7 +18,6 @@ import { versionOf } from './release-order.ts'
 import type { LiveCode } from '../decide/routing.ts'
 import type { LiveCandidate, KnownWorkers } from './workers.ts'
 import type { Files, LastStart, Versions } from './versions.ts'
-import { isOlder, newerOptionsOf } from './older-workers.ts'
 
 /** Members that offer threads get this long to take up a program's version. */
 const stepInMs = 5_000
@@ -27,8 +26,6 @@ const failingMsMin = 10_000
 const failingMsMax = 300_000
 /** Ranks every version under a module's later name above all versions under an earlier name. */
 const rankPerMove = 2 ** 24
-/** Ranks a worker above others with its version, and below the next version. */
-const rankAboveOlder = 2 ** -20
 
 export interface ChosenCode {
   readonly live: LiveCode
@@ -73,16 +70,8 @@ export class OwnCode {
 
   async workOf({ url, version, declaration }: LocalWork): Promise<LiveCode> {
     const { order, release } = this.#parts.versions
-    let rank = await order.add(url, version, release)
-    if (newerOptionsOf(declaration).length > 0 && (await this.#isSharedWithOlder(url, version))) rank += rankAboveOlder
+    const rank = await order.add(url, version, release)
     return { version, release, rank, declaration: declaration.id }
-  }
-
-  /** Fallback for level 6: a version does not cover the defaults, so such a worker would take runs and ignore the new ones. */
-  async #isSharedWithOlder(module: string, version: string): Promise<boolean> {
-    const { workers } = this.#parts
-    await workers.start()
-    return workers.candidatesOf(module).some((each) => each.version === version && isOlder(each.worker))
   }
 
   /**

@@ -2,7 +2,7 @@
  * Cancels many runs, and on request their descendants, for `runs.cancel`. It needs only the engine.
  *
  * A run is sealed (`../state/seals.ts`) before it is cancelled, so all its live children exist by then. The search is
- * repeated until it finds no further descendant. The call does not wait for cleanups, except as in `unsealed-runs.ts`.
+ * repeated until it finds no further descendant. The call does not wait for cleanups.
  */
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
@@ -31,19 +31,17 @@ import { cancelRun } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
 import { onlyTagOf } from '../read/strict-filter.ts'
 import type { Starts } from '../create/starts.ts'
-import { type UnsealedParts, UnsealedRuns } from './unsealed-runs.ts'
 
 const runsAtOnce = 64
 const runsPerPage = 128
 /** A run is committed some time after the time that it has, and clocks differ. */
 const overlapMs = 5_000
 
-type Parts = Parameters<typeof cancelRun>[0] &
-  UnsealedParts & {
-    readonly starts: Starts
-    /** Reads a run as its handle does. @throws CardumenError `run-unknown`. */
-    find(key: string): Promise<StoredRun>
-  }
+type Parts = Parameters<typeof cancelRun>[0] & {
+  readonly starts: Starts
+  /** Reads a run as its handle does. @throws CardumenError `run-unknown`. */
+  find(key: string): Promise<StoredRun>
+}
 
 interface Target extends Pick<RunRow, 'parent'> {
   readonly key: string
@@ -69,13 +67,12 @@ export function cancelRuns(
 }
 
 class Cancellation {
-  /** The runs cancelled so far. Later rounds do not count, since a chain on a worker of 0.4.0 could outrun them indefinitely. */
+  /** The runs cancelled so far. Later rounds do not count, so the call ends even if descendants keep appearing. */
   firstRoundCount = 0
   readonly #parts: Parts
   readonly #guard: WriteGuard
   readonly #isForced: boolean
   readonly #descendants: Descendants | undefined
-  readonly #unsealed: UnsealedRuns
   readonly #tag: string | undefined
   readonly #cancelled = new Set<string>()
   readonly #unreadable = new Set<string>()
@@ -91,7 +88,6 @@ class Cancellation {
     this.#guard = guard
     this.#isForced = options.force === true
     this.#descendants = options.descendants === true ? new Descendants() : undefined
-    this.#unsealed = new UnsealedRuns(parts, guard)
     this.#tag = tag
   }
 
@@ -149,15 +145,13 @@ class Cancellation {
     let hasReadEnded = false
     for (let isComplete = false; !isComplete; ) {
       const sinceMs = clock.wallMs() - overlapMs
-      const mayGrow = await this.#unsealed.pauseIfAny()
       const settledBefore = this.#settled.size
       await this.#search(descendants, { states: liveStates })
       const readsEnded: boolean = descendants.needsEndedRuns && !hasReadEnded
       await this.#search(descendants, readsEnded ? {} : { sinceMs })
       hasReadEnded ||= readsEnded
       this.#isFirstRound = false
-      isComplete =
-        !mayGrow && this.#settled.size === settledBefore && !readsEnded && hasReadEnded === descendants.needsEndedRuns
+      isComplete = this.#settled.size === settledBefore && !readsEnded && hasReadEnded === descendants.needsEndedRuns
     }
     if (this.#chainsKey !== undefined) await this.#guard.transact({ then: [{ kind: 'delete', key: this.#chainsKey }] })
   }
@@ -184,7 +178,6 @@ class Cancellation {
   /** The write fails for a run that has been removed, which starts no more children either. */
   async #seal(targets: readonly Target[]): Promise<void> {
     const atMs = this.#parts.member.clock.wallMs()
-    for (const { key, runId } of targets) this.#unsealed.onSealed(key, runId)
     await Promise.all(targets.map(({ key, runId }) => this.#guard.transact(sealOf(key, runId, atMs))))
   }
 

@@ -1,7 +1,6 @@
 /** Asks the judge about a run that is to be retried, and about each descendant that the retry would reach. */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RetryObstacle } from '../../../../platform/journal.ts'
-import { isNote } from '../../journal/entries.ts'
 import { doubtOfRetry, isCurable, judgeRetry } from '../../journal/judge.ts'
 import { rulingOn, warningText } from '../../journal/rules.ts'
 import { JournalView, type ReachedChild } from '../../journal/view.ts'
@@ -27,8 +26,6 @@ export interface Findings {
   readonly warning?: string
   /** The keys of all descendants that are still cleaning up. The retry would continue them, but they have no verdict yet. */
   readonly cancellingKeys?: readonly string[]
-  /** The modules of all runs in which a `repeatable` step without a result gets a new key. */
-  readonly renewingModules?: readonly string[]
 }
 
 export async function judgeFamily(
@@ -53,9 +50,7 @@ export async function judgeFamily(
   }
   const below = await judgeChildren(engine, run, view.children, role === 'dropped')
   // A refusal names the nearest descendant, since that must be retried first.
-  const findings = role === 'own' ? { ...own, ...below } : { ...below, ...own }
-  if (!view.entries.some((entry) => isNote(entry, 'renewed'))) return findings
-  return { ...findings, renewingModules: [run.row.module, ...(below.renewingModules ?? [])] }
+  return role === 'own' ? { ...own, ...below } : { ...below, ...own }
 }
 
 /** @param isDropped - only removed descendants count. */
@@ -67,7 +62,6 @@ async function judgeChildren(
 ): Promise<Findings> {
   let findings: Findings = {}
   const cancellingKeys: string[] = []
-  const renewingModules = new Set<string>()
   let unreadKeys: ReadonlySet<string> | undefined
   for (const { key, role, hasUndone } of children) {
     const [stored] = await engine.runs.read([key])
@@ -79,9 +73,8 @@ async function judgeChildren(
       const ofChild = await judgeFamily(engine, child, isDropped ? 'dropped' : role)
       findings = { ...ofChild, ...findings }
       cancellingKeys.push(...(ofChild.cancellingKeys ?? []))
-      for (const module of ofChild.renewingModules ?? []) renewingModules.add(module)
       if (findings.refusal !== undefined) break
     }
   }
-  return { ...findings, cancellingKeys, renewingModules: [...renewingModules] }
+  return { ...findings, cancellingKeys }
 }

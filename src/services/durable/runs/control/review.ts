@@ -16,7 +16,6 @@ import { existingRun, hasEnded, runIdOf, type RunRow, type StoredRun } from '../
 import { enter } from '../state/transitions.ts'
 import { type Findings, judgeFamily } from './kept-by-retry.ts'
 import { untilCleanedUp, whileUnderWay } from './cancel-and-retry.ts'
-import { isOlder } from '../code/older-workers.ts'
 
 const reviewMsMax = 10_000
 
@@ -89,8 +88,6 @@ export async function withoutReview({ engine }: Participant, asked: StoredRun, g
 
 async function mayGetOtherCode(workers: KnownWorkers, row: RunRow): Promise<boolean> {
   const candidates = workers.candidatesOf(row.module, undefined, await workers.read())
-  // Fallback for level 6: such a worker would execute the run as if it had not ended.
-  if (candidates.some(({ worker }) => isOlder(worker))) return false
   return row.pin === undefined && newestOf(candidates).some((candidate) => mayDiffer(candidate, row))
 }
 

@@ -1,6 +1,6 @@
 /** Plans a start without waiting: checks its options, encodes its arguments, and generates its key if it has none. */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
-import { type Address, incarnationOf } from '../../../../base/identifiers.ts'
+import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkOneOf, warnOnce } from '../../../../base/options.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
 import { resolveRun } from '../../../../platform/run-defaults.ts'
@@ -187,11 +187,6 @@ export class Planner {
 /** Whether the key has the form of `drawKey`. Those of children and scheduled runs never have it. */
 export function isDrawnKey(key: string): boolean {
   return /^[\da-z]{13,}-[\da-z]{5,}$/.test(key)
-}
-
-/** Whether this member has generated the key. */
-export function isDrawnBy(key: string, member: Address): boolean {
-  return isDrawnKey(key) && key.slice(key.indexOf('-') + 1, -4) === digits(incarnationOf(member), 1)
 }
 
 function digits(value: number, count: number): string {

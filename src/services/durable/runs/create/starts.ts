@@ -36,7 +36,6 @@ import {
 } from './key-reuse.ts'
 import { readRun, runIdOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { type Call, type PlannedStart, Planner } from './planner.ts'
-import { olderMembersText } from '../code/older-workers.ts'
 
 /**
  * `own`: the caller or the route has chosen the key. `open`: the start can take one from its arguments. `provisional`: the
@@ -165,10 +164,7 @@ export class Starts {
       : this.declarations.of(template.module))
     const check = { conditions: [condition], then: [] }
     const defaults: RunDeclaration | undefined = functions.get(template.functionName)
-    if (defaults === undefined) {
-      if (hasCaller && template.place !== undefined) await this.#checkWorkersKeepPlace(template)
-      return { template, check }
-    }
+    if (defaults === undefined) return { template, check }
     if (keying === 'provisional' && defaults.fromArguments?.key !== undefined) return { template, check }
     let key: string | undefined
     try {
@@ -227,7 +223,7 @@ export class Starts {
 
   /**
    * The template to store for another process, which will create the run.
-   * Fallback for level 6: such a process would drop a group or a priority without a queue, so these get theirs now.
+   * A group or a priority without a queue gets the declared one now, so that a mistake fails the call and not the run.
    * @throws CardumenError `option-invalid`, and what the engine throws.
    */
   async withFixedPlace(template: RunTemplate): Promise<RunTemplate> {
@@ -253,21 +249,6 @@ export class Starts {
       this.#lookups.set(path, id)
     }
     return id
-  }
-
-  /** Fallback for level 6: such a worker would move the job to its queue without its group and priority. */
-  async #checkWorkersKeepPlace({ module, functionName }: RunTemplate): Promise<void> {
-    const { workers } = this.#parts
-    await workers.start()
-    const older = workers
-      .candidatesOf(module)
-      .flatMap(({ declaration, worker }) => (declaration === undefined ? worker : []))
-    if (older.length === 0) return
-    throw new CardumenError(
-      'option-invalid',
-      `${functionName}: a group or a priority needs a queue, and ${olderMembersText(older)}, which does not declare its queues.`,
-      { hint: 'Give the option "queue" until the last such worker has left.' },
-    )
   }
 
   /** See `changeFor`. */

@@ -13,7 +13,7 @@ export interface LiveCode {
   /** The rank is greater for newer versions, and 0 if the version's place is unknown (`../code/release-order.ts`). */
   readonly rank: number
   readonly release?: string | undefined
-  /** The id of a work's declaration (`../code/declarations.ts`). Workers of 0.4.0 have none. */
+  /** The id of a work's declaration (`../code/declarations.ts`). Unset for a module. */
   readonly declaration?: string | undefined
   /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined

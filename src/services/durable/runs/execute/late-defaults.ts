@@ -10,7 +10,7 @@ import { updateOf } from '../state/changes.ts'
 import { foundPages, isUntouched, readableRunsOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import { retentionOfChild } from '../create/children.ts'
-import { hasProvisionalKey, keepsKeyForOlderCaller, passToKey } from './late-key.ts'
+import { hasProvisionalKey, passToKey } from './late-key.ts'
 import type { RunContext, RunRecord } from './run-record.ts'
 
 type Run = Pick<StoredRun, 'key' | 'row'>
@@ -43,8 +43,7 @@ async function resolveLate(record: RunRecord, defaults: RunDeclaration, wasUntou
   const { key, row, context } = record
   // A run that may have used a step key or an offset of its events keeps them.
   const mayHaveBegun = !wasUntouched || row.hasOutput === true
-  const lacksKey =
-    defaults.fromArguments?.key !== undefined && hasProvisionalKey(record) && !keepsKeyForOlderCaller(record)
+  const lacksKey = defaults.fromArguments?.key !== undefined && hasProvisionalKey(record)
   if (lacksKey && mayHaveBegun)
     context.member.notices.tell(
       `The run ${JSON.stringify(key)} may have begun before it could take its key from its arguments, so it keeps this key. Check whether another run of ${row.functionName} does the same work.`,

@@ -9,7 +9,7 @@ import { encode } from '../../../../base/codec/codec.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { WriteGuard } from '../../../../store/request.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
-import { isDrawnBy, isDrawnKey } from '../create/planner.ts'
+import { isDrawnKey } from '../create/planner.ts'
 import { checkSameCall } from '../create/starts.ts'
 import { changeOfRun, firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { bellPart, inboxPrefix } from '../state/parts.ts'
@@ -17,26 +17,11 @@ import { readRun, runIdOf, type RunSpec, type StoredRun } from '../state/rows.ts
 import { enter } from '../state/transitions.ts'
 import { storeMessage } from '../wait/messages.ts'
 import type { RunRecord } from './run-record.ts'
-import { isOlder, olderMembersText } from '../code/older-workers.ts'
 
 /** Whether the run has its key only because its start gave none. */
 export function hasProvisionalKey({ key, row }: Pick<StoredRun, 'key' | 'row'>): boolean {
   if (row.parent !== undefined) return row.parent.isKeyChosen !== true
   return (row.startId ?? row.trigger) === undefined && isDrawnKey(key)
-}
-
-/**
- * Fallback for level 6: such a caller follows no reference, so it would see its run as cancelled while the successor does
- * the work. Holding the run instead would block a caller that awaits it. Warns if the answer is yes.
- */
-export function keepsKeyForOlderCaller({ key, row, context: { member, warnings } }: RunRecord): boolean {
-  const caller = member.members().find(({ address }) => isDrawnBy(key, address))
-  if (caller === undefined || !isOlder({ level: member.levelOf(caller.address) ?? Infinity })) return false
-  warnings?.warnOnce(
-    `key ${caller.id} ${row.functionName} ${row.module}`,
-    `The run ${JSON.stringify(key)} of ${row.functionName} takes no key from its arguments, because ${olderMembersText([caller])} and has started it. A repeated start does the work again. Upgrade that member, or let it give the option "key".`,
-  )
-  return true
 }
 
 /**
