@@ -1,20 +1,21 @@
 /**
  * The parts of `.ci/full`. The first, `gate`, is `.ci/run`.
  *
- * The gate runs every test file, with few seeds and small sizes; `left-to-full.ts` has the exceptions. Besides, each file runs thoroughly in exactly
- * one part: the first whose `tests` has a start of its path, or else `core`.
+ * The gate runs every test, with few seeds and small sizes, except for the files of `outsideGate`. Besides, each file runs thoroughly in
+ * exactly one part: the first whose `tests` has a start of its path, or else `core`.
  */
-import { leftToFull, omissionOf } from './left-to-full.ts'
-import { thoroughFiles } from './thorough-files.ts'
+import type { Effort } from './kept-results.ts'
 
 export interface Stage {
+  /** Its results are kept under this name, so no two stages share one. */
   readonly name: string
-  /** The arguments of `npm`. */
-  readonly npm: readonly string[]
-  /** Test files, which are given after `npm`. */
+  /** The arguments of `npm`, for a stage that is not `npm test`. */
+  readonly npm?: readonly string[]
+  readonly effort?: Effort
+  /** By default, those that `npm test` selects. */
   readonly files?: readonly string[]
-  /** Selects the tests whose names begin like this. The stage fails if one of these selects nothing. */
-  readonly names?: readonly string[]
+  /** Selects the tests whose names begin like this. The stage fails if that selects nothing. */
+  readonly testName?: string
   /** A folder of the checkout, whose programs come before the machine's. */
   readonly programs?: string
   readonly env?: Readonly<Record<string, string>>
@@ -27,15 +28,20 @@ interface Part {
   readonly stages?: readonly Stage[]
 }
 
-const plain = ['test', '--']
-const slow = [...plain, '--slow']
-const thorough = [...plain, '--thorough']
 const script = (name: string, ...options: readonly string[]): Stage => ({
   name: ['npm run', name, ...(options.length > 0 ? ['--', ...options] : [])].join(' '),
   npm: ['run', name, '--', ...options],
 })
 const onNewerEtcd = 'build/newer-etcd/usr/bin'
 const faultTable = 'test/hosts/fault-table.test.ts'
+
+/** The only files that the gate does not run, each with the reason. */
+export const outsideGate: Readonly<Record<string, string>> = {
+  'test/engines/postgres-run-bugs.test.ts': 'It checks the tests, like the part "planted-bugs".',
+  'test/package/production-builds.test.ts': 'It installs Next.js and Nitro, and builds twice with each.',
+  'test/platforms/first-minute.test.ts': 'It installs other runtimes.',
+  'test/platforms/oldest-node.test.ts': 'It installs the types of another runtime.',
+}
 
 export const parts: Readonly<Record<string, Part>> = {
   gate: {
@@ -44,7 +50,7 @@ export const parts: Readonly<Record<string, Part>> = {
   },
   'npm-test': {
     about: 'all of npm test, as a contributor runs it',
-    stages: [{ name: 'npm test', npm: plain }],
+    stages: [{ name: 'the tests of npm test', effort: 'plain' }],
   },
   core: { about: 'the services, durable work and the engines' },
   interfaces: {
@@ -100,8 +106,8 @@ export const parts: Readonly<Record<string, Part>> = {
     stages: [
       {
         name: 'more seeds of the model of run stores',
-        npm: thorough,
-        names: ['the operations of seed'],
+        effort: 'thorough',
+        testName: 'the operations of seed',
         env: { SEEDS: '30' },
         files: ['sqlite', 'postgres', 'etcd', 'virtual'].map((name) => `test/conformance/${name}.test.ts`),
       },
@@ -123,8 +129,8 @@ export const parts: Readonly<Record<string, Part>> = {
     about: 'thousands of generated sagas, against the ledger of their effects',
     stages: ['2', '3', '4'].map((seed) => ({
       name: `the sagas of seed ${seed}`,
-      npm: thorough,
-      names: ['generated sagas'],
+      effort: 'thorough',
+      testName: 'generated sagas',
       env: { PROPERTY_SEED: seed, SEEDS: '1000' },
       files: ['test/workflows/sagas/sagas.test.ts'],
     })),
@@ -174,7 +180,7 @@ export const parts: Readonly<Record<string, Part>> = {
     stages: [
       {
         name: 'the engine on a newer etcd',
-        npm: thorough,
+        effort: 'thorough',
         programs: onNewerEtcd,
         files: ['conformance/etcd', 'engines/etcd-watches', 'engines/etcd-inspector', 'hosts/enrolment/full-etcd'].map(
           (name) => `test/${name}.test.ts`,
@@ -182,8 +188,8 @@ export const parts: Readonly<Record<string, Part>> = {
       },
       {
         name: 'a pause on a newer etcd',
-        npm: thorough,
-        names: ['pause'],
+        effort: 'thorough',
+        testName: 'pause',
         programs: onNewerEtcd,
         files: [faultTable],
       },
@@ -194,7 +200,7 @@ export const parts: Readonly<Record<string, Part>> = {
     stages: [
       {
         name: 'the engine on the newest PostgreSQL',
-        npm: thorough,
+        effort: 'thorough',
         programs: 'build/newest-postgres/bin',
         files: [
           'conformance/postgres',
@@ -220,28 +226,17 @@ export function partOf(path: string): string {
 }
 
 export function stagesOf(name: string, testFiles: readonly string[]): readonly Stage[] {
-  const files = testFiles.filter((path) => partOf(path) === name)
-  const tests = files.length === 0 ? [] : [{ name: `thorough tests of the part "${name}"`, npm: thorough, files }]
-  return [...(parts[name]?.stages ?? []), ...(name === 'gate' ? gateTests(testFiles) : tests)]
+  const tests: Stage =
+    name === 'gate'
+      ? { name: 'the tests, with few seeds', effort: 'slow', files: testFiles.filter(isInGate) }
+      : {
+          name: `the tests of the part "${name}"`,
+          effort: 'thorough',
+          files: testFiles.filter((path) => partOf(path) === name),
+        }
+  return [...(parts[name]?.stages ?? []), ...(tests.files?.length === 0 ? [] : [tests])]
 }
 
-function gateTests(files: readonly string[]): readonly Stage[] {
-  const listed = files.filter((path) => omissionOf(path) !== undefined)
-  const sampled = listed.filter((path) => omissionOf(path)?.samples !== undefined)
-  return [
-    { name: 'the tests, with few seeds', npm: slow, files: files.filter((path) => !listed.includes(path)) },
-    {
-      name: 'the files left to .ci/full, as npm test runs them',
-      npm: plain,
-      // The stage before has staged and compiled that form of the code.
-      env: { MINIFIED: '1' },
-      files: listed.filter((path) => !(thoroughFiles.has(path) && sampled.includes(path))),
-    },
-    {
-      name: 'samples of the files left to .ci/full',
-      npm: slow,
-      files: sampled,
-      names: leftToFull.flatMap(({ samples = [] }) => samples),
-    },
-  ]
+function isInGate(path: string): boolean {
+  return !Object.hasOwn(outsideGate, path)
 }

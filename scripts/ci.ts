@@ -1,142 +1,157 @@
 /**
- * Runs parts of the checks, for `.ci/run` and `.ci/full`: `node scripts/ci.ts [PART...]`. Without a name it runs all of `ci-parts.ts`.
+ * Runs parts of the checks, for `.ci/run` and `.ci/full`: `node scripts/ci.ts [OPTION...] [PART...]`. Without a name it runs all of `ci-parts.ts`.
  *
  * Every stage runs, whatever failed before it. A test file that fails runs once more, to tell an unstable test from a broken one; either fails
- * the whole. The end lists each stage's time, the slowest files and all failures.
+ * the whole. The verdict comes from the kept results, so it is the same whether the run was made in one piece or resumed.
  */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { existsSync, mkdtempDisposableSync, readFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import process from 'node:process'
-import { createInterface } from 'node:readline'
 import { parts, type Stage, stagesOf } from './ci-parts.ts'
+import { isPass, KeptResults, type Verdict } from './kept-results.ts'
+import { describeSurvivor, runOwned } from './owned-command.ts'
+import {
+  checkCanResume,
+  interruption,
+  parseRunOptions,
+  refuse,
+  type RunOptions,
+  runOptionsHelp,
+} from './run-options.ts'
 import { testFiles } from './source-files.ts'
-import type { TestSummary } from './test-reporter.ts'
+import { pathsOfShard } from './test-groups.ts'
+import { indent } from './test-process.ts'
+import { countLines, expensiveLines, failureLines, row } from './test-report.ts'
 import { root } from './tools.ts'
 
-export interface Ending {
-  readonly isPassed: boolean
-  readonly durationMs: number
-  /** The lines of its output that begin with "✖", each with its indented lines. */
-  readonly failures: readonly string[]
-  readonly tests?: TestSummary
-}
+/** Runs `npm` with these arguments for a stage. Resolves to what is wrong with it, or to undefined if it has succeeded. */
+export type RunNpm = (stage: Stage, args: readonly string[]) => Promise<string | undefined>
 
-interface Result extends Ending {
+interface StageEnd {
   readonly name: string
+  readonly durationMs: number
+  readonly verdicts: readonly Verdict[]
+  /** A fault of the stage that no verdict shows. */
+  readonly fault?: string | undefined
 }
 
-const slowestFiles = 10
-const failuresOfStageMax = 40
-const linesOfFailureMax = 4
-/** A stage that hangs must not keep the others from running. */
+/** A stage that hangs must not keep the others from running. `test-process.ts` has the limits of test files. */
 const stageMsMax = 60 * 60_000
+const graceMs = 10_000
 
 if (import.meta.main) {
-  const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts)
+  const options = parseRunOptions(process.argv.slice(2))
+  const names = options.rest.length > 0 ? [...new Set(options.rest)] : Object.keys(parts)
+  const list = Object.entries(parts).map(([name, { about }]) => `  ${name.padEnd(17)}${about}`)
   const unknown = names.find((name) => !Object.hasOwn(parts, name))
-  if (unknown === undefined) {
+  if (names.includes('--help'))
+    console.log(['.ci/full [OPTION...] [PART...]\n', runOptionsHelp, '', ...list].join('\n'))
+  else if (unknown !== undefined) refuse([`There is no part "${unknown}". These exist:`, ...list].join('\n'))
+  else {
+    const results = new KeptResults()
+    checkCanResume(options, results)
     const files = testFiles(root)
     const stages = names.flatMap((name) => stagesOf(name, files))
-    const { report, isPassed } = await runStages(stages, runStage)
+    const signal = interruption()
+    const { report, isPassed } = await runStages(stages, options, results, (stage, args) =>
+      runNpm(stage, args, results.tree, signal),
+    )
     console.log(report)
     process.exitCode = isPassed ? 0 : 1
-  } else {
-    const isHelp = unknown === '--help'
-    const list = Object.entries(parts).map(([name, { about }]) => `  ${name.padEnd(17)}${about}`)
-    console.log([isHelp ? '.ci/full [PART...]' : `There is no part "${unknown}". These exist:`, ...list].join('\n'))
-    process.exitCode = isHelp ? 0 : 2
   }
 }
 
 export async function runStages(
   stages: readonly Stage[],
-  run: (stage: Stage) => Promise<Ending>,
+  { resumes, shard }: Omit<RunOptions, 'rest'>,
+  results: KeptResults,
+  run: RunNpm,
 ): Promise<{ readonly report: string; readonly isPassed: boolean }> {
-  const results: Result[] = []
-  for (const stage of stages) {
-    const ending = await run(stage)
-    const files = ending.tests?.failedFiles ?? []
-    const again = files.length === 0 ? undefined : await run({ ...stage, name: `${stage.name}, again`, files })
-    const labels = files.map((path) => {
-      const hasPassed = again?.tests?.failedFiles.includes(path) === false
-      return `${path} ${hasPassed ? 'is unstable: it passed when it ran again' : 'failed again'}`
-    })
-    const gaps = ending.isPassed && ending.tests !== undefined ? gapsOf(stage, ending.tests) : []
-    const failures = [...ending.failures, ...labels, ...gaps]
-    results.push({ ...ending, name: stage.name, isPassed: ending.isPassed && gaps.length === 0, failures })
+  const startMs = Date.now()
+  const verdictsOf = ({ name }: Stage): readonly Verdict[] =>
+    results.verdicts(startMs, resumes).filter(({ latest }) => latest.stage === name)
+
+  const runScript = async (stage: Stage, args: readonly string[]): Promise<undefined> => {
+    if (verdictsOf(stage).some(({ latest }) => isPass(latest))) return
+    const beganMs = Date.now()
+    const fault = await run(stage, args)
+    const failures = fault === undefined ? [] : [`✖ ${stage.name}\n${indent(fault)}`]
+    const result = { path: stage.name, passed: 1 - failures.length, failures, skips: [] }
+    results.add({ stage: stage.name }, [{ ...result, durationMs: Date.now() - beganMs }])
   }
-  return { report: reportOf(results), isPassed: results.every(({ isPassed }) => isPassed) }
+
+  const runTests = async (stage: Stage): Promise<string | undefined> => {
+    const pattern = stage.testName === undefined ? [] : [`--test-name-pattern=^${RegExp.escape(stage.testName)}`]
+    const args = ['test', '--', ...(stage.effort === 'plain' ? [] : [`--${stage.effort}`]), ...pattern]
+    const selection = [...(resumes ? ['--resume'] : []), ...(shard ? [`--shard=${shard.index}/${shard.count}`] : [])]
+    const fault = await run(stage, [...args, ...selection, ...(stage.files ?? [])])
+    const verdicts = verdictsOf(stage)
+    const failed = verdicts.filter(({ kind, shown }) => kind === 'failed' && shown.atMs >= startMs)
+    if (failed.length > 0) await run(stage, [...args, ...failed.map(({ latest }) => latest.path)])
+    if (verdicts.some(({ kind }) => kind !== 'passed')) return undefined
+    // Node succeeds if a pattern of names matches no test, as after a renaming.
+    const isEmpty = verdicts.every(({ latest }) => latest.passed === 0) && (verdicts.length > 0 || shard === undefined)
+    return fault ?? (isEmpty ? 'No test has run.' : undefined)
+  }
+
+  const scripts = stages.filter(({ npm }) => npm !== undefined).map(({ name }) => name)
+  const ownScripts = shard === undefined ? scripts : pathsOfShard(scripts, shard, () => 1)
+  const ends: StageEnd[] = []
+  for (const stage of stages.filter(({ name, npm }) => npm === undefined || ownScripts.includes(name))) {
+    const beganMs = Date.now()
+    const fault = await (stage.npm === undefined ? runTests(stage) : runScript(stage, stage.npm))
+    ends.push({ name: stage.name, durationMs: Date.now() - beganMs, verdicts: verdictsOf(stage), fault })
+  }
+  return { report: reportOf(ends, results.tree), isPassed: ends.every(hasPassed) }
 }
 
-/** Node succeeds if a pattern of names matches no test, as after a renaming. */
-function gapsOf({ names = [] }: Stage, { passed, passedNames }: TestSummary): readonly string[] {
-  if (passed === 0) return ['No test has run.']
-  return names
-    .filter((start) => !passedNames.some((name) => name.startsWith(start)))
-    .map((start) => `No test has run whose name begins with "${start}".`)
+function hasPassed({ verdicts, fault }: StageEnd): boolean {
+  return fault === undefined && verdicts.every(({ kind }) => kind === 'passed')
 }
 
-async function runStage({ name, npm, files = [], names = [], programs, env }: Stage): Promise<Ending> {
+async function runNpm(
+  { name, npm, programs, env }: Stage,
+  args: readonly string[],
+  tree: string,
+  interrupted: AbortSignal,
+): Promise<string | undefined> {
   console.log(`\n=== ${name}`)
-  const startMs = performance.now()
-  using folder = mkdtempDisposableSync(join(tmpdir(), 'cardumen-ci-'))
-  const summary = join(folder.path, 'summary.json')
   const own = programs && {
     PATH: join(root, programs) + delimiter + process.env['PATH'],
     POSTGRES_BIN: join(root, programs),
   }
-  const patterns = names.map((start) => `--test-name-pattern=^${RegExp.escape(start)}`)
-  const child = spawn('npm', ['--silent', ...npm, ...patterns, ...files], {
-    ...{ cwd: root, timeout: stageMsMax, stdio: ['ignore', 'pipe', 'inherit'] },
-    env: { ...process.env, ...own, ...env, TEST_SUMMARY: summary, CHECKS_STARTED_MS: String(performance.timeOrigin) },
-  })
-  const failures: string[][] = []
-  let open: string[] | undefined
-  createInterface({ input: child.stdout }).on('line', (line) => {
-    console.log(line)
-    if (line.startsWith('✖')) failures.push((open = [line]))
-    else if (line.startsWith(' ')) open?.push(line)
-    else open = undefined
-  })
-  const [code] = (await once(child, 'close')) as [number | null]
-  // The report of the tests names each failure twice, the first time with its cause.
-  const firsts = failures.filter(([title], index) => failures.findIndex(([other]) => other === title) === index)
-  return {
-    isPassed: code === 0,
-    durationMs: performance.now() - startMs,
-    failures: code === 0 ? [] : firsts.map((lines) => lines.slice(0, linesOfFailureMax).join('\n')),
-    ...(existsSync(summary) && { tests: JSON.parse(readFileSync(summary, 'utf8')) as TestSummary }),
+  const checks = {
+    CHECKS_STARTED_MS: String(performance.timeOrigin),
+    ...(npm === undefined && { CHECKS_STAGE: name, CHECKS_TREE: tree }),
   }
+  const timeout = npm === undefined ? [] : [AbortSignal.timeout(stageMsMax)]
+  const titles: string[] = []
+  const { exitCode, survivors } = await runOwned(['npm', '--silent', ...args], {
+    env: { ...process.env, ...own, ...env, ...checks },
+    signal: AbortSignal.any([interrupted, ...timeout]),
+    graceMs,
+    onOutput: (line) => {
+      console.log(line)
+      if (line.startsWith('✖')) titles.push(line)
+    },
+  })
+  if (interrupted.aborted) refuse('\nThe checks were interrupted. --resume continues them.')
+  if (timeout.some(({ aborted }) => aborted)) return `It did not end within ${stageMsMax / 60_000} minutes.`
+  const exit = exitCode === 0 ? [] : [`It has failed, with the code ${exitCode}. Its output is above.`, ...titles]
+  return [...exit, ...survivors.map(describeSurvivor)].join('\n') || undefined
 }
 
-function reportOf(results: readonly Result[]): string {
-  const sumOf = (count: (result: Result) => number): number => results.reduce((sum, each) => sum + count(each), 0)
-  const row = (durationMs: number, text: string): string => `${(durationMs / 1_000).toFixed(0).padStart(6)} s  ${text}`
-  const durations = results.flatMap(({ tests }) => Object.entries(tests?.durationsMs ?? {}))
-  const slowest = durations
-    .toSorted(([, left], [, right]) => right - left)
-    .filter(([path], index, all) => all.findIndex(([other]) => other === path) === index)
-    .slice(0, slowestFiles)
-  const failed = results.filter(({ isPassed }) => !isPassed)
-  // A stage without tests counts as one.
-  const passed = sumOf(({ tests, isPassed }) => tests?.passed ?? Number(isPassed))
-  const failures = sumOf(({ tests, isPassed }) => Math.max(tests?.failed ?? 0, Number(!isPassed)))
+function reportOf(ends: readonly StageEnd[], tree: string): string {
+  const verdicts = ends.flatMap((end) => end.verdicts)
+  const faults = ends.flatMap(({ name, fault }) => (fault === undefined ? [] : [`✖ ${name}\n${indent(fault)}`]))
+  const allMs = ends.reduce((sum, { durationMs }) => sum + durationMs, 0)
   return [
-    '\n=== Stages',
-    ...results.map(({ name, isPassed, durationMs }) => row(durationMs, `${isPassed ? '✔' : '✖'} ${name}`)),
-    row(
-      sumOf(({ durationMs }) => durationMs),
-      'in all',
-    ),
-    ...(slowest.length > 0 ? ['\n=== Slowest files'] : []),
-    ...slowest.map(([path, durationMs]) => row(durationMs, path)),
-    ...failed.flatMap(({ name, failures: lines }) => [
-      `\n=== Failures of ${name}`,
-      ...(lines.length > 0 ? lines.slice(-failuresOfStageMax) : ['Its output is above.']),
-    ]),
-    `\n${passed} passed, ${failures} failed, ${sumOf(({ tests }) => tests?.skipped ?? 0)} skipped`,
+    `\n=== The stages, on the tree ${tree}`,
+    ...ends.map((end) => row(end.durationMs, `${hasPassed(end) ? '✔' : '✖'} ${end.name}`)),
+    row(allMs, 'in this run'),
+    ...expensiveLines(verdicts),
+    '',
+    ...faults,
+    ...failureLines(verdicts),
+    ...countLines(verdicts, faults.length),
   ].join('\n')
 }

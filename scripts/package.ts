@@ -71,7 +71,7 @@ export function makePackage(): Promise<string> {
   return (made ??= earlier === undefined ? pack() : Promise.resolve(earlier))
 }
 
-/** The stages of `ci.ts` all check the same sources, so they share one tarball. */
+/** The stages of `ci.ts`, and the processes of `test.ts`, all check the same sources, so they share one tarball. */
 function packedByEarlierStage(): string | undefined {
   const tarball = join(root, 'build', `${own.name}-${own.version}.tgz`)
   const startedMs = Number(process.env['CHECKS_STARTED_MS'] ?? Infinity)

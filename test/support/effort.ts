@@ -1,5 +1,5 @@
 /**
- * How much the tests do, and why one does not run. `scripts/test-reporter.ts` tells the reasons apart by their first words.
+ * How much the tests do, and why one does not run. `scripts/test-report.ts` tells the reasons apart by their first words.
  *
  * `npm run test:quick` has 45 seconds, for the pure layers. `npm test` has 3 minutes, for every feature. `npm test -- --slow`, which the gate runs,
  * adds the slow tests. `--thorough`, which `.ci/full` runs in parts, adds more seeds and larger sizes to those.
@@ -40,4 +40,14 @@ export function onlyIf(applies: boolean, where: string): SkipOptions {
 export function firstCaseOnly(): () => SkipOptions {
   let cases = 0
   return () => (cases++ === 0 ? notQuick : slow)
+}
+
+/**
+ * The size of a table whose rows test one behaviour with other data: all of them when thorough, and otherwise `count`, spread evenly
+ * from the first to the last. A row that tests a feature of its own does not belong in such a table.
+ */
+export function sample<Row>(rows: readonly Row[], count = 1): readonly Row[] {
+  if (isThorough || rows.length <= count) return rows
+  const step = (rows.length - 1) / Math.max(1, count - 1)
+  return Array.from({ length: count }, (_, index) => rows[Math.round(index * step)] as Row)
 }

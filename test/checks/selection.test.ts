@@ -1,15 +1,15 @@
-/** `npm test -- --changed` selects the tests that depend on a change, and no others. A run that skips tests by mistake fails. */
+/** `npm test -- --changed` selects the tests that depend on a change, and no others. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import { it } from 'node:test'
-import { codeFiles } from '../scripts/source-files.ts'
-import { affectedTests, isCommit } from '../scripts/test-imports.ts'
-import { thoroughFiles } from '../scripts/thorough-files.ts'
-import { root } from '../scripts/tools.ts'
-import { onlyIf, slow } from './support/effort.ts'
+import { codeFiles } from '../../scripts/source-files.ts'
+import { affectedTests, isCommit } from '../../scripts/test-imports.ts'
+import { thoroughFiles } from '../../scripts/thorough-files.ts'
+import { root } from '../../scripts/tools.ts'
+import { onlyIf, slow } from '../support/effort.ts'
 
 const files = Object.entries({
   'src/a/low.ts': '',
@@ -79,10 +79,10 @@ it('--changed refuses a commit without "="', onlyIf(isCommit('HEAD'), 'in a clon
   assert.match(stderr, /write --changed=HEAD/)
 })
 
-it('a group of tests fails if its process exits early with the code 0', () => {
-  const run = (code: string) => runNode('--import=./scripts/test-early-exit.ts', '--eval', code)
-  assert.equal(run('1').status, 0)
-  const { status, stderr } = run('process.exit(0)')
-  assert.equal(status, 1)
-  assert.match(stderr, /exited before its tests had ended/)
+it('--shard refuses what is not a share', () => {
+  for (const words of [['--shard'], ['--shard', '0/2'], ['--shard=3/2'], ['--shard', 'kernel']]) {
+    const { status, stderr } = runNode('scripts/test.ts', ...words)
+    assert.equal(status, 1)
+    assert.match(stderr, /^The shard ".*" is not valid/)
+  }
 })

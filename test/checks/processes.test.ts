@@ -1,0 +1,139 @@
+/** The runner owns every process that a test starts, and blames the right file. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import process from 'node:process'
+import { describe, it } from 'node:test'
+import { findsEveryProcess } from '../../scripts/owned-command.ts'
+import { type ProcessOptions, runTestProcess } from '../../scripts/test-process.ts'
+import { isNumberFree } from '../../src/os/process-life.ts'
+import { onlyIf } from '../support/effort.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+import { until } from '../support/until.ts'
+
+const head = `import { before, describe, it } from 'node:test'
+  import { spawn } from 'node:child_process'
+  import { writeFileSync } from 'node:fs'
+  import { once } from 'node:events'
+  // It leaves its session and its parent, ignores SIGTERM if told so, and writes its number.
+  const daemon = async (env, trap = '') => {
+    const line = trap + 'sleep 600 >/dev/null 2>&1 & echo $! >"$0.new"; mv "$0.new" "$0"'
+    await once(spawn('/bin/sh', ['-c', line, import.meta.dirname + '/pid'], { env, detached: true, stdio: 'ignore' }), 'exit')
+  }\n`
+const passing = "it('passes', () => {})"
+
+function write(texts: Record<string, string>) {
+  const folder = temporaryFolder().path
+  const paths = Object.keys(texts).map((name) => join(folder, `${name}.mjs`))
+  for (const [index, text] of Object.values(texts).entries()) writeFileSync(paths[index] as string, head + text)
+  const pidFile = join(folder, 'pid')
+  return { paths, pidFile, isDaemonGone: () => isNumberFree(Number(readFileSync(pidFile, 'utf8'))) }
+}
+
+/** Resolves to the failures of each file as one text, and to its passed tests. */
+async function run(texts: Record<string, string>, limits: ProcessOptions['limits'] = {}) {
+  const { paths, isDaemonGone } = write(texts)
+  const options = { nodeOptions: [], signal: new AbortController().signal, onTest: () => undefined, limits }
+  const { files, output } = await runTestProcess(paths, options)
+  const failures = Object.fromEntries(files.map((file) => [basename(file.path, '.mjs'), file.failures.join('\n')]))
+  return { failures, passed: files.map((file) => file.passed), output, isDaemonGone }
+}
+
+describe('the runner of test files', { concurrency: 3 }, () => {
+  const onLinux = onlyIf(findsEveryProcess, 'on Linux with Perl')
+
+  it('gives each file of a process its own tests, also those that another module declares', async () => {
+    const { failures, passed } = await run({
+      a: `${passing}; export const declare = () => describe('suite', () => { it('fails', () => { throw new Error('no') }) })`,
+      b: `import { declare } from './a.mjs'; ${passing}; declare()`,
+      c: `${passing}; ${passing}; it('is skipped', { skip: 'lacks a tool' }, () => {})`,
+    })
+    assert.deepEqual(passed, [1, 1, 2])
+    assert.deepEqual([failures['a'], failures['c']], ['', ''])
+    assert.match(failures['b'] ?? '', /^✖ fails .*\n +Error: no/)
+  })
+
+  it('ends a detached daemon, and fails only the file that has started it', onLinux, async () => {
+    const { failures, isDaemonGone } = await run(
+      { a: passing, b: "it('leaks', () => daemon(process.env))", c: passing },
+      { graceMs: 0 },
+    )
+    assert.deepEqual([failures['a'], failures['c']], ['', ''])
+    assert.match(failures['b'] ?? '', /was left running, and has been ended: .*sleep 600/)
+    assert.ok(isDaemonGone())
+  })
+
+  it(
+    'kills a daemon that has no variables and ignores SIGTERM, and fails every file that may own it',
+    onLinux,
+    async () => {
+      const { failures, isDaemonGone } = await run(
+        { a: passing, b: `it('leaks', () => daemon({}, 'trap "" TERM; '))` },
+        { graceMs: 0 },
+      )
+      for (const text of Object.values(failures)) assert.match(text, /was left running/)
+      assert.ok(isDaemonGone())
+    },
+  )
+
+  it('waits for a process that ends by itself after the tests', onLinux, async () => {
+    // `cat` ends when the process of the tests does, and only then does the shell.
+    const text = `it('starts', () => {
+      const child = spawn('/bin/sh', ['-c', 'cat; sleep 0.2'], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] })
+      child.unref()
+      child.stdin.unref()
+    })`
+    assert.deepEqual((await run({ a: text })).failures, { a: '' })
+  })
+
+  it('ends a process that a set-up keeps alive after its timeout', onLinux, async () => {
+    const text = `describe('a lab', () => {
+      before(() => new Promise(() => writeFileSync(import.meta.dirname + '/pid', String(spawn('sleep', ['600']).pid))), { timeout: 1 })
+      ${passing}
+    })`
+    const { failures, isDaemonGone } = await run({ a: text }, { exitMs: 500 })
+    assert.match(failures['a'] ?? '', /The tests have ended, but their process has not[^]*sleep 600/)
+    assert.ok(isDaemonGone())
+  })
+
+  it('ends a file that never finishes loading, and a test that blocks its thread', async () => {
+    const block = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'
+    assert.match((await run({ a: block }, { testMs: 300 })).failures['a'] ?? '', /No test has begun/)
+    const blocking = `it('blocks', async (test) => { await test.test('first'); await new Promise((go) => setTimeout(go, 50)); ${block} })`
+    assert.match((await run({ a: blocking }, { blockedMs: 300 })).failures['a'] ?? '', /No test has ended/)
+  })
+
+  for (const [how, statement] of [
+    ['exits with the code 0', 'process.exit(0)'],
+    ['exits with the code 1', 'process.exit(1)'],
+    ['is killed', "process.kill(process.pid, 'SIGKILL')"],
+  ])
+    it(`passes no file that was cut off when its process ${how}, also after a failed test`, async () => {
+      const { failures } = await run({
+        a: "it('fails', () => { throw new Error('no') })",
+        b: `it('ends', async () => { await new Promise((go) => setTimeout(go, 50)); ${statement} })`,
+        c: passing,
+      })
+      assert.match(failures['c'] ?? '', /The process of its tests has failed/)
+    })
+
+  it('fails a file that cannot be loaded, and one that throws outside of its tests', async () => {
+    const unloadable = await run({ a: "import './absent.mjs'" })
+    assert.match(`${unloadable.failures['a']}${unloadable.output}`, /has failed[^]*absent\.mjs/)
+    const stray = await run({ a: "it('passes', () => { setTimeout(() => { throw new Error('stray') }, 50) })" })
+    assert.match(`${stray.failures['a']}${stray.output}`, /✖[^]*stray/)
+  })
+
+  it('leaves no process when it is killed itself', onLinux, async () => {
+    const { paths, pidFile, isDaemonGone } = write({
+      a: "it('waits', async () => { await daemon({}); await new Promise(() => setInterval(() => {}, 1000)) })",
+    })
+    const program = `const { runTestProcess } = await import('${import.meta.resolve('../../scripts/test-process.ts')}')
+      await runTestProcess(${JSON.stringify(paths)}, { nodeOptions: [], signal: new AbortController().signal, onTest() {} })`
+    using runner = spawn(process.execPath, ['--input-type=module', '--eval', program], { stdio: 'ignore' })
+    await until(() => existsSync(pidFile))
+    runner.kill('SIGKILL')
+    await until(isDaemonGone)
+  })
+})
