@@ -80,6 +80,14 @@ export const poolMutants: readonly TestedMutant[] = [
     test: turns,
   },
   {
+    name: 'pool-gang-counts-as-one-rank',
+    breaks: 'A person who holds a large gang goes before people who hold less.',
+    file: 'src/node/detached/pool/turns.ts',
+    find: ' * each.shares.length',
+    replace: '',
+    test: turns,
+  },
+  {
     name: 'pool-no-catching-up',
     breaks: 'Room that comes free together goes to the quickest request.',
     file: 'src/node/detached/pool/turns.ts',

@@ -76,6 +76,27 @@ describe('the next program', () => {
     )
   })
 
+  it('is that of the person who holds fewer cores, counting every rank of a gang', () => {
+    const holding = fc.record({ ranks: between(1, 4), cores: between(1, 3) })
+    fc.assert(
+      fc.property(holding, holding, (ana, bob) => {
+        const [ofAna, ofBob] = [ana.ranks * ana.cores, bob.ranks * bob.cores]
+        fc.pre(ofAna !== ofBob)
+        const model = new Model([ofAna + ofBob + 1])
+        model.ask({ user: 'ana', seconds: Infinity, ...ana })
+        model.ask({ user: 'bob', seconds: Infinity, ...bob })
+        // Both wait for the last core, and the person who holds more has the earlier ticket.
+        model.held.push({ needs: { cores: 1 }, shares: [{ host: 'h0', units: {} }], endsAt: 1 })
+        const [more, less] = ofAna > ofBob ? (['ana', 'bob'] as const) : (['bob', 'ana'] as const)
+        const people = [more, less].map((user) => ({ user, seconds: 1 }))
+        for (const person of people) assert.equal(model.ask(person), false)
+        model.tick(people)
+        assert.deepEqual([model.programsOf(more), model.programsOf(less)], [1, 2])
+      }),
+      { numRuns: isThorough ? 300 : 50 },
+    )
+  })
+
   it('is chosen by turns among people who hold the same', () => {
     const model = new Model([1])
     const people = ['a', 'b', 'c'].map((user) => ({ user, seconds: 1 }))
