@@ -1,6 +1,7 @@
 /**
  * All planted bugs, in the order in which they are run. The list was fixed before it was first run.
  */
+import { cancellationMutants } from './cancellation-mutants.ts'
 import { capabilityMutants } from './capability-mutants.ts'
 import { claimMutants } from './claim-mutants.ts'
 import { controlMutants } from './control-mutants.ts'
@@ -62,6 +63,7 @@ export const mutants: readonly Mutant[] = [
 export const testedMutants: readonly TestedMutant[] = [
   ...claimMutants,
   ...undoMutants,
+  ...cancellationMutants,
   ...outputMutants,
   ...poolMutants,
   ...poolerMutants,

@@ -71,6 +71,35 @@ it('no link of a growing chain escapes, and no other run is cancelled', slow, as
     })
 })
 
+it('no parent continues after the cancellation of its child, in whatever order they are given', async () => {
+  for (let seed = 1; seed <= (isThorough ? 40 : 2); seed++)
+    await inWorld(seed, async (world, system) => {
+      const waiting: string[] = []
+      const continued: string[] = []
+      const functions = {
+        async link(this: void, below: number): Promise<void> {
+          const { key } = step.run
+          if (!waiting.includes(key)) waiting.push(key)
+          if (below === 0) return await step.sleep('long', 1e9)
+          await step.call('child', functions.link, below - 1).catch(() => undefined)
+          await step('fall back', () => continued.push(key))
+        },
+      }
+      const work = defineWork('chain', functions, { cleanups: 'declared' })
+      await system.serve(work)
+      const length = 3 + world.random.below(3)
+      await system.open(work).link.start(length - 1)
+      await world.until(() => waiting.length === length, { withinMs: 10_000 })
+      await world.sleep(1_000)
+      const keys = waiting.toReversed()
+      if (seed > 1) keys.push(...keys.splice(0, world.random.below(length)))
+      await system.runs.cancel(keys, { force: seed % 2 === 0 })
+      await world.sleep(3_000)
+      assert.deepEqual(continued, [])
+      assert.deepEqual(await liveKeys(system), [])
+    })
+})
+
 it('a cleanup may call a child but start none, and a filter must select', slow, async () => {
   await inWorld(1, async (world, system) => {
     const done: string[] = []

@@ -1,0 +1,13 @@
+/** Planted bugs in the cancellation of many runs; `mutant.ts` explains the fields. */
+import type { TestedMutant } from './mutant.ts'
+
+export const cancellationMutants: readonly TestedMutant[] = [
+  {
+    name: 'cancel-many-in-given-order',
+    breaks: 'A parent takes the cancellation of its child for a failure, and continues.',
+    file: 'src/services/durable/runs/control/cancellation.ts',
+    find: 'parentsFirst(selected)',
+    replace: '[selected]',
+    test: { file: 'src/services/durable/runs/control/cancellation.test.ts' },
+  },
+]
