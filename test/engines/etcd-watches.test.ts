@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { revision } from '../../src/base/identifiers.ts'
 import { revisionOf } from '../../src/engines/etcd/kv.ts'
+import type { Fields } from '../../src/engines/etcd/protobuf.ts'
 import { untilChanged } from '../../src/kernel/follow.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { bytes, described, WatchReader, within } from '../conformance/engine-assertions.ts'
@@ -18,8 +19,16 @@ interface Watching {
   readonly system: EtcdSystem
   readonly relay: EtcdRelay
   readonly engine: Engine
+  /** `quiet/`, as etcd knows it. */
+  readonly prefix: string
   /** Describes the next batch under `quiet/`. */
   readonly next: Promise<unknown>
+}
+
+/** Whether the message is a progress notice of this revision or a later one. A requested one has the watch id -1. */
+function isNotice(message: Fields, kind: 'requested' | 'periodic', reached: number): boolean {
+  if (message.repeated(11).length > 0 || message.boolean(3) || revisionOf(message) < reached) return false
+  return kind === (message.number(2) === -1 ? 'requested' : 'periodic')
 }
 
 describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => {
@@ -37,18 +46,32 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
     const next = new WatchReader(engine.watch('quiet/', { from })).take(1).then(described)
     // The other watch is that of the engine's thread.
     await until(() => relay.watches === 2, 'both streams')
-    return { system, relay, engine, next }
+    return { system, relay, engine, prefix: `${system.layout.rows}quiet/`, next }
   }
 
-  /** Drops all events. Resolves when the streams have had this many notices in all of this revision or a later one. */
-  function onlyNotices(relay: EtcdRelay, count: number, reached = (): number => 0): Promise<void> {
-    let notices = 0
-    relay.passesOnWatch = (message) => {
-      const hasEvents = message.repeated(11).length > 0
-      if (!hasEvents && !message.boolean(3) && revisionOf(message) >= reached()) notices++
-      return !hasEvents
+  /**
+   * Has the quiet watch count exactly this many requested notices, of this revision or a later one, and see nothing else.
+   *
+   * The watch ignores a notice unless it has asked since it read the previous one. So they pass one at a time.
+   */
+  async function giveNotices({ relay, engine, prefix }: Watching, count: number, reached: number): Promise<void> {
+    let step: 'settling' | 'listening' | 'asked' | 'answered' = 'settling'
+    relay.onWatchRequest = (_request, key) => {
+      if (key === prefix && step === 'listening') step = 'asked'
     }
-    return until(() => notices >= count, 'progress notices')
+    relay.passesOnWatch = (message, key) => {
+      if (key !== prefix) return true
+      if (step !== 'asked' || !isNotice(message, 'requested', reached)) return false
+      step = 'answered'
+      return true
+    }
+    for (let given = 0; given < count; given++) {
+      // The first answer follows the previous notice. The second request follows any that the watch sent before it read that.
+      await engine.get('any')
+      await engine.get('any')
+      step = 'listening'
+      await until(() => step === 'answered', 'a progress notice')
+    }
   }
 
   async function reconnect({ relay, engine }: Watching): Promise<void> {
@@ -62,22 +85,17 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
 
   it('starts again at the present, instead of having etcd read its history', async (context) => {
     const given = await watching(context)
-    const { system, relay, engine, next } = given
+    const { relay, engine, prefix, next } = given
+    const written = await engine.put('busy', x)
+    await giveNotices(given, 3, written)
     const starts: number[] = []
     relay.onWatchRequest = (request) => {
       const create = request.message(1)
-      if (create.text(1) === `${system.layout.rows}quiet/`) starts.push(create.number(3))
+      if (create.text(1) === prefix) starts.push(create.number(3))
     }
-    // Notices that arrive together count as one, so six may leave one of the two streams short of its three.
-    for (let triesLeft = 2; ; triesLeft--) {
-      const written = await engine.put('busy', x)
-      await onlyNotices(relay, 6, () => written)
-      starts.length = 0
-      await reconnect(given)
-      await until(() => starts.length > 0, 'the request')
-      if (Math.min(...starts) >= written) break
-      assert(triesLeft > 0, `it starts at ${starts.join()}, before ${written}`)
-    }
+    await reconnect(given)
+    await until(() => starts.length > 0, 'the request')
+    assert(Math.min(...starts) >= written, `it starts at ${starts.join()}, before ${written}`)
     await engine.put('quiet/new', x)
     assert.deepEqual(await next, [['put quiet/new=x']])
   })
@@ -110,9 +128,9 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
     change: (engine: Engine) => Promise<unknown>,
     first: string,
   ])[] = [
-    ['a new key', 6, (engine) => engine.put('quiet/new', x), 'put quiet/new=x'],
-    ['a new value', 6, (engine) => engine.put('quiet/old', bytes('y')), 'put quiet/old=y'],
-    ['a deletion', 6, (engine) => engine.delete('quiet/old'), 'delete quiet/old'],
+    ['a new key', 3, (engine) => engine.put('quiet/new', x), 'put quiet/new=x'],
+    ['a new value', 3, (engine) => engine.put('quiet/old', bytes('y')), 'put quiet/old=y'],
+    ['a deletion', 3, (engine) => engine.delete('quiet/old'), 'delete quiet/old'],
     [
       'a key that came and went',
       2,
@@ -123,10 +141,8 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
   for (const [what, notices, change, first] of overtaken)
     it(`does not skip ${what} that progress notices have overtaken`, async (context) => {
       const given = await watching(context)
-      let written = Infinity
-      const noticed = onlyNotices(given.relay, notices, () => written)
-      written = Number(await change(given.engine))
-      await noticed
+      given.relay.passesOnWatch = (_message, key) => key !== given.prefix
+      await giveNotices(given, notices, Number(await change(given.engine)))
       await reconnect(given)
       assert.deepEqual(await given.next, [[first]])
     })
@@ -137,7 +153,12 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
     context.after(() => own.close())
     await given.engine.put('busy', x)
     const written = await given.engine.put('busy', x)
-    await onlyNotices(given.relay, 8, () => written)
+    let isNoticed = false
+    given.relay.passesOnWatch = (message, key) => {
+      isNoticed ||= key === given.prefix && isNotice(message, 'periodic', written)
+      return !isNotice(message, 'requested', 0)
+    }
+    await until(() => isNoticed, 'a progress notice')
     await given.system.compact()
     await reconnect(given)
     await given.engine.put('quiet/new', x)
