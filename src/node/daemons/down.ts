@@ -23,6 +23,7 @@ import {
   livingDaemons,
   runningDaemons,
 } from '../local/daemon-records.ts'
+import { Countdown } from './countdown.ts'
 import { isMembershipProof, sendSignal } from './member-signals.ts'
 import { until } from '../local/until.ts'
 
@@ -49,6 +50,7 @@ const graceMs = 3_000
 const progressMs = 1_000
 /** How long a host waits for the engine before it uses signals alone. */
 const joinTimeoutMs = 5_000
+const codesOfAbsence = ['name-unknown', 'address-unknown', 'member-died'] as const
 
 /**
  * Ends all daemons of the state folder: asks, then signals, then kills. Also finds those that are stopped, or no longer
@@ -91,12 +93,8 @@ export async function down(options: DownOptions = {}): Promise<readonly StoppedD
 async function downHost(folder: string, options: DownOptions): Promise<readonly StoppedDaemon[]> {
   const records = runningDaemons(folder).filter((record) => record.pid !== process.pid)
   const members = records.filter((record) => record.name !== agentName)
-  const joining = {
-    ...locationOf(options),
-    create: false,
-    tags: { command: 'down' },
-    signal: AbortSignal.timeout(joinTimeoutMs),
-  }
+  using joinTime = new Countdown(joinTimeoutMs)
+  const joining = { ...locationOf(options), create: false, tags: { command: 'down' }, signal: joinTime.signal }
   await using system = members.length === 0 ? undefined : await join(joining).catch(() => undefined)
   const endOne = (record: DaemonRecord): Promise<StoppedDaemon> => {
     const entry = system && daemonsOf(system).find(({ pid }) => pid === record.pid)
@@ -148,8 +146,8 @@ async function askToLeave(system: System, target: Target, options: DownOptions):
   if (target.entry === undefined) return false
   const client = system.open(MemberService, memberServiceName(target.entry.id))
   const request = { timeoutMs: Math.min(Math.round(timeoutMs), Number.MAX_SAFE_INTEGER) }
-  const [asked] = await Promise.allSettled([client.stop(request, { timeoutMs: askTimeoutMs })])
-  if (asked.status === 'rejected') return false
+  const isAccepted = await isAcceptedInTime((leftMs) => client.stop(request, { timeoutMs: leftMs }))
+  if (!isAccepted) return isGone(system, target)
   const report = (): void =>
     void client.status(undefined, { timeoutMs: progressMs, semantics: 'at-most-once' }).then(
       ({ operationsRunning }) => onProgress?.(target.name, operationsRunning),
@@ -157,6 +155,22 @@ async function askToLeave(system: System, target: Target, options: DownOptions):
     )
   using _timer = onProgress && setInterval(report, progressMs)
   return await until(() => isGone(system, target), timeoutMs + leaveMsMax)
+}
+
+/** A call also times out if this process could not run. The daemon then gets the rest of its time in another call. */
+async function isAcceptedInTime(ask: (timeoutMs: number) => Promise<unknown>): Promise<boolean> {
+  using time = new Countdown(askTimeoutMs)
+  for (let isRepeated = false; time.leftMs > 0; isRepeated = true) {
+    try {
+      await ask(time.leftMs)
+      return true
+    } catch (error) {
+      if (isCardumenError(error, 'timed-out')) continue
+      // The earlier call has made it leave.
+      return isRepeated && codesOfAbsence.some((code) => isCardumenError(error, code))
+    }
+  }
+  return false
 }
 
 function isGone(system: System | undefined, { entry, record }: Target): boolean {

@@ -8,6 +8,7 @@ import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { down, join, up } from '../../../src/cardumen.ts'
 import { openPostgresEngine } from '../../../src/engines/postgres/postgres-engine.ts'
+import { slow } from '../../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../../support/postgres.ts'
 import { temporaryFolder } from '../../support/temporary-folder.ts'
 import { until } from '../../support/until.ts'
@@ -90,6 +91,16 @@ describe('a process with only the URL of PostgreSQL', needsPostgres, () => {
       ['asked'],
     )
   })
+
+  for (const moment of ['joins', 'connects to a daemon', 'waits for the answer'])
+    it(`signals no daemon for a pause of its own while down ${moment}`, slow, async () => {
+      using folder = temporaryFolder()
+      const engine = server.newSystem()
+      await up({ engine, home: folder.path, members: 1, threads: 1, tied: true })
+      using paused = start(fixture('paused-down'), { CARDUMEN_ENGINE: engine, CARDUMEN_HOME: folder.path }, moment)
+      await paused.ended
+      assert.match(paused.output, /^asked$/m)
+    })
 
   for (const [how, LEASE_MS] of [
     ['closes', '600000'],
