@@ -4,6 +4,7 @@ import { before, describe, it } from 'node:test'
 import { type Declaration, exportsOf, mentionedBy, publishedFiles } from '../../scripts/declarations.ts'
 import { entryPoints, makePackage } from '../../scripts/package.ts'
 import { slow } from '../support/effort.ts'
+import { installing } from '../support/installing.ts'
 
 /** Released constructors and hooks name these, but only Cardumen itself calls them. */
 const parts = new Set([
@@ -39,7 +40,7 @@ describe('the published declarations', slow, () => {
     texts = publishedFiles(entryPoints)
     exported = entryPoints.flatMap((path) => exportsOf(path, texts))
     assert.ok(exported.length > 500)
-  })
+  }, installing)
 
   it('have a comment for every export', () => {
     assert.deepEqual(exported.filter(({ text }) => !text.startsWith('/**')).map(idOf), [])

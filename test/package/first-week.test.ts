@@ -8,6 +8,7 @@ import { root } from '../../scripts/tools.ts'
 import { shellWord } from '../../src/os/command-word.ts'
 import { isThorough, needing, onlyIf, type SkipOptions } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
+import { installing } from '../support/installing.ts'
 import { needsPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { canBuildLab, databaseUrl, Lab, type Terminal } from './fixtures/week/lab.ts'
@@ -59,7 +60,7 @@ describe("a lab's first week", needs(), () => {
     await lab.login('root', 'c').run(`mount --bind /dev/null ${tqdm}/std.py`)
     ana = lab.login('ana', 'a')
     ben = lab.login('ben', 'b')
-  })
+  }, installing)
   after(() => lab[Symbol.asyncDispose]())
 
   it('two people join three machines, and share one of them', async () => {

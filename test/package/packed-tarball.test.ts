@@ -18,6 +18,7 @@ import { exercises } from '../../src/lab/course/exercises.ts'
 import { fileNameOf, skeletonOf } from '../../src/lab/course/skeleton.ts'
 import { snippetsOf } from '../documents/snippet-extraction.ts'
 import { slow } from '../support/effort.ts'
+import { installing } from '../support/installing.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -198,7 +199,7 @@ describe('the packed tarball in an empty project', () => {
     writeFileSync(join(project, 'algorithms.ts'), algorithms)
     for (const each of machineExercises) writeFileSync(join(project, fileNameOf(each)), skeletonOf(each, 'en'))
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(tsconfig))
-  })
+  }, installing)
 
   after(() => rmSync(project, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }))
 
@@ -398,7 +399,7 @@ describe('the packed tarball in an empty project', () => {
       writeFileSync(join(folder, 'trace.js'), tracing)
       await runNpm(folder, ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', tracer])
       member = tracedCopy("import 'cardumen'")
-    })
+    }, installing)
 
     it('runs jobs on SQLite', () => {
       assert.deepEqual(run(['main.ts'], member), { status: 0, stdout: printed, stderr: '' })

@@ -15,10 +15,9 @@ import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
 import { slow } from '../support/effort.ts'
+import { installing } from '../support/installing.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
-/** npm installs all that the sources are built with, from its cache or from the registry. */
-const installTimeoutMs = 600_000
 const timeoutMs = 110_000
 
 const program = `import { join } from 'cardumen'
@@ -45,13 +44,10 @@ describe('npm install git+file://…', slow, () => {
   const project = projectFolder('from-git')
   let tarball = ''
 
-  before(
-    async () => {
-      tarball = await makePackage()
-      await runNpm(project, ['install', `git+${pathToFileURL(repository()).href}`])
-    },
-    { timeout: installTimeoutMs },
-  )
+  before(async () => {
+    tarball = await makePackage()
+    await runNpm(project, ['install', `git+${pathToFileURL(repository()).href}`])
+  }, installing)
 
   it('gives the files of the tarball', () => {
     const packed = join(folder, 'packed')
@@ -74,14 +70,11 @@ describe('npm install git+file://…', slow, () => {
 
 describe('npm install ../cardumen', slow, () => {
   const project = projectFolder('linked')
-  before(
-    async () => {
-      const [, command = ''] = /^```sh install\n(.*)\n```$/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? []
-      assert.equal(command, 'npm install ../cardumen')
-      await runNpm(project, ['install', root])
-    },
-    { timeout: installTimeoutMs },
-  )
+  before(async () => {
+    const [, command = ''] = /^```sh install\n(.*)\n```$/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? []
+    assert.equal(command, 'npm install ../cardumen')
+    await runNpm(project, ['install', root])
+  }, installing)
 
   checkProject(project)
 })

@@ -10,6 +10,7 @@ import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
 import { onlyIf, slow } from '../support/effort.ts'
+import { installing } from '../support/installing.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { type TemporaryFolder, temporaryFolder } from '../support/temporary-folder.ts'
 import { install, installNode } from './older-node.ts'
@@ -44,7 +45,7 @@ describe("the README's first program", slow.skip === false ? isLinuxX64 : slow, 
     symlinkSync(root, join(scratch.path, 'cardumen'))
     packed = await newProject()
     await runNpm(packed, ['install', '--prefer-offline', '--no-audit', await makePackage()])
-  })
+  }, installing)
   after(() => scratch[Symbol.dispose]())
 
   it('runs from a clone on Node 24', async () => {
