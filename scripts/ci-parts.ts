@@ -35,12 +35,18 @@ const script = (name: string, ...options: readonly string[]): Stage => ({
 const onNewerEtcd = 'build/newer-etcd/usr/bin'
 const faultTable = 'test/hosts/fault-table.test.ts'
 
-/** The only files that the gate does not run, each with the reason. */
+/** The only files that the gate does not run. All but the first install other software, to try what the gate tests with that. */
 export const outsideGate: Readonly<Record<string, string>> = {
-  'test/engines/postgres-run-bugs.test.ts': 'It checks the tests, like the part "planted-bugs".',
-  'test/package/production-builds.test.ts': 'It installs Next.js and Nitro, and builds twice with each.',
-  'test/platforms/first-minute.test.ts': 'It installs other runtimes.',
-  'test/platforms/oldest-node.test.ts': 'It installs the types of another runtime.',
+  'test/engines/postgres-run-bugs.test.ts': 'It plants bugs to check other tests, like the part "planted-bugs".',
+  'test/builds/separate-disks.test.ts': 'autotools and CMake; the gate builds with make.',
+  'test/package/agent-providers.test.ts': "Each model provider's package; the gate runs the agent with a stand-in.",
+  'test/package/apps.test.ts': 'Next.js, Vite, NestJS and Hono; the gate runs the tutorials, and NestJS with queues.',
+  'test/package/console-servers.test.ts': "Three web frameworks and nginx; the gate serves the console's handler.",
+  'test/package/observability.test.ts': "OpenTelemetry's exporters and a logger; the gate checks the spans.",
+  'test/package/production-builds.test.ts': 'Next.js and Nitro; the gate traces a program with their tracer.',
+  'test/package/ways-to-install.test.ts': 'The package from git and from a folder; the gate installs the tarball.',
+  'test/platforms/first-minute.test.ts': 'Older Nodes, Bun and Deno.',
+  'test/platforms/oldest-node.test.ts': 'The types of the oldest Node.',
 }
 
 export const parts: Readonly<Record<string, Part>> = {
@@ -157,7 +163,9 @@ export const parts: Readonly<Record<string, Part>> = {
         'agent-template',
         'apps',
         'console-servers',
+        'nestjs-queues',
         'observability',
+        'sql-libraries',
         'tutorials',
         'ways-to-install',
       ].map((name) => `test/package/${name}`),

@@ -36,7 +36,7 @@ interface StageEnd {
 
 /** A stage that hangs must not keep the others from running. `test-process.ts` has the limits of test files. */
 const stageMsMax = 60 * 60_000
-const graceMs = 10_000
+const graceMs = 30_000
 
 if (import.meta.main) {
   const options = parseRunOptions(process.argv.slice(2))

@@ -49,8 +49,8 @@ const defaultLimits = {
   blockedMs: 1_800_000,
   /** From the last test to the exit of the process. */
   exitMs: 60_000,
-  /** From that exit to the end of the processes that it has started. */
-  graceMs: 10_000,
+  /** From that exit to the end of the processes that it has started. A mount takes 5 s to give up on its system. */
+  graceMs: 30_000,
 }
 const outputCharactersMax = 8_000
 /** The name of the generated test that precedes the tests of each file in a shared process. */

@@ -86,3 +86,17 @@ it('--shard refuses what is not a share', () => {
     assert.match(stderr, /^The shard ".*" is not valid/)
   }
 })
+
+it('--resume skips the files that a shard has run', slow.skip ? slow : onlyIf(isCommit('HEAD'), 'in a clone'), () => {
+  const run = (...words: string[]) => {
+    const args = ['scripts/test.ts', ...words, 'src/base/text.test.ts', 'src/base/bytes.test.ts']
+    const env = { ...process.env, CHECKS_STAGE: `a test in the process ${process.pid}` }
+    const { status, stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8', env })
+    assert.equal(status, 0, stdout)
+    return { ran: stdout.match(/(?<=✔ )\S+/g), passed: Number(/(\d+) passed, 0 failed/.exec(stdout)?.[1]) }
+  }
+  const [first, rest, none] = [run('--shard', '1/2'), run('--resume'), run('--resume')]
+  assert.deepEqual([first.ran, rest.ran, none.ran], [['src/base/bytes.test.ts'], ['src/base/text.test.ts'], null])
+  assert.ok(first.passed < rest.passed)
+  assert.equal(none.passed, rest.passed)
+})

@@ -1,4 +1,4 @@
-/** Starts, messages and steps in a transaction of the program, with pg. `test/package/apps.test.ts` has the other libraries. */
+/** Starts, messages and steps in a transaction of the program, with pg. `test/package/sql-libraries.test.ts` has the other libraries. */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

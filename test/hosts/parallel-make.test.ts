@@ -7,11 +7,11 @@ import { after, before, describe, it } from 'node:test'
 import { join, type System } from '../../src/cardumen.ts'
 import { type Ended, ended } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
-import { needing } from '../support/effort.ts'
+import { isThorough, needing } from '../support/effort.ts'
 import { slowWithFuse } from '../support/fuse.ts'
 import { type Machine, Machines } from './enrolment/fixtures/machines.ts'
 
-const sourceCount = Number(process.env['C_FILES'] ?? 200)
+const sourceCount = Number(process.env['C_FILES'] ?? (isThorough ? 200 : 40))
 const hasTools = ['make', 'cc'].every((tool) => existsSync(`/usr/bin/${tool}`))
 const withTools = needing(hasTools ? undefined : 'A build needs make and gcc: apt-get install make gcc libc6-dev')
 

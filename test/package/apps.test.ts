@@ -1,6 +1,6 @@
 /**
  * The applications of `examples/apps`, each installed from its own lockfile and the packed tarball, built, and killed in the
- * middle of a run. They run side by side, because installing mostly waits.
+ * middle of a run. Two run at a time: installing mostly waits, but a build takes a core from the servers of the others.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -12,14 +12,13 @@ import { makePackage } from '../../scripts/package.ts'
 import { assertUsable, launchBrowser, newPage, withBrowser } from '../console/fixtures/browser.ts'
 import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
-import { needsPooler, TestPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { type AppProcess, Balancer, InstalledApp, mockServer, send, submit, textAt } from './fixtures/installed-app.ts'
 
 /** The applications install and build at the same time. Node does not pass a suite's limit on to its tests. */
 const patient = { timeout: 900_000 }
 
-describe('the example applications', { ...slow, concurrency: true }, () => {
+describe('the example applications', { ...slow, concurrency: 2 }, () => {
   it('Next.js builds, passes its Vitest tests, continues after kill -9, and follows edits', patient, async (test) => {
     const app = await InstalledApp.install(test, 'nextjs')
     if (app === undefined) return
@@ -132,34 +131,6 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
       assert.equal(await second.kill('SIGTERM'), 'SIGTERM')
       assert.doesNotMatch(second.output, /charged|error|warn/i)
       assert.equal((await app.run('npx cardumen work runs --json')).trim().split('\n').length, 1)
-    },
-  )
-
-  it(
-    'NestJS with queues passes plain Jest, compiles as commonjs and node16, and keeps a pause after kill -9',
-    patient,
-    async (test) => {
-      const app = await InstalledApp.install(test, 'nestjs-queues')
-      if (app === undefined) return
-      cpSync(join(import.meta.dirname, 'fixtures/jest-sandbox.cjs'), join(app.folder, 'src/sandbox.spec.js'))
-      const tested = await app.run('npm test -- --detectOpenHandles')
-      assert.match(tested, /Tests: +12 passed/)
-      assert.doesNotMatch(tested, /open handle/)
-      assert.doesNotMatch(tested, /Warning|did not exit|failed to exit|torn down/)
-      await app.run('npm run build && npx tsc --module node16 --outDir node16 --skipLibCheck false')
-
-      const first = app.start(['build/main.js'])
-      await send('PATCH', `${await first.url()}/admin/queues/faces`, { isPaused: true, concurrency: 2 })
-      assert.equal((await send('PUT', `${await first.url()}/photos/${randomUUID()}`))[0], 202)
-      await first.kill('SIGKILL')
-
-      const second = app.start(['node16/main.js'])
-      const queues = `${await second.url()}/admin/queues`
-      const expected = [{ done: 1 }, { done: 1 }, { isPaused: true, concurrency: 2, ready: 1 }]
-      await eventually(async () => assert.partialDeepStrictEqual(JSON.parse(await textAt(queues)), expected))
-      assert.deepEqual(await send('DELETE', `${queues}/faces/jobs`), [200, '{"cancelled":1}'])
-      assert.equal(await second.kill('SIGTERM'), 'SIGTERM')
-      assert.doesNotMatch(second.output, /error|warn/i)
     },
   )
 
@@ -306,24 +277,6 @@ describe('the example applications', { ...slow, concurrency: true }, () => {
       assert.equal(await stopped.kill('SIGCONT'), 1)
       assert.match(stopped.output, /Exiting: this server lost its lease/)
     })
-  })
-
-  it('pg, postgres, Drizzle, Knex, Kysely, Prisma, Sequelize and TypeORM lend their transactions, through a pooler', {
-    ...needsPooler,
-    ...patient,
-  }, async (test) => {
-    const app = await InstalledApp.install(test, 'sql-libraries', 'test/package/fixtures')
-    if (app === undefined) return
-    await using server = await TestPostgres.start()
-    // Generating needs no schema engine, so Prisma must not download one.
-    await app.run('CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY=/bin/false node_modules/.bin/prisma generate')
-    await app.checkTypes()
-    const checks = app.start(['main.ts'], { DATABASE_URL: server.urlAt(await server.pooler()) })
-    assert.equal(await checks.ended, 0, checks.output)
-    assert.equal(
-      checks.output,
-      'prisma\npg\npostgres\ndrizzle\ndrizzle-on-postgres\nkysely\nknex\nsequelize\ntypeorm\ntypeorm-runner\n',
-    )
   })
 
   it('the agent drops the tokens from before kill -9, and refunds once, after the approval', patient, async (test) => {

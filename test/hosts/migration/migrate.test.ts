@@ -9,7 +9,7 @@ import { stateFiles } from '../../../src/engines/sqlite/state-folder.ts'
 import { migrate } from '../../../src/node/hosts/moving/migration.ts'
 import { valueBytesMax } from '../../../src/platform/engine.ts'
 import { ended } from '../../cli/fixtures/sandbox.ts'
-import { slow } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 import { type Etcd, needsEtcd, startEtcd } from '../../engines/fixtures/etcd.ts'
 import { MovingMachine } from './fixtures/moving-machine.ts'
 
@@ -188,7 +188,7 @@ describe('a migration', needsEtcd, () => {
     const { systemId } = await machine.engine().then((engine) => engine.close().then(() => engine))
     const commands = [machine.migration(address), ['restore', 'all.db', ...machine.asRoot], machine.migration('sqlite')]
     const unfinished = new Set(commands)
-    for (let step = 1; unfinished.size > 0; step++) {
+    for (let step = 1; unfinished.size > 0; step += isThorough ? 1 : 7) {
       for (const command of commands) {
         const where = `${command.join(' ')}, step ${step}`
         const env = {

@@ -22,6 +22,7 @@ import { begin, filesOn, finish, moduleOf, nextToken, writeModule } from '../../
 import { sweepLater } from '../../contents/fixtures/later.ts'
 import { keys, needsSeaweed, Seaweed, withVariables } from '../../contents/fixtures/seaweed.ts'
 import { needsEtcd, startEtcd } from '../../engines/fixtures/etcd.ts'
+import { isThorough } from '../../support/effort.ts'
 import { needsPooler, password, TestPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 import { MovingMachine } from './fixtures/moving-machine.ts'
@@ -180,7 +181,7 @@ describe('PostgreSQL', needsPooler, () => {
       ['sqlite', () => migrate('sqlite', { folder, from: b })],
     ]
     let revision = 0
-    for (let step = 1, isCut = true; isCut; step++) {
+    for (let step = 1, isCut = true; isCut; step += isThorough ? 1 : 4) {
       isCut = false
       for (const [to, command] of commands) {
         left = step
