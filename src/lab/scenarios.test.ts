@@ -1,16 +1,19 @@
 /** A plan determines its run, in every scenario. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { firstCaseOnly, notQuick } from '../../test/support/effort.ts'
+import { firstCaseOnly, notQuick, sample } from '../../test/support/effort.ts'
 import { productScenarios } from '../scenarios/registry.ts'
 import { planOf } from '../simulator/search/plans.ts'
 import { scenarioNamed, scenarios } from './scenarios.ts'
 
 const surroundings = { macrotask: (run: () => void): void => void setImmediate(run) }
 const nextProductScenario = firstCaseOnly()
+// These take the longest, and `test/simulator/determinism.test.ts` repeats each of them in other processes.
+const sampled = sample(productScenarios, 6)
+const repeated = scenarios.filter((each) => sampled.includes(each) || !productScenarios.includes(each))
 
 describe('two runs of one plan have the same report', notQuick, () => {
-  for (const scenario of scenarios)
+  for (const scenario of repeated)
     it(scenario.name, productScenarios.includes(scenario) ? nextProductScenario() : {}, async () => {
       const plan = planOf(scenario, 7, { durationMs: 1_000 })
       assert.deepEqual(await scenario.run(plan, surroundings), await scenario.run(plan, surroundings))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
 import { explore } from '../../simulator/explorer/explore.ts'
-import { assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
+import { assertRunsHold, assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
 import { modelOf } from '../protocol/model.ts'
 import { Story } from '../protocol/story.ts'
 import { variantOf } from '../protocol/variant.ts'
@@ -60,7 +60,7 @@ describe('Raft', () => {
         { ...raft, exploration, client: ({ index }) => (index === 0 ? [{ call: take }] : []) },
         { settings: { snapshot: 1 } },
       )
-      assert.equal(explore(modelOf(variant), { nowMs: () => 0 }).verdict, 'holds')
+      assertRunsHold(modelOf(variant))
     })
 
   it('replaces a crashed leader, and sends it a snapshot when it returns', () => {

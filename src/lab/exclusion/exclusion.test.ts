@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
-import { explore } from '../../simulator/explorer/explore.ts'
 import { memberNames } from '../../simulator/scenario.ts'
 import type { AnyAlgorithm } from '../protocol/algorithm.ts'
-import { assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
+import { assertRunsHold, assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
 import { modelOf } from '../protocol/model.ts'
 import { Story } from '../protocol/story.ts'
 import { variantOf } from '../protocol/variant.ts'
@@ -39,7 +38,7 @@ describe('mutual exclusion', () => {
 
     it(`${algorithm.name} keeps its claims in all runs of two members with a restart`, slow, () => {
       const model = modelOf(variantOf(algorithm), { members: 2, lossesMax: 0, restarts: true })
-      assert.equal(explore(model, { nowMs: () => 0 }).verdict, 'holds')
+      assertRunsHold(model)
     })
   }
 

@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
-import { explore } from '../../simulator/explorer/explore.ts'
-import { assertTranscript } from '../protocol/fixtures/subject-tests.ts'
+import { assertRunsHold, assertTranscript } from '../protocol/fixtures/subject-tests.ts'
 import { modelOf } from '../protocol/model.ts'
 import { Story } from '../protocol/story.ts'
 import { variantOf } from '../protocol/variant.ts'
@@ -21,7 +20,7 @@ describe('the token', () => {
   it('keeps its claims in all runs of two members with a restart', slow, () => {
     const bounds = { lossesMax: 0, timerFiringsMax: 0, crashesMax: 1 }
     const model = modelOf(variantOf(tokenRing), { members: 2, restarts: true, ...bounds })
-    assert.equal(explore(model, { nowMs: () => 0 }).verdict, 'holds')
+    assertRunsHold(model)
   })
 
   it('is sent again until it is acknowledged, and taken once', () => {

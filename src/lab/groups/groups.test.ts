@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
-import { explore } from '../../simulator/explorer/explore.ts'
-import { assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
+import { assertRunsHold, assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
 import { modelOf } from '../protocol/model.ts'
 import { Story } from '../protocol/story.ts'
 import { variantOf } from '../protocol/variant.ts'
@@ -86,7 +85,7 @@ describe('ordered groups', () => {
 
   it('the sequencer orders two senders in all runs with a crash, on FIFO links', slow, () => {
     const variant = variantOf({ ...sequencer, links: 'fifo', client: senders([1, 0, 1]) })
-    assert.equal(explore(modelOf(variant, { lossesMax: 0 }), { nowMs: () => 0 }).verdict, 'holds')
+    assertRunsHold(modelOf(variant, { lossesMax: 0 }))
   })
 
   it('a minority does not reset the group', () => {

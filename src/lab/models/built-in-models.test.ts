@@ -7,7 +7,7 @@ import type { State } from '../../protocols/rpc/state.ts'
 import type { AnyModel, Bounds, ExplorationResult } from '../../simulator/explorer/exploration.ts'
 import { explore } from '../../simulator/explorer/explore.ts'
 import { builtInModel, builtInModels } from './built-in-models.ts'
-import { notQuick, slow } from '../../../test/support/effort.ts'
+import { isThorough, notQuick, slow } from '../../../test/support/effort.ts'
 
 function explored(model: AnyModel): ExplorationResult {
   return explore(model, { nowMs: () => 0 })
@@ -21,7 +21,7 @@ function usualBounds(name: string, more: Partial<Bounds>): Bounds {
 const broken: ReadonlySet<string> = new Set(['bakery-without-choosing', 'peterson-overlapping', 'dekker-overlapping'])
 
 /** Larger models are searched only in part; STATES=1000000 or `cardumen explore` searches them completely. */
-const statesMax = Number(process.env['STATES'] ?? 4_000)
+const statesMax = Number(process.env['STATES'] ?? (isThorough ? 4_000 : 1_000))
 
 // Even `broken-lock` holds, because only one member wants it.
 test('no built-in model is violated with its fewest members', slow, () => {

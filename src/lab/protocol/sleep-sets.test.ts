@@ -1,7 +1,7 @@
 /** The explorer's sleep sets must change nothing but its speed. The lab's algorithms are the most varied models at hand. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { notQuick, slow } from '../../../test/support/effort.ts'
+import { isThorough, notQuick, slow } from '../../../test/support/effort.ts'
 import type { AnyModel, ExplorationResult } from '../../simulator/explorer/exploration.ts'
 import { explore } from '../../simulator/explorer/explore.ts'
 import { maekawa } from '../exclusion/maekawa.ts'
@@ -19,8 +19,9 @@ describe('sleep sets', () => {
   })
 
   it('find the same states and edges for every algorithm, also where a limit cuts the search', slow, () => {
+    const [many, few] = isThorough ? [500, 300] : [150, 100]
     for (const algorithm of algorithms)
-      for (const bounds of [{ statesMax: 500 }, { statesMax: 300, duplicatesMax: 1, messagesInFlightMax: 3 }]) {
+      for (const bounds of [{ statesMax: many }, { statesMax: few, duplicatesMax: 1, messagesInFlightMax: 3 }]) {
         const model = modelOf(variantOf(algorithm), bounds)
         assert.deepEqual(search(model).result, search(withoutSleepSets(model)).result, algorithm.name)
       }

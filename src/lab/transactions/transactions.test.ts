@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
-import { explore } from '../../simulator/explorer/explore.ts'
-import { assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
+import { assertRunsHold, assertTranscript, testSubject } from '../protocol/fixtures/subject-tests.ts'
 import { modelOf } from '../protocol/model.ts'
 import { Story } from '../protocol/story.ts'
 import { variantOf } from '../protocol/variant.ts'
@@ -85,7 +84,7 @@ describe('atomic commit', () => {
 
   it('the last survivor of three-phase commit decides in all runs', slow, () => {
     const model = modelOf(variantOf(threePhaseCommit), { crashesMax: 2, restarts: false })
-    assert.equal(explore(model, { nowMs: () => 0 }).verdict, 'holds')
+    assertRunsHold(model)
   })
 
   it('three-phase commit waits for all members after all have crashed', () => {
