@@ -9,7 +9,7 @@ import type { AnySolution } from '../../src/lab/problems/problem.ts'
 import { scenarioOf } from '../../src/lab/protocol/scenario.ts'
 import { parseVariantName } from '../../src/lab/protocol/variant.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
-import { slow } from '../support/effort.ts'
+import { sample, slow } from '../support/effort.ts'
 import { graded, hasLost, solutionText } from './graded.ts'
 import { floodingCommit, learningBy, skippingWriteBack } from './variations.ts'
 
@@ -214,7 +214,7 @@ const mistakes: Readonly<Record<string, readonly (readonly [string, string, ...E
 }
 
 for (const [runs, rows] of Object.entries(mistakes))
-  for (const [name, mistake, ...edits] of rows)
+  for (const [name, mistake, ...edits] of sample(rows))
     it(`${runs} costs points in ${name} if a file ${mistake}`, slow, async () => {
       const exercise = exercises.find((each) => each.name === name)
       assert.ok(exercise && 'levels' in exercise)

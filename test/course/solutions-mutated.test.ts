@@ -1,7 +1,8 @@
 /**
  * Changes each right solution in one place. If the mutant keeps full points, a larger search must not show it to be wrong.
  *
- * It tries every twelfth mutant. After a change to the levels, try them all with `MUTANTS_EVERY=1`.
+ * It tries one mutant of each exercise, and with `--thorough` every twelfth.
+ * After a change to the levels, try them all with `MUTANTS_EVERY=1`.
  */
 import assert from 'node:assert/strict'
 import { stripTypeScriptTypes as stripTypes } from 'node:module'
@@ -14,10 +15,11 @@ import type { AnySolution } from '../../src/lab/problems/problem.ts'
 import { modelOf } from '../../src/lab/protocol/model.ts'
 import { variantOf } from '../../src/lab/protocol/variant.ts'
 import { explore } from '../../src/simulator/explorer/explore.ts'
-import { slow } from '../support/effort.ts'
-import { graded, hasLost, solutionText } from './graded.ts'
+import { sample, slow } from '../support/effort.ts'
+import { gradedUntil, hasLost, solutionText } from './graded.ts'
 
-const every = Number(process.env['MUTANTS_EVERY'] ?? 12)
+const chosenEvery = process.env['MUTANTS_EVERY']
+const every = Number(chosenEvery ?? 12)
 const statesMax = 50_000
 
 const operators: readonly (readonly [RegExp, string])[] = [
@@ -53,9 +55,10 @@ async function violationOf(exercise: MachineExercise, text: string): Promise<str
 for (const exercise of exercises.filter((each) => 'levels' in each))
   describe(`a mutant of ${exercise.name} loses points, or survives the explorer`, slow, () => {
     const mutants = mutantsOf(stripTypes(solutionText(exercise.name)))
-    for (const { name, text } of mutants.filter((_, index) => (index + 1) % every === 0))
+    const spaced = mutants.filter((_, index) => (index + 1) % every === 0)
+    for (const { name, text } of chosenEvery === undefined ? sample(spaced) : spaced)
       it(name, async (test) => {
-        if (hasLost(await graded(exercise, text, hasLost))) return
+        if (hasLost(await gradedUntil(exercise, text, hasLost))) return
         test.diagnostic(`${exercise.name}, ${name} keeps full points`)
         assert.equal(await violationOf(exercise, text), undefined)
       })

@@ -14,8 +14,8 @@ import type { AnySolution } from '../../src/lab/problems/problem.ts'
 import type { TraceEvent } from '../../src/platform/trace.ts'
 import { kindOf } from '../../src/simulator/explorer/choices.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
-import { slow } from '../support/effort.ts'
-import { atBest, flawsOf, graded, hasLost, solutionText } from './graded.ts'
+import { sample, slow } from '../support/effort.ts'
+import { atBest, flawsOf, graded, gradedUntil, hasLost, hasNothing, shortened, solutionText } from './graded.ts'
 import { variations } from './variations.ts'
 
 it('a run that only a secret seed finds is saved without its seed', async () => {
@@ -167,7 +167,7 @@ for (const exercise of exercises.map(withCachedAnswers)) {
 
     for (const [what, file] of Object.entries({ 'is right': right, ...others }))
       it(`gives full points to a file that ${what}`, async () =>
-        assert.equal(flawsOf(await graded(exercise, textOf(file), hasLost)), ''))
+        assert.equal(flawsOf(await graded(shortened(exercise), textOf(file), hasLost)), ''))
 
     if (!isMachine)
       it('gives full points to the right answers on one line', async () => {
@@ -178,20 +178,21 @@ for (const exercise of exercises.map(withCachedAnswers)) {
 
     for (const file of wrongFiles)
       it(`gives ${file} fewer points`, async () =>
-        assert.ok(hasLost(await graded(exercise, solutionText(exercise.name, file), hasLost))))
+        assert.ok(hasLost(await gradedUntil(exercise, solutionText(exercise.name, file), hasLost))))
 
     for (const [what, file] of Object.entries(partial ?? {}))
       it(`gives some points to a file that ${what}`, async () => {
-        const grade = await graded(exercise, textOf(file))
+        const grade = await gradedUntil(exercise, textOf(file), hasLost, hasNothing)
         assert.ok(hasLost(grade) && grade.points > 0, `${grade.points} points. ${flawsOf(grade)}`)
       })
 
     for (const [what, file] of Object.entries(worthless(exercise, right)))
-      it(`gives nothing to a file that ${what}`, async () => assert.equal((await graded(exercise, file)).points, 0))
+      it(`gives nothing to a file that ${what}`, async () =>
+        assert.equal((await gradedUntil(exercise, file, hasNothing)).points, 0))
 
-    for (const [what, file] of Object.entries(failing ?? {}))
+    for (const [what, file] of sample(Object.entries(failing ?? {}), 5))
       it(`gives nothing to a file that ${what}`, async () => {
-        const grade = await graded(exercise, textOf(file))
+        const grade = await gradedUntil(exercise, textOf(file), hasNothing)
         assert.equal(grade.points, 0)
         assert.doesNotMatch(flawsOf(grade), /\bline \d/, 'it must break a claim, not merely fail to run')
       })

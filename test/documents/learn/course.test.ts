@@ -12,7 +12,7 @@ import { pathToFileURL } from 'node:url'
 import { lessons } from '../../../scripts/reference/lessons.ts'
 import { root } from '../../../scripts/tools.ts'
 import { Sandbox } from '../../cli/fixtures/sandbox.ts'
-import { slow } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 
 const sandbox = new Sandbox()
 after(() => sandbox[Symbol.asyncDispose]())
@@ -54,7 +54,7 @@ for (const page of [...lessons.filter((path) => !path.endsWith('.es.md')), 'docs
           for (const row of quotedRows[command] ?? []) assert.match(printed, row)
         } else if (args.includes('--break')) await assertEnds(args, '[\\w-]+')
         // Without an option it would run live, where the machine's speed decides what happens.
-        else await assertEnds([...args, '--simulate', '--seeds', '3'], undefined)
+        else await assertEnds([...args, '--simulate', '--seeds', isThorough ? '3' : '1'], undefined)
       })
 
     for (const [, name = '', claim, diff = ''] of text.matchAll(/^```diff (\S+) (\S+)\n([^]*?)^```$/gm))
