@@ -13,11 +13,12 @@ import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { root } from '../../scripts/tools.ts'
 import { scenarios } from '../../src/lab/scenarios.ts'
-import { slow } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const program = 'test/simulator/fixtures/run-every-scenario.ts'
 const seeds = 1
+const durationMsMax = isThorough ? Infinity : 1_000
 const timeoutMs = 900_000
 
 interface Environment {
@@ -97,7 +98,7 @@ async function outcomeOf(environment: Environment): Promise<Outcome> {
   const traced = environment.isTraced === false ? 'untraced' : 'traced'
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    [...(environment.flags ?? []), join(environment.checkout, program), String(seeds), traced],
+    [...(environment.flags ?? []), join(environment.checkout, program), String(seeds), traced, String(durationMsMax)],
     {
       ...{ cwd: environment.cwd, timeout: timeoutMs, maxBuffer: 2 ** 26 },
       env: {

@@ -8,6 +8,7 @@ import { scenarios } from '../../../src/lab/scenarios.ts'
 import { planOf } from '../../../src/simulator/search/plans.ts'
 import { nodeSurroundings } from '../../../src/simulator/node/surroundings.ts'
 import { launchBrowser, withBrowser } from '../../console/fixtures/browser.ts'
+import { sample } from '../../support/effort.ts'
 import { serveSources } from './fixtures/source-server.ts'
 
 const seed = 3
@@ -42,7 +43,7 @@ describe('the simulator in a browser', withBrowser, () => {
     )
   }
 
-  for (const scenario of scenarios) {
+  for (const scenario of sample(scenarios, 10)) {
     it(`runs "${scenario.name}" as Node does`, async () => {
       const inNode = await scenario.run(planOf(scenario, seed), nodeSurroundings())
       assert.ok(inNode.events > 0)
