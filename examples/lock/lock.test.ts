@@ -7,9 +7,10 @@ import { simulate } from 'cardumen/simulate'
 import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { takeNumbers, lockOptions } from './lock-scenario.ts'
 import type { Store } from './servers.ts'
-import { slow } from '../../test/support/effort.ts'
+import { isThorough, slow } from '../../test/support/effort.ts'
 
 const folder = temporaryFolder().path
+const seedCount = isThorough ? 60 : 12
 
 async function messageOf(store: Store, seeds: number, shrink = true): Promise<string> {
   const traceFile = join(folder, `${store}.trace.jsonl`)
@@ -37,13 +38,13 @@ describe('the lock', () => {
     },
   )
 
-  it('holds for 60 seeds if the store refuses every stale token', slow, async () => {
+  it(`holds for ${seedCount} seeds if the store refuses every stale token`, slow, async () => {
     const { seeds, checked, faults } = await simulate(
-      { ...lockOptions('guards-all'), seeds: 60, faults: 'swarm' },
+      { ...lockOptions('guards-all'), seeds: seedCount, faults: 'swarm' },
       takeNumbers,
     )
-    assert.equal(seeds, 60)
-    assert.ok((faults.pause ?? 0) > 15)
-    assert.ok(checked > 3_000)
+    assert.equal(seeds, seedCount)
+    assert.ok((faults.pause ?? 0) > seedCount / 4)
+    assert.ok(checked > 50 * seedCount)
   })
 })

@@ -7,13 +7,14 @@ import { createInterface } from 'node:readline'
 import { it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { join } from 'cardumen'
-import { slow } from '../../test/support/effort.ts'
+import { isThorough, slow } from '../../test/support/effort.ts'
 import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { prices, Sale } from './contracts.ts'
 
 const members = 3
-const kills = 6
-const ordersPerKill = 20
+const kills = isThorough ? 6 : members
+/** The pots sell out only after about 50 orders. */
+const ordersPerKill = 120 / kills
 const customers = ['ana', 'ben', 'eva', 'leo']
 const products = ['tea', 'cup', 'pot'] as const
 /** Pots sell out, and a deposit for each order does not pay for all of them. */

@@ -18,10 +18,10 @@ import { Once } from '../../src/threads/waiting/once.ts'
 import { RLock } from '../../src/threads/waiting/reentrant-lock.ts'
 import { Semaphore } from '../../src/threads/waiting/semaphore.ts'
 import { openWaits, wait, waitRow } from '../../src/threads/waiting/waits.ts'
-import { slow } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 
 const crew = 3
-const deaths = 8
+const deaths = isThorough ? 8 : 2
 const deadlineMs = 60_000
 const module = new URL('./fixtures/churn.ts', import.meta.url)
 

@@ -35,10 +35,11 @@ function cells(): SharedArray<'int32'> {
 
 const caseOptions = firstCaseOnly()
 const unfairRounds = isThorough ? 20_000 : 10_000
+const fairRounds = isThorough ? 2_000 : 500
 
 for (const fair of [false, true]) {
   const kind = fair ? 'fair' : 'unfair'
-  const rounds = fair ? 2_000 : unfairRounds
+  const rounds = fair ? fairRounds : unfairRounds
   for (const [name, lock, exercise] of [
     ['Lock', new Lock({ fair }), 'lock'],
     ['RLock', new RLock({ fair }), 'reentrantLock'],
@@ -67,7 +68,7 @@ for (const fair of [false, true]) {
 for (const prefer of ['readers', 'writers', 'fair'] as const)
   test(`a read-write lock for ${prefer} lets in many readers or one writer`, caseOptions(), async () => {
     const things = { lock: new RWLock({ prefer }), cells: cells() }
-    await inThreads(things, 4, (actor, own) => actor.do('exercise', 'readAndWrite', 2_000, own))
+    await inThreads(things, 4, (actor, own) => actor.do('exercise', 'readAndWrite', isThorough ? 2_000 : 500, own))
     assert.equal(things.cells.get(1), 0)
     assert.equal(things.lock.tryAcquireWrite(), true)
   })

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { firstCaseOnly, slow } from '../../../test/support/effort.ts'
+import { firstCaseOnly, isThorough, slow } from '../../../test/support/effort.ts'
 import { BoundedQueue } from './bounded-queue.ts'
 import { inThread, startThread } from './fixtures/in-thread.ts'
 import { Ring } from './ring.ts'
@@ -70,7 +70,7 @@ describe('a queue between threads', () => {
 
   it('goes on when threads that put into it are terminated at any moment', slow, async () => {
     const queue = BoundedQueue.ofNumbers({ capacity: 8 })
-    for (let round = 0; round < 8; round++) {
+    for (let round = 0; round < (isThorough ? 8 : 3); round++) {
       const { worker, result } = startThread('putForEver', queue)
       result.catch(() => undefined)
       for (let taken = 0; taken < 300 + round * 17; taken++) await queue.takeAsync({ timeoutMs: deadlineMs })
@@ -126,10 +126,10 @@ describe('a map between threads', () => {
 
   it('never shows half a value', slow, async () => {
     const map = new SharedMap({ capacity: 16, keys: { textBytesMax: 16 }, values: { bytesMax: 48 } })
-    assert.deepEqual(await Promise.all([0, 1].map((writer) => inThread('tearMap', map, 20_000, writer))), [
-      'whole',
-      'whole',
-    ])
+    assert.deepEqual(
+      await Promise.all([0, 1].map((writer) => inThread('tearMap', map, isThorough ? 20_000 : 5_000, writer))),
+      ['whole', 'whole'],
+    )
   })
 
   it('can be used when threads that write are terminated at any moment', async () => {

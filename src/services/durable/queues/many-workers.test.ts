@@ -1,17 +1,17 @@
 /** Many workers that claim from one queue, in a simulated world and its virtual time. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { slow } from '../../../../test/support/effort.ts'
+import { isThorough, slow } from '../../../../test/support/effort.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { System } from '../../system.ts'
 import { defineWork } from '../work/interface.ts'
 
-const workers = Array.from({ length: 50 }, (_, number) => `w${number}`)
+const workers = Array.from({ length: isThorough ? 50 : 20 }, (_, number) => `w${number}`)
 const slots = 2
-const durationsMs = Array.from({ length: 400 }, (_, number) => 500 + ((number * 7_919) % 1_000))
+const durationsMs = Array.from({ length: 8 * workers.length }, (_, number) => 500 + ((number * 7_919) % 1_000))
 
 for (const [kind, limits] of Object.entries({ without: {}, with: { concurrency: 200, perGroup: 4 } }))
-  it(`50 workers keep their slots busy from a queue ${kind} limits`, slow, (context) => {
+  it(`${workers.length} workers keep their slots busy from a queue ${kind} limits`, slow, (context) => {
     const beginningsMs: number[] = []
     let failedClaims = 0
     return playOnHosts(
