@@ -14,6 +14,6 @@ export async function until(
     const waitedMs = performance.now() - startMs
     if (waitedMs > timeoutMs) throw new Error(`Timed out after ${timeoutMs} ms: ${what}`)
     // Polling takes CPU time from the other tests, so a long wait polls less often. An asynchronous condition usually asks another process.
-    await delay(typeof answer === 'boolean' ? 2 : Math.min(100, 2 + waitedMs / 20))
+    await delay(typeof answer === 'boolean' ? Math.min(20, 2 + waitedMs / 500) : Math.min(100, 2 + waitedMs / 20))
   }
 }
