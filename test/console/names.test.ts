@@ -10,7 +10,7 @@ import { Capability, defineService, join, type System } from '../../src/cardumen
 import { consoleHandler } from '../../src/console/handler.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { enterAll } from '../files/fixtures/many-names.ts'
-import { slow } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { assertUsable, hostileText, launchBrowser, withBrowser } from './fixtures/browser.ts'
 import { type Ask, clientOf, type OpenConsole, openConsole } from './fixtures/open-console.ts'
@@ -205,16 +205,18 @@ describe('the operations of Names', () => {
     await works(system.directory.capability)
   })
 
-  it('page and filter a directory of 10,000 rows', slow, async () => {
-    await fill(system, '/big', 10_000, lampOf(1))
+  it('page and filter a directory of thousands of rows', slow, async () => {
+    const lastThousand = isThorough ? 9 : 1
+    const last = `n0${lastThousand}`
+    await fill(system, '/big', (lastThousand + 1) * 1_000, lampOf(1))
     const page = async (input: object): Promise<unknown> => {
       const { rows, next } = await ask('names', { path: '/big', ...input })
       return [rows.length, rows[0]?.name, next]
     }
     assert.deepEqual(await page({}), [100, 'n00000', 'n00099'])
-    assert.deepEqual(await page({ after: 'n09899' }), [100, 'n09900', undefined])
-    assert.deepEqual(await page({ filter: '9999' }), [1, 'n09999', undefined])
-    assert.deepEqual(await page({ filter: 'N09', after: 'n09049' }), [100, 'n09050', 'n09149'])
+    assert.deepEqual(await page({ after: `${last}899` }), [100, `${last}900`, undefined])
+    assert.deepEqual(await page({ filter: `${lastThousand}999` }), [1, `${last}999`, undefined])
+    assert.deepEqual(await page({ filter: last.toUpperCase(), after: `${last}049` }), [100, `${last}050`, `${last}149`])
   })
 })
 

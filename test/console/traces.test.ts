@@ -7,7 +7,9 @@ import { after, before, it } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { Browser, Page } from 'playwright-core'
 import { generatedTrace } from '../../src/simulator/traces/fixtures/generated-trace.ts'
+import { windowEventsMax } from '../../src/simulator/traces/trace-window.ts'
 import { ended, Sandbox } from '../cli/fixtures/sandbox.ts'
+import { isThorough } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import {
   assertQuiet,
@@ -27,6 +29,7 @@ let browser: Browser
 let served: OpenConsole
 let page: Page
 let bakery: string
+let visits = 0
 
 before(async () => {
   if (withBrowser.skip) return
@@ -42,9 +45,9 @@ after(async () => {
   await sandbox[Symbol.asyncDispose]()
 })
 
+/** The count makes the browser load the page again. A detour over `about:blank` would start a process. */
 async function visit(query: string): Promise<void> {
-  await page.goto('about:blank')
-  await page.goto(`${served.url}#/traces${query}`)
+  await page.goto(`${served.url}?${++visits}#/traces${query}`)
 }
 
 /** Shows `other.trace`, once as the server reads it and once as the browser does. */
@@ -131,12 +134,18 @@ it('shows a window of a trace of 300 MB, in bounded memory', withBrowser, async 
   const lines = generatedTrace({ seed: 1, members: 5, events: 5_000 }).map((event) => `${JSON.stringify(event)}\n`)
   const block = Buffer.from(lines.join(''))
   const blocks = Math.ceil(300e6 / block.length)
+  const append = (count: number): void => {
+    for (let left = count; left > 0; left--) appendFileSync(pathOf('other.trace'), block)
+  }
+  // The page needs only a few windows. The command has a limit on its memory, so it always gets the whole size.
+  const shownBlocks = isThorough ? blocks : Math.ceil((2.5 * windowEventsMax) / lines.length)
   writeFileSync(pathOf('other.trace'), '')
-  for (let count = 0; count < blocks; count++) appendFileSync(pathOf('other.trace'), block)
-  const total = (blocks * lines.length).toLocaleString('en').replaceAll(',', ' ')
+  append(shownBlocks)
+  const total = (shownBlocks * lines.length).toLocaleString('en').replaceAll(',', ' ')
   await inBothWays(() => page.getByText(`to ${total} of ${total}.`).waitFor())
   await page.getByRole('link', { name: 'Start' }).click()
   await page.getByText(`events 1 to 20 000 of ${total}.`).waitFor()
+  append(blocks - shownBlocks)
   const words = ['simulate', '--replay', 'other.trace', '--export', 'html', '--output', 'long.html']
   const { code, stderr } = await ended(sandbox.start(words, { env: { NODE_OPTIONS: '--max-old-space-size=200' } }))
   assert.equal(code, 0, stderr)
