@@ -13,7 +13,7 @@ import { connect } from '../../src/client.ts'
 import { placeOf, raiseFormat } from '../../src/node/conversion/earlier-system.ts'
 import { type Etcd, slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
 import { canMount, smallDisk } from '../engines/small-disk.ts'
-import { onlyIf, slow } from '../support/effort.ts'
+import { onlyIf, sample, slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { commitOf, extractSources } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -63,7 +63,9 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
       after(() => stack.disposeAsync())
 
       const first = { SQLite: '0.1.0', PostgreSQL: '0.2.0', etcd: '0.1.1' }[engine]
-      for (const { version } of earlierReleases().filter((each) => each.version >= first && each.version < '0.4.0'))
+      const converted = earlierReleases().filter((each) => each.version >= first && each.version < '0.4.0')
+      // Each further release must be compiled, so only SQLite's sample has the oldest beside the newest.
+      for (const { version } of sample(converted, engine === 'SQLite' ? 2 : 1))
         it(`from ${version} waits for the death of its member, keeps its jobs, and then refuses it`, async () => {
           await using deployment = new Deployment(newAddress())
           const old = await deployment.startMember(folderOf(version))
@@ -139,7 +141,7 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
         await using deployment = new Deployment(newAddress())
         const old = await deployment.startMember(folderOf('0.3.0'))
         const keys = await old.add(2)
-        old.signal('SIGSTOP')
+        await old.freeze()
         if (engine === 'SQLite') await assert.rejects(deployment.command(root, 'convert'), /member old[^]*frozen/)
         else await deployment.join()
         old.signal('SIGCONT')
