@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { readHistory } from '../../src/simulator/checkers/history.ts'
 import { checkLinearizable } from '../../src/simulator/checkers/linearizable.ts'
 import { kv } from '../../src/simulator/checkers/models/kv.ts'
-import { slow } from '../support/effort.ts'
+import { isThorough, slow } from '../support/effort.ts'
 import { slowWithFaults } from '../hosts/bed/needs.ts'
 import { needsPooler } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -47,9 +47,9 @@ describe('a campaign', () => {
   })
 
   for (const [where, needs, list] of [
-    ['on one machine', slow, ['--minutes', '0.3']],
-    ['on PostgreSQL', needsPooler, ['--postgres', '--minutes', '0.3']],
-    ['over hosts', slowWithFaults(), ['--hosts', '--minutes', '0.75']],
+    ['on one machine', slow, ['--minutes', isThorough ? '0.3' : '0.1']],
+    ['on PostgreSQL', needsPooler, ['--postgres', '--minutes', isThorough ? '0.3' : '0.15']],
+    ['over hosts', slowWithFaults(), ['--hosts', '--minutes', isThorough ? '0.75' : '0.15']],
   ] as const)
     it(`finds no violation ${where}`, { ...needs, timeout: 600_000 }, async (test) => {
       const { code, output } = await campaign([...list, '--seed', '1'], test.signal)

@@ -63,7 +63,7 @@ export function describeModel(makeEngines: MakeEngines): void {
           }
           await Promise.all(prefixes.map(check))
         }),
-        { numRuns: isThorough ? 60 : 20 },
+        { numRuns: isThorough ? 60 : 10 },
       )
     })
 
@@ -98,7 +98,7 @@ export function describeModel(makeEngines: MakeEngines): void {
             .sort()
           assert.deepEqual((await openerAt(openers, 0).list('')).entries.map((entry) => entry.key).sort(), present)
         }),
-        { numRuns: isThorough ? 40 : 15 },
+        { numRuns: isThorough ? 40 : 6 },
       )
     })
   })

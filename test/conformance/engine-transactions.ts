@@ -15,6 +15,7 @@ import {
 } from '../../src/platform/engine.ts'
 import { revision } from '../../src/base/identifiers.ts'
 import { fromUtf8 } from '../../src/base/text.ts'
+import { isThorough } from '../support/effort.ts'
 import { assertRevision, bytes, failsWith, keysUnder, textOf } from './engine-assertions.ts'
 import type { MakeEngines } from './engine.ts'
 
@@ -167,8 +168,9 @@ export function describeTransactions(makeEngines: MakeEngines): void {
       await using engines = await makeEngines()
       const openers = await Promise.all([engines.open(), engines.open(), engines.open()])
       await openers[0]?.put('counter', bytes('0'))
-      await Promise.all(openers.map((engine) => incrementOften(engine, 'counter', 40)))
-      assert.equal(await textOf(openers[0] as Engine, 'counter'), '120')
+      const increments = isThorough ? 40 : 12
+      await Promise.all(openers.map((engine) => incrementOften(engine, 'counter', increments)))
+      assert.equal(await textOf(openers[0] as Engine, 'counter'), String(openers.length * increments))
     })
 
     it('no revision is given to two openers, nor to two writes of one key', async () => {

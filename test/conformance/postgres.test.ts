@@ -2,6 +2,7 @@
 import { after, before, describe } from 'node:test'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { trimLog } from '../../src/engines/postgres/watches.ts'
+import { sample } from '../support/effort.ts'
 import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
 import { needsPooler, TestPostgres } from '../support/postgres.ts'
 import { shadowCatalog } from '../support/shadow-catalog.ts'
@@ -36,8 +37,8 @@ describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
   })
   after(() => Promise.all([server.close(), primary.close()]))
 
-  for (const way of ['directly', 'through PgBouncer', 'with a standby'] as const)
-    conformance(`PostgreSQL ${way}`, () => {
+  function enginesOf(way: keyof typeof ports): MakeEngines {
+    return () => {
       const address = server.newSystem(ports[way])
       const opened: PostgresEngine[] = []
       return Promise.resolve({
@@ -46,7 +47,14 @@ describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
         compact: (engine) => trimLog((engine as PostgresEngine).database, 0, 0),
         [Symbol.asyncDispose]: async () => void (await Promise.all(opened.map((engine) => engine.close()))),
       })
-    })
+    }
+  }
+
+  // The orders differ, so that the samples have each way at least once.
+  for (const way of sample(['directly', 'through PgBouncer', 'with a standby'] as const, 2))
+    engineConformance(`PostgreSQL ${way}`, enginesOf(way))
+  for (const way of sample(['directly', 'with a standby', 'through PgBouncer'] as const, 2))
+    runStoreConformance(`PostgreSQL ${way}`, enginesOf(way))
 
   conformance('PostgreSQL, borrowed by a thread', async () => {
     const address = server.newSystem()

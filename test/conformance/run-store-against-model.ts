@@ -15,8 +15,9 @@ import { OperationGenerator, partNames, runKeys } from './run-store-generator.ts
 import { sortedBy } from './run-store-model-claim.ts'
 import { RunStoreModel } from './run-store-model.ts'
 
-const firstSeed = Number(process.env['PROPERTY_SEED'] ?? 1)
-const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 6 : 3))
+/** Every third seed reopens the store, so the default seeds include 3. */
+const firstSeed = Number(process.env['PROPERTY_SEED'] ?? (isThorough ? 1 : 2))
+const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 6 : 2))
 const steps = 150
 const emptyClaimsMax = 20
 

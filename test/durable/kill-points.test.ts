@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
-import { slow } from '../support/effort.ts'
+import { isThorough, sample, slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { longTimeout, type Orders, ordersUrl, Shop } from './fixtures/shop.ts'
+
+/** The points are the same on both engines, so etcd gets fewer. An odd stride alternates between before and after a write. */
+const strides = isThorough ? { SQLite: 1, etcd: 5 } : { SQLite: 3, etcd: 9 }
 
 for (const engine of ['SQLite', 'etcd'] as const)
   it(`a run on ${engine} survives kill -9 inside each step, and before and after each write`, {
@@ -12,10 +15,10 @@ for (const engine of ['SQLite', 'etcd'] as const)
     timeout: 900_000,
   }, async () => {
     await using shop = await Shop.on(engine)
-    for (const step of ['charge', 'mail', 'ship']) assert.ok(await killAt(shop, step))
-    // The points are the same on both engines, so etcd gets a sample.
+    const steps = ['mail', 'charge', 'ship']
+    for (const step of engine === 'etcd' ? sample(steps) : steps) assert.ok(await killAt(shop, step))
     let point = 1
-    while (await killAt(shop, String(point))) point += engine === 'etcd' ? 5 : 1
+    while (await killAt(shop, String(point))) point += strides[engine]
     assert.ok(point > 10, `there is no point ${point}`)
   })
 

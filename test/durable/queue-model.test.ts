@@ -1,15 +1,15 @@
 /** The model of queues on every store. SEEDS=100 plays that many fleets on each. */
-import { execFile } from 'node:child_process'
+import assert from 'node:assert/strict'
 import process from 'node:process'
 import { describe, it } from 'node:test'
-import { promisify } from 'node:util'
 import { root } from '../../scripts/tools.ts'
 import { join } from '../../src/cardumen.ts'
 import { backUpSnapshot, lockState } from '../../src/engines/sqlite/backup.ts'
 import { stateFolderOf } from '../../src/node/local/state-folder.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
+import { runCommand } from '../cli/fixtures/command-runner.ts'
 import { slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
-import { isThorough, type SkipOptions, slow } from '../support/effort.ts'
+import { isThorough, sample, type SkipOptions, slow } from '../support/effort.ts'
 import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
 import { moveSystem } from '../support/simulated-move.ts'
@@ -41,7 +41,9 @@ function simulated(play: Play): Promise<void> {
 }
 
 async function command(home: string, ...words: readonly string[]): Promise<void> {
-  await promisify(execFile)(process.execPath, [`${root}/src/cli/main.ts`, '--home', home, ...words])
+  const args = ['--home', home, ...words]
+  const { code, stderr } = await runCommand({ args, env: { ...process.env }, workingFolder: root, input: '' })
+  assert.equal(code, 0, stderr)
 }
 
 async function inThisProcess(
@@ -113,17 +115,16 @@ async function onEtcd(play: Play): Promise<void> {
   await inThisProcess(play, () => ({ home }), migrate)
 }
 
-const sites: readonly (readonly [
-  name: string,
-  options: Partial<SkipOptions>,
-  tenants: number,
-  on: (play: Play) => Promise<void>,
-])[] = [
+type Row = readonly [name: string, options: Partial<SkipOptions>, tenants: number, on: (play: Play) => Promise<void>]
+
+const sites: readonly Row[] = [
   ['in the simulator', {}, isThorough ? 50 : 3, simulated],
   ['on SQLite', slow, isThorough ? 1_000 : 10, onSqlite],
-  ['on PostgreSQL', needsPostgres, isThorough ? 1_000 : 10, (play) => onPostgres(play, false)],
-  ['behind a pooler', needsPooler, 10, (play) => onPostgres(play, true)],
-  ['on etcd', slowWithEtcd, 50, onEtcd],
+  ...sample<Row>([
+    ['on PostgreSQL', needsPostgres, isThorough ? 1_000 : 10, (play) => onPostgres(play, false)],
+    ['behind a pooler', needsPooler, 10, (play) => onPostgres(play, true)],
+  ]),
+  ['on etcd', slowWithEtcd, isThorough ? 50 : 10, onEtcd],
 ]
 
 for (const [name, options, tenants, on] of sites)

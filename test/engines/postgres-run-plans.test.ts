@@ -8,12 +8,13 @@ import { after, before, describe, it } from 'node:test'
 import { chunksOf } from '../../src/base/chunks.ts'
 import type { Offer, QueueLimits, RunFacts, RunPage, RunSelector } from '../../src/platform/run-store.ts'
 import { changeOf, done, hourMs, keysOf, scopeOf } from '../conformance/run-store-bed.ts'
+import { isThorough } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 
-const crowd = Number(process.env['CROWD'] ?? 10_000)
-const groups = 10_000
-const queues = 1_000
+const crowd = Number(process.env['CROWD'] ?? (isThorough ? 10_000 : 4_000))
+const groups = isThorough ? 10_000 : 3_000
+const queues = isThorough ? 1_000 : 400
 const measuredJobs = 24
 /** Indexes get deeper. */
 const growthMax = 2.2
@@ -152,7 +153,7 @@ describe('the plans of the run store', needsPostgres, () => {
       await bed.other.database.query('begin isolation level repeatable read; select 1')
       await runJobs(bed, 300, group)
       const early = await blocksOf(() => runJobs(bed, 44, group))
-      await runJobs(bed, 900, group)
+      await runJobs(bed, isThorough ? 900 : 450, group)
       const late = await blocksOf(() => runJobs(bed, 44, group))
       t.diagnostic(`${early} blocks at first, and ${late} later`)
       assert(late < 1.2 * early, `${early} blocks became ${late}`)

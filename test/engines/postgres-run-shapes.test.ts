@@ -5,7 +5,7 @@ import { RunWaits } from '../../src/engines/postgres/runs/run-waits.ts'
 import type { Offer, QueueLimits, RunFacts } from '../../src/platform/run-store.ts'
 import { changeOf, done, hourMs, scopeOf } from '../conformance/run-store-bed.ts'
 import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
-import { isThorough } from '../support/effort.ts'
+import { isThorough, sample } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { until } from '../support/until.ts'
@@ -137,7 +137,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
       assert(late < growthMax * early, `${early} blocks became ${late}`)
     })
 
-  for (const concurrency of [1, 4])
+  for (const concurrency of sample([4, 1]))
     it(`of two works that share a concurrency of ${concurrency} passes no earlier jobs`, async (t) => {
       await using bed = await PostgresRunBed.on(server)
       await bed.limit({ concurrency })

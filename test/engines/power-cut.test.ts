@@ -10,7 +10,7 @@ import { describe, it } from 'node:test'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { attempt } from '../../src/base/thrown.ts'
 import { sizeOf } from '../../src/engines/sqlite/state-folder.ts'
-import { needing, onlyIf, slow } from '../support/effort.ts'
+import { needing, onlyIf, sample, slow } from '../support/effort.ts'
 import { commitOf, extractSources } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
@@ -99,7 +99,7 @@ describe('a power cut', slow.skip === false ? needing(missing()) : slow, () => {
     const home = `${folder.path}/home`
     await using old = new VolumeProcess([home, `${extractSources(commitOf('0.3.0'), folder.path)}/src/cardumen.ts`])
     await old.run('join old', `backlog ${jobs}`, 'close')
-    for (const converted of [0, jobs / 20]) {
+    for (const converted of sample([jobs / 20, 0])) {
       using disk = mountDisk()
       cpSync(home, disk.path, { recursive: true })
       execFileSync('sync', ['--file-system', disk.path])

@@ -7,9 +7,9 @@ import { MemberService, memberServiceName } from '../../../src/services/members/
 import { MemberProcess } from '../calls/fixtures/member-process.ts'
 import { Probe } from '../calls/fixtures/probe-service.ts'
 import { TestSystem, within } from '../calls/fixtures/test-system.ts'
-import { slow } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 
-const honestCalls = 100
+const honestCalls = isThorough ? 100 : 30
 /** What a member may grow by under any of these, as docs/reference/limits.md says. */
 const grownBytesMax = 160 * 1_048_576
 

@@ -16,7 +16,7 @@ import type { Load } from '../../../src/services/members/metrics/load.ts'
 import { markPrefix, putMark } from '../../../src/services/members/history-rows.ts'
 import { expireMarks, marksKeptMax, readMarks } from '../../../src/services/members/metrics/marks.ts'
 import { percentileMs, totalOf, type Usage } from '../../../src/services/members/metrics/usage.ts'
-import { slow } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 import { temporaryFolder } from '../../support/temporary-folder.ts'
 
 const [stepMs, minuteMs, hourMs] = [10_000, 60_000, 3_600_000]
@@ -145,7 +145,7 @@ test('marks are read from the newest, and expire by number and by age', async (c
 test('eight days of busy members leave a week of history, in a state folder under 50 MB', slow, async (context) => {
   const { engine, folder } = await open(context)
   const endMs = 8 * 24 * hourMs
-  await fill(engine, Number(process.env['HISTORY_MEMBERS'] ?? 10), 0, endMs)
+  await fill(engine, Number(process.env['HISTORY_MEMBERS'] ?? (isThorough ? 10 : 2)), 0, endMs)
   await expireSamples(engine, startMs + endMs)
   const { points } = await readSeries(engine, startMs + endMs, endMs, 'host-0.m1')
   assert.ok(Math.abs(points.length - 7 * 24 * 6) <= 1, `${points.length}`)

@@ -10,12 +10,13 @@ import { DirectoryService } from '../../../src/services/naming/directory/interfa
 import { rowsScannedMax } from '../../../src/services/naming/directory/reads.ts'
 import { encodeHead, encodeRow, headKeyOf, rowKeyOf } from '../../../src/services/naming/directory/rows.ts'
 import { DirectorySystem, namesIn } from './fixtures/directory-system.ts'
-import { slow } from '../../support/effort.ts'
+import { isThorough, slow } from '../../support/effort.ts'
 
-const rowsCount = 100_000
+/** A client that sees almost nothing needs at least three calls. */
+const rowsCount = isThorough ? 100_000 : 2 * rowsScannedMax + 1_000
 const rowsPerTransaction = 128
 
-describe('a directory of a hundred thousand rows', slow, () => {
+describe(`a directory of ${rowsCount} rows`, slow, () => {
   let directories: DirectorySystem
   before(async () => {
     directories = await DirectorySystem.begin()
