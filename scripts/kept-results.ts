@@ -23,8 +23,8 @@ export interface KeptResult extends FileResult, StageKey {
   readonly atMs: number
   /** The checkout has changed during the run, so this says nothing about the tree. */
   readonly isStale?: boolean
-  /** Options have selected some of its tests, or other seeds. */
-  readonly isPartial?: boolean
+  /** The options and variables that have selected some of its tests, or other seeds. */
+  readonly variation?: string | undefined
 }
 
 export interface Explanation {
@@ -65,7 +65,7 @@ export class KeptResults {
     return this.tree !== unknownTree
   }
 
-  add(key: StageKey & Pick<KeptResult, 'isPartial'>, results: readonly FileResult[]): void {
+  add(key: StageKey & Pick<KeptResult, 'variation'>, results: readonly FileResult[]): void {
     const isStale = !this.canResume || treeOf(this.#checkout) !== this.tree
     this.#append(results.map((result) => ({ ...key, ...result, atMs: Date.now(), ...(isStale && { isStale }) })))
   }

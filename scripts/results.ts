@@ -30,7 +30,7 @@ else refuse(help)
 /** A file that has no result keeps its time. */
 function recordTimes(): void {
   const files = new Set(testFiles(root))
-  const whole = allResults().filter((result) => isPass(result) && result.isPartial !== true)
+  const whole = allResults().filter((result) => isPass(result) && result.variation === undefined)
   const stored = storedTimes()
   const tables = (['plain', 'slow', 'thorough'] as const).map((effort) => {
     const own = whole.filter((result) => result.effort === effort)

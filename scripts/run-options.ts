@@ -35,9 +35,10 @@ export function refuse(message: string): never {
   process.exit(1)
 }
 
-/** Aborts at a signal that would end this process, so that it can first end the processes that it owns. */
+/** Aborts at a signal that would end this process, or when its output is closed, as by `| head`, so that it can first end the processes that it owns. */
 export function interruption(): AbortSignal {
   const controller = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => controller.abort())
+  process.stdout.on('error', () => controller.abort())
   return controller.signal
 }

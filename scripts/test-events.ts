@@ -3,8 +3,8 @@ import { writeSync } from 'node:fs'
 import type { TestEvent } from 'node:test/reporters'
 import { inspect } from 'node:util'
 
-/** `done`: the process has reported on all its tests. */
-export type ProcessMessage = TestMessage | { readonly kind: 'done' }
+/** `done`: the process has reported on all its tests. `stray`: it has had an error outside of every test, as when a file throws while it loads. */
+export type ProcessMessage = TestMessage | { readonly kind: 'done' } | { readonly kind: 'stray' }
 
 export interface TestMessage {
   readonly kind: 'began' | 'ended'
@@ -25,7 +25,10 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
   for await (const { type, data } of events) {
     if (type === 'test:stdout' || type === 'test:stderr') yield data.message
     // Node reports an error outside of every test like this.
-    if (type === 'test:diagnostic' && data.message.startsWith('Error')) yield `${data.message}\n`
+    if (type === 'test:diagnostic' && data.message.startsWith('Error')) {
+      if (data.file?.endsWith('.group.js') ?? true) send({ kind: 'stray' })
+      yield `${data.message}\n`
+    }
     if (type === 'test:summary' && data.file !== undefined) send({ kind: 'done' })
     if (type !== 'test:dequeue' && type !== 'test:pass' && type !== 'test:fail') continue
     const { name, file = '', line = 0, nesting } = data
@@ -46,6 +49,7 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
       isSuite: data.details.type === 'suite',
       durationMs: data.details.duration_ms,
       ...(data.skip !== undefined && { skipReason: data.skip === true ? name : String(data.skip) }),
+      ...(data.todo !== undefined && { skipReason: `to do: ${name}` }),
       ...(error !== undefined && { failure: inspect(error.cause ?? error) }),
     })
   }

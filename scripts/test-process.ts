@@ -30,6 +30,7 @@ export interface ProcessOptions {
   readonly nodeOptions: readonly string[]
   /** The folder of the staged package, if the files run against it. */
   readonly staged?: string | undefined
+  /** After an abort, the results hold only the tests that had ended before it. */
   readonly signal: AbortSignal
   /** Called as soon as a test has ended. */
   readonly onTest: (failure: string | undefined) => void
@@ -63,10 +64,12 @@ export async function runTestProcess(paths: readonly string[], options: ProcessO
   const limits = { ...defaultLimits, ...options.limits }
   using folder = mkdtempDisposableSync(join(tmpdir(), 'cardumen-group-'))
   const reporters = nodeOptions.filter((option) => option.startsWith('--test-reporter='))
+  const selectsByName = nodeOptions.some((option) => option.startsWith('--test-name-pattern='))
   const command = [
     ...[process.execPath, '--test', `--test-timeout=${limits.testMs}`],
     ...[`--test-reporter=${import.meta.resolve('./test-events.ts')}`, '--test-reporter-destination=stdout'],
     ...nodeOptions,
+    ...(selectsByName ? [`--test-name-pattern=^${markerPrefix}`] : []),
     ...reporters.map(() => '--test-reporter-destination=stdout'),
     writeGroup(folder.path, paths, options),
   ]
@@ -85,16 +88,18 @@ export async function runTestProcess(paths: readonly string[], options: ProcessO
     signal: AbortSignal.any([options.signal, stall.signal]),
     graceMs: limits.graceMs,
     onOutput: (line) => {
-      output = `${reporters.length > 0 ? output : output.slice(-outputCharactersMax)}${line}\n`
+      output += `${line}\n`
+      if (reporters.length === 0) output = output.slice(-outputCharactersMax)
     },
     onMessage: (line) => {
+      if (options.signal.aborted) return
       tally.add(JSON.parse(line) as ProcessMessage, onTest)
       if (tally.isInTest) expect(limits.blockedMs, 'No test has ended')
       else expect(limits.exitMs, 'The tests have ended, but their process has not')
     },
   })
   clearTimeout(timer)
-  tally.addEnd(end, stall.signal.reason as string | undefined)
+  if (!options.signal.aborted) tally.addEnd(end, stall.signal.reason as string | undefined)
   return { files: tally.results(performance.now() - startMs, end.cpuMs), output }
 }
 
@@ -114,7 +119,11 @@ function writeGroup(folder: string, paths: readonly string[], { nodeOptions, sta
           `process.env.STAGED_CODE = ${JSON.stringify(pathToFileURL(staged))}`,
           `await import(${JSON.stringify(`${hooksUrl}?again`)})`,
         ]),
-    "await import('./imports.mjs')",
+    // Tests after a top-level `await` would be lost unnoticed if it never ends, or if --test-force-exit does not wait for it.
+    'let isLoading = true',
+    "process.prependOnceListener('beforeExit', () => { if (isLoading) throw new Error('A test file has not finished loading.') })",
+    "process.once('exit', () => { if (isLoading) process.exitCode = 1 })",
+    "await import('./imports.mjs').finally(() => { isLoading = false })",
   ]
   const entry = join(folder, 'tests.group.js')
   writeFileSync(entry, lines.join('\n'))
@@ -141,6 +150,7 @@ class Tally {
   #current: FileTally | undefined
   #runningTests = 0
   #isDone = false
+  #hasStrayError = false
 
   constructor(paths: readonly string[]) {
     this.#files = new Map(paths.map((path) => [path, { passed: 0, durationMs: 0, failures: [], skips: [] }]))
@@ -154,6 +164,10 @@ class Tally {
   add(message: ProcessMessage, onTest: ProcessOptions['onTest']): void {
     if (message.kind === 'done') {
       this.#isDone = true
+      return
+    }
+    if (message.kind === 'stray') {
+      this.#hasStrayError = true
       return
     }
     const { kind, name, isTopLevel, skipReason } = message
@@ -182,7 +196,7 @@ class Tally {
       if (lines.length > 0) this.#files.get(path)?.failures.push(`✖ ${path}\n${indent(lines.join('\n'))}`)
     }
     const hasFailedTest = this.#files.values().some(({ failures }) => failures.length > 0)
-    const isCutOff = exitCode !== 0 && !(this.#isDone && hasFailedTest)
+    const isCutOff = exitCode !== 0 && (!this.#isDone || !hasFailedTest || this.#hasStrayError)
     const fault = stall ?? (isCutOff ? `The process of its tests has failed, with the code ${exitCode}.` : undefined)
     for (const path of this.#files.keys()) {
       const own = survivors.filter(({ testFile = '' }) => testFile === path || !this.#files.has(testFile))

@@ -52,6 +52,7 @@ const variations = [
   ...nodeOptions.filter((option) => !option.startsWith('--test-reporter=')),
   ...['SEEDS', 'PROPERTY_SEED'].filter((name) => process.env[name]).map((name) => `${name}=${process.env[name]}`),
 ]
+const variation = variations.join(' ') || undefined
 // `ci.ts` names its stage and tree. A test that starts this script must not inherit them.
 const { CHECKS_STAGE: stage = ['npm test', ...variations].join(' '), CHECKS_TREE: tree } = process.env
 delete process.env['CHECKS_STAGE']
@@ -91,7 +92,7 @@ async function runSelection(files: readonly string[]): Promise<number> {
       .filter(({ latest }) => latest.stage === stage && latest.effort === effort && files.includes(latest.path))
   // A file with a skipped test runs again, since the tool may have been installed meanwhile.
   const done = ownVerdicts()
-    .filter(({ latest }) => isPass(latest) && !latest.skips.some(lacksSomething))
+    .filter(({ latest }) => isPass(latest) && latest.variation === variation && !latest.skips.some(lacksSomething))
     .map(({ latest }) => latest.path)
   if (runOptions.resumes) console.log(`${done.length} of ${files.length} files have passed on this tree.`)
   const left = files.filter((path) => !done.includes(path))
@@ -107,7 +108,12 @@ async function runSelection(files: readonly string[]): Promise<number> {
   const verdicts = ownVerdicts()
   const took = `\nThe tests took ${seconds(performance.now())}.`
   console.log([...expensiveLines(verdicts), '', ...failureLines(verdicts), took, ...countLines(verdicts)].join('\n'))
-  return verdicts.length === files.length && verdicts.every(({ kind }) => kind === 'passed') ? 0 : 1
+  if (verdicts.length !== files.length || verdicts.some(({ kind }) => kind !== 'passed')) return 1
+  // Node succeeds if a pattern of names matches no test. With shards, the matching tests may be in another one.
+  const hasTests = verdicts.some(({ latest }) => latest.passed + latest.skips.length > 0)
+  if (hasTests || files.length === 0 || runOptions.shard) return 0
+  console.log('No test has run: the files have none, or none with a matching name.')
+  return 1
 }
 
 /** Sets the environment of the tests, and builds what their processes share. Resolves to the folder of the staged package. */
@@ -149,7 +155,7 @@ async function runGroups(
     printed.add(failure)
   }
   const onTest = (failure: string | undefined): void => {
-    if (failure !== undefined && !signal.aborted) printFailure(failure)
+    if (failure !== undefined) printFailure(failure)
     if (++ended.tests % testsPerProgressLine === 0) console.log(`${ended.tests} tests have run.`)
   }
   const waiting = groups.values()
@@ -158,8 +164,10 @@ async function runGroups(
       const startMs = performance.now()
       const options = { nodeOptions, staged: paths.every(isStaged) ? staged : undefined, signal, onTest }
       const { files, output } = await runTestProcess(paths, options)
+      // An interrupted file has not passed, but a test that has already failed must count on --resume.
+      const kept = signal.aborted ? files.filter((file) => !isPass(file)) : files
+      results.add({ stage, effort, variation }, kept)
       if (signal.aborted) return
-      results.add({ stage, effort, ...(variations.length > 0 && { isPartial: true }) }, files)
       const isPassed = files.every(isPass)
       files.flatMap(({ failures }) => failures).forEach(printFailure)
       if (given.some((option) => option.startsWith('--test-reporter='))) console.log(output)

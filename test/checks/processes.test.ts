@@ -22,6 +22,7 @@ const head = `import { before, describe, it } from 'node:test'
     await once(spawn('/bin/sh', ['-c', line, import.meta.dirname + '/pid'], { env, detached: true, stdio: 'ignore' }), 'exit')
   }\n`
 const passing = "it('passes', () => {})"
+const failing = "it('fails', () => { throw new Error('no') })"
 
 function write(texts: Record<string, string>) {
   const folder = temporaryFolder().path
@@ -32,10 +33,14 @@ function write(texts: Record<string, string>) {
 }
 
 /** Resolves to the failures of each file as one text, and to its passed tests. */
-async function run(texts: Record<string, string>, limits: ProcessOptions['limits'] = {}) {
+async function run(
+  texts: Record<string, string>,
+  limits: ProcessOptions['limits'] = {},
+  more: Partial<ProcessOptions> = {},
+) {
   const { paths, isDaemonGone } = write(texts)
   const options = { nodeOptions: [], signal: new AbortController().signal, onTest: () => undefined, limits }
-  const { files, output } = await runTestProcess(paths, options)
+  const { files, output } = await runTestProcess(paths, { ...options, ...more })
   const failures = Object.fromEntries(files.map((file) => [basename(file.path, '.mjs'), file.failures.join('\n')]))
   return { failures, passed: files.map((file) => file.passed), output, isDaemonGone }
 }
@@ -111,7 +116,7 @@ describe('the runner of test files', { concurrency: 3 }, () => {
   ])
     it(`passes no file that was cut off when its process ${how}, also after a failed test`, async () => {
       const { failures } = await run({
-        a: "it('fails', () => { throw new Error('no') })",
+        a: failing,
         b: `it('ends', async () => { await new Promise((go) => setTimeout(go, 50)); ${statement} })`,
         c: passing,
       })
@@ -123,6 +128,50 @@ describe('the runner of test files', { concurrency: 3 }, () => {
     assert.match(`${unloadable.failures['a']}${unloadable.output}`, /has failed[^]*absent\.mjs/)
     const stray = await run({ a: "it('passes', () => { setTimeout(() => { throw new Error('stray') }, 50) })" })
     assert.match(`${stray.failures['a']}${stray.output}`, /✖[^]*stray/)
+  })
+
+  for (const [what, text] of [
+    ['throws while it loads', "throw new Error('stray')"],
+    ['awaits what never comes', 'await new Promise(() => {})'],
+    ['throws after its test', "it('passes', () => { setTimeout(() => { throw new Error('stray') }, 50) })"],
+  ] as const)
+    it(`fails a file that ${what}, also beside a failed test`, async () => {
+      assert.match((await run({ a: failing, b: text })).failures['b'] ?? '', /The process of its tests has failed/)
+    })
+
+  it('fails a file that --test-force-exit ends while it loads', async () => {
+    const text = `${passing}; await new Promise(() => setInterval(() => {}, 1000))`
+    const { failures } = await run({ a: text }, {}, { nodeOptions: ['--test-force-exit'] })
+    assert.match(failures['a'] ?? '', /The process of its tests has failed/)
+  })
+
+  it("does not take a test's diagnostic for an error of the process", async () => {
+    const { failures } = await run({ a: failing, b: "it('notes', (test) => test.diagnostic('Errors: 0'))" })
+    assert.equal(failures['b'], '')
+  })
+
+  it('blames the right file when a pattern selects the tests', async () => {
+    const texts = { a: `export const declare = () => ${failing}`, b: "import { declare } from './a.mjs'; declare()" }
+    const { failures } = await run(texts, {}, { nodeOptions: ['--test-name-pattern=^fails'] })
+    assert.equal(failures['a'], '')
+    assert.match(failures['b'] ?? '', /^✖ fails/)
+  })
+
+  it('counts no pass for a test that is still to do, and keeps only the end of a long line', async () => {
+    const { passed, output } = await run({ a: "it.todo('later'); console.log('x'.repeat(100_000))" })
+    assert.deepEqual(passed, [0])
+    assert.ok(output.length < 10_000)
+  })
+
+  it('reports only the failures from before an interruption', async () => {
+    const interruption = new AbortController()
+    const { failures } = await run(
+      { a: failing, b: "it('waits', () => new Promise(() => setInterval(() => {}, 1000)))" },
+      {},
+      { signal: interruption.signal, onTest: () => interruption.abort() },
+    )
+    assert.match(failures['a'] ?? '', /^✖ fails/)
+    assert.equal(failures['b'], '')
   })
 
   it('leaves no process when it is killed itself', onLinux, async () => {

@@ -1,9 +1,11 @@
 /** `npm test -- --changed` selects the tests that depend on a change, and no others. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
+import { text } from 'node:stream/consumers'
 import { it } from 'node:test'
 import { codeFiles } from '../../scripts/source-files.ts'
 import { affectedTests, isCommit } from '../../scripts/test-imports.ts'
@@ -87,16 +89,35 @@ it('--shard refuses what is not a share', () => {
   }
 })
 
-it('--resume skips the files that a shard has run', slow.skip ? slow : onlyIf(isCommit('HEAD'), 'in a clone'), () => {
-  const run = (...words: string[]) => {
-    const args = ['scripts/test.ts', ...words, 'src/base/text.test.ts', 'src/base/bytes.test.ts']
-    const env = { ...process.env, CHECKS_STAGE: `a test in the process ${process.pid}` }
-    const { status, stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8', env })
-    assert.equal(status, 0, stdout)
-    return { ran: stdout.match(/(?<=✔ )\S+/g), passed: Number(/(\d+) passed, 0 failed/.exec(stdout)?.[1]) }
-  }
-  const [first, rest, none] = [run('--shard', '1/2'), run('--resume'), run('--resume')]
-  assert.deepEqual([first.ran, rest.ran, none.ran], [['src/base/bytes.test.ts'], ['src/base/text.test.ts'], null])
-  assert.ok(first.passed < rest.passed)
-  assert.equal(none.passed, rest.passed)
+it('a pattern that matches no test fails the run', slow, () => {
+  const { status, stdout } = runNode('scripts/test.ts', 'src/base/text.test.ts', '--test-name-pattern=^no such test')
+  assert.equal(status, 1)
+  assert.match(stdout, /No test has run/)
 })
+
+it('a run does not crash when its output is closed', slow, async () => {
+  const env = { ...process.env, CHECKS_STAGE: `a closed output in the process ${process.pid}` }
+  using runner = spawn(process.execPath, ['scripts/test.ts', 'src/base/text.test.ts'], { cwd: root, env })
+  runner.stdout.destroy()
+  const [errors] = await Promise.all([text(runner.stderr), once(runner, 'exit')])
+  assert.doesNotMatch(errors, /EPIPE/)
+})
+
+it(
+  '--resume skips the files that a shard has run, unless the options differ',
+  slow.skip ? slow : onlyIf(isCommit('HEAD'), 'in a clone'),
+  () => {
+    const run = (...words: string[]) => {
+      const args = ['scripts/test.ts', ...words, 'src/base/text.test.ts', 'src/base/bytes.test.ts']
+      const env = { ...process.env, CHECKS_STAGE: `a test in the process ${process.pid}` }
+      const { status, stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8', env })
+      assert.equal(status, 0, stdout)
+      return { ran: stdout.match(/(?<=✔ )\S+/g), passed: Number(/(\d+) passed, 0 failed/.exec(stdout)?.[1]) }
+    }
+    const [first, rest, none] = [run('--shard', '1/2'), run('--resume'), run('--resume')]
+    assert.deepEqual([first.ran, rest.ran, none.ran], [['src/base/bytes.test.ts'], ['src/base/text.test.ts'], null])
+    assert.ok(first.passed < rest.passed)
+    assert.equal(none.passed, rest.passed)
+    assert.equal(run('--resume', '--test-skip-pattern=^no such test').ran?.length, 2)
+  },
+)
