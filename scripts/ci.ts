@@ -87,6 +87,8 @@ export async function runStages(
     const verdicts = verdictsOf(stage)
     const failed = verdicts.filter(({ kind, shown }) => kind === 'failed' && shown.atMs >= startMs)
     if (failed.length > 0) await run(stage, [...args, ...failed.map(({ latest }) => latest.path)])
+    const missing = shard === undefined ? (stage.files?.length ?? 0) - verdicts.length : 0
+    if (missing > 0) return `It has ended before ${missing} of its files had run. Its output is above.`
     if (verdicts.some(({ kind }) => kind !== 'passed')) return undefined
     // Node succeeds if a pattern of names matches no test, as after a renaming.
     const isEmpty = verdicts.every(({ latest }) => latest.passed === 0) && (verdicts.length > 0 || shard === undefined)

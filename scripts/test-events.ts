@@ -55,8 +55,10 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
   }
 }
 
+/** JSON leaves Unicode's separators of lines and paragraphs as they are, but a reader of lines splits there. */
 function send(message: ProcessMessage): void {
-  writeSync(3, `${JSON.stringify(message)}\n`)
+  const text = JSON.stringify(message).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029')
+  writeSync(3, `${text}\n`)
 }
 
 function isOwnFailure(error: Error): boolean {

@@ -111,8 +111,7 @@ function writeGroup(folder: string, paths: readonly string[], { nodeOptions, sta
   const lines = [
     `import ${urlOf('scripts/untracked-promises.ts')}`,
     ...(nodeOptions.includes('--test-force-exit') ? [] : [`import ${urlOf('scripts/test-early-exit.ts')}`]),
-    // A failed simulation prints the command that runs it again, which should name the test file.
-    ...(paths.length === 1 ? paths.map((path) => `process.argv[1] = ${JSON.stringify(resolve(root, path))}`) : []),
+    ...(paths.length === 1 ? paths.map(namingCodeOf) : []),
     ...(staged === undefined
       ? []
       : [
@@ -133,8 +132,16 @@ function writeGroup(folder: string, paths: readonly string[], { nodeOptions, sta
 /** The marker tells us whose tests follow. The processes that they start inherit its variable. */
 function markerOf(path: string): string {
   const code = `import { it } from 'node:test'
-    it(${JSON.stringify(markerPrefix + path)}, () => { process.env.TEST_FILE = ${JSON.stringify(path)} })`
+    it(${JSON.stringify(markerPrefix + path)}, () => {
+      process.env.TEST_FILE = ${JSON.stringify(path)}
+      ${namingCodeOf(path)}
+    })`
   return JSON.stringify(`data:text/javascript,${encodeURIComponent(code)}`)
+}
+
+/** A failed simulation prints the command that runs it again, which should name the test file. */
+function namingCodeOf(path: string): string {
+  return `process.argv[1] = ${JSON.stringify(resolve(root, path))}`
 }
 
 interface FileTally {

@@ -59,6 +59,14 @@ describe('the runner of test files', { concurrency: 3 }, () => {
     assert.match(failures['b'] ?? '', /^✖ fails .*\n +Error: no/)
   })
 
+  it('reads names with any separator of lines, and tells each test the path of its file', async () => {
+    const { failures, passed } = await run({
+      a: String.raw`it('a\u2028b\u2029c\rd\ne', () => {})`,
+      b: "it('knows its file', () => { if (process.argv[1] !== import.meta.filename) throw new Error(process.argv[1]) })",
+    })
+    assert.deepEqual([failures, passed], [{ a: '', b: '' }, [1, 1]])
+  })
+
   it('ends a detached daemon, and fails only the file that has started it', onLinux, async () => {
     const { failures, isDaemonGone } = await run(
       { a: passing, b: "it('leaks', () => daemon(process.env))", c: passing },

@@ -156,6 +156,13 @@ describe('the checks', () => {
     assert.deepEqual(checkout.ran, ['a.test.ts', 'a.test.ts'])
   })
 
+  it('say so if a stage ends before all its files have run', async () => {
+    const { results } = new Checkout()
+    const { report, isPassed } = await runStages([tests], { resumes: false }, results, () => Promise.resolve(undefined))
+    assert.equal(isPassed, false)
+    assert.match(report, /It has ended before 2 of its files had run/)
+  })
+
   it('fail a stage that runs no test', async () => {
     const checkout = new Checkout()
     checkout.passedTests = 0
