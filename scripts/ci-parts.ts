@@ -177,7 +177,9 @@ export const parts: Readonly<Record<string, Part>> = {
   },
   package: {
     about: 'the packed package, its types, and the programs of the manual',
-    tests: ['package/packed-tarball', 'package/declarations', 'documents/snippets'].map((name) => `test/${name}`),
+    tests: ['package/packed-tarball', 'package/declarations', 'package/oldest-compiler', 'documents/snippets'].map(
+      (name) => `test/${name}`,
+    ),
   },
   'previous-release': {
     about: "an upgrade from the previous release, and its own tests against today's package",

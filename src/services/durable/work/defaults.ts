@@ -35,15 +35,20 @@ export interface WorkDefaults<
   readonly functions?: { readonly [Each in Name]?: FunctionDefaults<Handler, Patterns[Each]> } | undefined
 }
 
-/** The names of the functions that `onFailure` may name. They may state the types of `args` and `carried`. */
-export type FailureHandlerName<Functions> = {
-  [Name in keyof Functions & string]: Functions[Name] extends (
-    error: CardumenError,
-    run: FailedRun & { readonly args: never; readonly carried: never },
-  ) => void
-    ? Name
-    : never
-}[keyof Functions & string]
+/**
+ * The names of the functions that `onFailure` may name. They may state the types of `args` and `carried`.
+ * The compiler first checks the options before it has inferred any function that may use `this`, so any name passes then.
+ */
+export type FailureHandlerName<Functions> = [keyof Functions] extends [never]
+  ? string
+  : {
+      [Name in keyof Functions & string]: Functions[Name] extends (
+        error: CardumenError,
+        run: FailedRun & { readonly args: never; readonly carried: never },
+      ) => void
+        ? Name
+        : never
+    }[keyof Functions & string]
 
 const optionNames = [...declaredNames, 'limits', 'steps']
 
