@@ -80,8 +80,7 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
   const { moduleUrl, functionName, terms, traceContext, journal, inbox } = run
   const flags =
     bit(1, run.code !== 'same') |
-    bit(2, run.untouched === 'unclaimed') |
-    bit(4, run.untouched !== undefined) |
+    bit(2, run.isUntouched) |
     bit(8, run.isAwaited) |
     bit(16, isShared) |
     bit(32, run.mayPin) |
@@ -122,7 +121,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     key: args[0],
     input: args[1],
     code: (flags & 1) === 0 ? 'same' : (flags & 64) > 0 ? 'older' : (flags & 128) > 0 ? 'unknown' : 'changed',
-    untouched: (flags & 2) > 0 ? 'unclaimed' : (flags & 4) > 0 ? 'claimed' : undefined,
+    isUntouched: (flags & 2) > 0,
     isAwaited: (flags & 8) > 0,
     isThreadShared: (flags & 16) > 0,
     mayPin: (flags & 32) > 0,

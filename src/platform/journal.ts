@@ -283,11 +283,11 @@ export interface RunHistory {
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
   /**
-   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. `unclaimed`:
-   * this member's claim is not stored yet, and no step begins before `Execution.claimed`.
+   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. No step
+   * then begins before `Execution.claimed`.
    */
-  readonly untouched?: 'unclaimed' | 'claimed' | undefined
-  /** An unclaimed run gets its origin later, through `Execution.claimed`. */
+  readonly isUntouched?: boolean | undefined
+  /** An untouched run gets its origin later, through `Execution.claimed`. */
   readonly origin?: RunOrigin | undefined
   /** If the function is pinned, the run needs a pin before it goes on. */
   readonly mayPin?: boolean | undefined

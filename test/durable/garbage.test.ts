@@ -22,7 +22,7 @@ async function execute(body?: (context: StepContext) => unknown): Promise<unknow
   const { promise, resolve } = Promise.withResolvers<ReplayEnd>()
   const history = { key: 'k', input: encode([]), journal: [], inbox: [], code: 'same' as const, valueBytesMax: 100 }
   const replayer = executionOf(
-    { ...history, untouched: body ? undefined : 'unclaimed' },
+    { ...history, isUntouched: body === undefined },
     {
       clock: hostClock,
       system: undefined as never,

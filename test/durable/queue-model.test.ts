@@ -6,39 +6,16 @@ import { root } from '../../scripts/tools.ts'
 import { join } from '../../src/cardumen.ts'
 import { backUpSnapshot, lockState } from '../../src/engines/sqlite/backup.ts'
 import { stateFolderOf } from '../../src/node/local/state-folder.ts'
-import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
 import { runCommand } from '../cli/fixtures/command-runner.ts'
 import { slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
 import { isThorough, sample, type SkipOptions, slow } from '../support/effort.ts'
 import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
-import { moveSystem } from '../support/simulated-move.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
-import { membersMax, playQueueModel, playUnequalDistances, type Site } from './fixtures/queue-model.ts'
-
-type Play = (site: Site) => Promise<void>
+import { type Play, playQueueModel, playUnequalDistances, simulated } from './fixtures/queue-model.ts'
 
 const seeds = Number(process.env['SEEDS'] ?? 1)
-
-function simulated(play: Play): Promise<void> {
-  return playOnHosts(
-    async (world) => {
-      const unused = [...world.names]
-      const mover = unused.pop() as string
-      await play({
-        move: (kind) => world.on(mover, (system) => moveSystem(system, kind)),
-        async join(release) {
-          const name = unused.shift() as string
-          world.system(name).internals.versions.release = release
-          return (act) => world.on(name, act)
-        },
-        until: (holds, what) => world.until(holds, { withinMs: 120_000, what }),
-      })
-    },
-    { members: membersMax, hosts: 1, sites: 1 },
-  )
-}
 
 async function command(home: string, ...words: readonly string[]): Promise<void> {
   const args = ['--home', home, ...words]

@@ -264,8 +264,8 @@ describe('a cancelled run', () => {
 
   it('is not called if nothing of it has begun', async () => {
     const run = new VirtualRun(() => assert.fail('called'))
-    assert.equal((await run.finish({ cancel: 'cancelled', untouched: 'claimed' }))?.kind, 'cancelled')
-    const ending = run.execute({ untouched: 'claimed' })
+    assert.equal((await run.finish({ cancel: 'cancelled', isUntouched: true }))?.kind, 'cancelled')
+    const ending = run.execute({ isUntouched: true })
     run.execution?.cancel('cancelled')
     assert.equal((await ending).kind, 'cancelled')
   })

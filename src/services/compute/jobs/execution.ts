@@ -91,7 +91,7 @@ export class JobExecution implements Execution, PoolRun {
     this.#events = events
     this.#deadlineAtMs = deadlineAtMs
     this.#key = request.key
-    this.#isUntouched = request.untouched !== undefined
+    this.#isUntouched = request.isUntouched === true
     const leftMs = deadlineAtMs === undefined ? Infinity : deadlineAtMs - clock.wallMs()
     const cancel = request.cancel ?? (leftMs > 0 ? undefined : 'timed-out')
     this.#job = submit(this, cancel)

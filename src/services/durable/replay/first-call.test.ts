@@ -25,7 +25,7 @@ function execute(
     },
     onEnd: (end, replayer) => resolve([end, replayer !== undefined]),
   }
-  const execution = executionOf({ ...history, untouched: 'unclaimed' }, thread as ReplayThread)
+  const execution = executionOf({ ...history, isUntouched: true }, thread as ReplayThread)
   execution.start(() => work(execution))
   return promise
 }

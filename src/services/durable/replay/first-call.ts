@@ -30,8 +30,8 @@ const lazyStep: ProxyHandler<() => FirstCall> = {
 }
 
 export function executionOf(history: RunHistory, thread: ReplayThread): ThreadExecution {
-  const { untouched, journal, resumes, cancel, earlierEvents } = history
-  const isNew = untouched === 'unclaimed' && journal.length === 0
+  const { isUntouched, journal, resumes, cancel, earlierEvents } = history
+  const isNew = isUntouched === true && journal.length === 0
   return isNew && (resumes ?? cancel ?? earlierEvents) === undefined
     ? new FirstCall(history, thread)
     : Replayer.of(history, thread)

@@ -266,7 +266,7 @@ export class Replayer {
     this.#history = history
     this.#thread = thread
     this.#cancelReason = history.cancel
-    this.#isUnclaimed = history.untouched === 'unclaimed'
+    this.#isUnclaimed = history.isUntouched === true
     this.#origin = history.origin
     this.#exceeded = undefined
     this.#turns.resume()
@@ -287,7 +287,7 @@ export class Replayer {
   /** Calls the function synchronously, unless an earlier execution has already called it. */
   start(target: DurableFunction): void {
     if (this.#history.resumes !== undefined && this.#target === undefined) return this.#executeAgain()
-    if (this.#cancelReason !== undefined && this.#history.untouched !== undefined) return this.#endCancelled()
+    if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
     this.#needsPin = this.#history.mayPin === true && isPinned(target)
     // A run with records is pinned only when they have been found to fit.
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })

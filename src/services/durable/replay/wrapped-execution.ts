@@ -196,7 +196,7 @@ class WrappedExecution implements Executing {
   /** Call this while only the wrapper is at work. If it hangs, it must not keep the run from ending. */
   #limitWrapper(): void {
     if (this.#isClosed) return
-    const { key, attemptLimit, untouched } = this.#history
+    const { key, attemptLimit, isUntouched } = this.#history
     const reason = this.#cancelReason
     const end = this.#innerEnd
     const giveUpAfter = (delayMs: number, outcome: () => Outcome): void => {
@@ -206,7 +206,7 @@ class WrappedExecution implements Executing {
       )
     }
     const remark = 'The middleware was still running.'
-    if (reason !== undefined && end === undefined && untouched !== undefined)
+    if (reason !== undefined && end === undefined && isUntouched === true)
       giveUpAfter(0, () => outcomeOfCancellation(key, reason))
     else if (reason !== undefined && this.#wrapping.around !== undefined)
       this.#cancelTimer = this.#thread.clock.after(wrapperMsMax, this.#overdue.resolve)

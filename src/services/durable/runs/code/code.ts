@@ -6,7 +6,7 @@ import type { ExpectedVersion } from '../../../compute/client.ts'
 import type { FailedRun, WorkRun } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
 import type { Slots } from './slots.ts'
-import { hasRecords, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
+import { hasRecords, isUntouched, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
 import type { Declaration, LimitsReview } from './declarations.ts'
 
 interface Executable extends Pin {
@@ -41,17 +41,10 @@ export type Code =
 /** `absent`: this member has only bundles of the module, and nothing for a run without a pin. */
 export type OfferedCode = Code | { readonly kind: 'absent'; readonly version: '' }
 
-/**
- * @param isUntouched - no step can have begun, although the row may have `hasSteps` already.
- * @param isOlder - the code comes before the run's latest version in the order of releases.
- */
-export function compareCode(
-  row: RunRow,
-  code: Code,
-  { isUntouched, isOlder }: { readonly isUntouched: boolean; readonly isOlder: boolean },
-): Pick<RunHistory, 'code' | 'wasCutOff'> {
+/** @param isOlder - the code comes before the run's latest version in the order of releases. */
+export function compareCode(row: RunRow, code: Code, isOlder: boolean): Pick<RunHistory, 'code' | 'wasCutOff'> {
   // Earlier releases count a loss, but do not write `cutOffAt`.
-  const wasCutOff = !isUntouched && (row.losses > 0 || row.cutOffAt === journalEndOf(row))
+  const wasCutOff = !isUntouched(row) && (row.losses > 0 || row.cutOffAt === journalEndOf(row))
   if (!hasRecords(row)) return { code: wasCutOff ? 'unknown' : 'same', wasCutOff }
   if (row.versions.some((version) => version !== code.version))
     return { code: isOlder ? 'older' : 'changed', wasCutOff }

@@ -26,23 +26,19 @@ interface Resolution {
  * Call this before the run's first execution. If the run gets a queue, it is given up to wait for its turn there. It fails
  * if a start that knew the defaults would have been refused.
  */
-export async function applyDefaults(
-  record: RunRecord,
-  defaults: RunDeclaration,
-  wasUntouched: boolean,
-): Promise<unknown> {
+export async function applyDefaults(record: RunRecord, defaults: RunDeclaration): Promise<unknown> {
   try {
-    return await resolveLate(record, defaults, wasUntouched)
+    return await resolveLate(record, defaults)
   } catch (error) {
     if (!isCardumenError(error, 'option-invalid') && !isCardumenError(error, 'run-exists')) throw error
     return await record.settle({ kind: 'failed', entries: [], value: encode(error) })
   }
 }
 
-async function resolveLate(record: RunRecord, defaults: RunDeclaration, wasUntouched: boolean): Promise<unknown> {
+async function resolveLate(record: RunRecord, defaults: RunDeclaration): Promise<unknown> {
   const { key, row, context } = record
   // A run that may have used a step key or an offset of its events keeps them.
-  const mayHaveBegun = !wasUntouched || row.hasOutput === true
+  const mayHaveBegun = !isUntouched(row) || row.hasOutput === true
   const lacksKey = defaults.fromArguments?.key !== undefined && hasProvisionalKey(record)
   if (lacksKey && mayHaveBegun)
     context.member.notices.tell(
@@ -53,11 +49,7 @@ async function resolveLate(record: RunRecord, defaults: RunDeclaration, wasUntou
   const fields = resolvedFields({ key, row }, settings, mayHaveBegun)
   if (!isMoving) return await record.update(fields)
   const sinceMs = 'sinceMs' in row.state ? row.state.sinceMs : row.startedAtMs
-  return await record.write([], {
-    ...fields,
-    hasSteps: wasUntouched ? undefined : row.hasSteps,
-    state: enter.ready('release', sinceMs),
-  })
+  return await record.write([], { ...fields, state: enter.ready('release', sinceMs) })
 }
 
 /**

@@ -45,7 +45,7 @@ export async function passToKey(record: RunRecord, key: string, settings: Partia
   const value = encode(new CardumenError('cancelled', message))
   const state = enter.ended('end', record.nowMs, { kind: 'cancelled', value, successor: { key, runId } })
   const noNews = changeOfRun({ key: record.key, ifParts: [{ name: bellPart, version: 0 }] })
-  await record.update({ state, hasSteps: undefined }, together(start, noNews))
+  await record.update({ state }, together(start, noNews))
   if (record.row.state.kind === 'running') await record.refreshInbox()
 }
 
@@ -74,7 +74,6 @@ async function successorOf(
   const fresh = {
     ...started,
     versions: [],
-    hasSteps: undefined,
     instance: undefined,
     given: undefined,
     place: undefined,

@@ -62,8 +62,6 @@ export class OwnedRun {
   /** Until this time, the run may begin without checking for a pause or a cancellation (`../control/fresh-claims.ts`). */
   #freshUntilMs: number
   #looks = 0
-  /** No step can have begun, although the row may have `hasSteps` already. */
-  #isUntouched: boolean
   #isFailureFinal = false
 
   constructor(
@@ -74,11 +72,11 @@ export class OwnedRun {
     freeSlot: () => void,
   ) {
     this.#parked = parked
-    this.#isUntouched = claimed.wasUntouched
     this.#freshUntilMs = claimed.sentAtMs + claimFreshMs
     this.#freeSlot = freeSlot
     this.#trial = trial
     this.#record = new RunRecord(context, claimed.run, claimed.parts)
+    if (claimed.wasUntouched) this.#record.setGuessAside()
     if (trial !== undefined) trial.onOver = () => this.#record.wakeup.wake()
   }
 
@@ -142,8 +140,7 @@ export class OwnedRun {
     const record = this.#record
     if (own === undefined) return record.release()
     const { row, cancelReason } = record
-    this.#isUntouched ||= isUntouched(row)
-    if (cancelReason !== undefined && this.#isUntouched)
+    if (cancelReason !== undefined && isUntouched(row))
       return record.settle(outcomeOfCancellation(record.key, cancelReason))
     if (cancelReason !== undefined && hasLostTooOften(row))
       return stop(record, `The run lost its thread or member ${row.losses} times in a row.`)
@@ -151,7 +148,7 @@ export class OwnedRun {
     if (row.given !== undefined && own.kind === 'work' && !hasRecords(row) && row.continuation === undefined) {
       const defaults = own.defaultsOf(row.functionName)
       if (defaults !== undefined && (row.place !== undefined || Object.keys(defaults).length > 0))
-        return applyDefaults(record, defaults, this.#isUntouched)
+        return applyDefaults(record, defaults)
     }
     if (own.kind !== 'absent' && (row.pin ?? own).version === own.version) return this.#executeWith(own)
     return bundleOrSetAside(record, own).then((bundle) => bundle && this.#executeWith(bundle))
@@ -251,8 +248,8 @@ export class OwnedRun {
     const record = this.#record
     const { row, inbox } = record
     const { deadlineAtMs, traceContext, continuation } = row
-    const isUnclaimed = isUntouched(row)
-    const relation = compareCode(row, code, { isUntouched: this.#isUntouched, isOlder: past.isOlder })
+    const hasNoStep = isUntouched(row)
+    const relation = compareCode(row, code, past.isOlder)
     // Record the cut-off now: it may be known only from the count of losses, which a wait resets.
     if (relation.wasCutOff === true) record.onCutOff()
     record.code = code
@@ -278,8 +275,8 @@ export class OwnedRun {
       attemptLimit: hasLimits ? attemptLimitOf(row) : undefined,
       cancel: record.isCancelAsked ? 'cancelled' : undefined,
       valueBytesMax: contentBytesMax,
-      untouched: isUnclaimed ? 'unclaimed' : this.#isUntouched ? 'claimed' : undefined,
-      origin: isUnclaimed ? undefined : record.origin,
+      isUntouched: hasNoStep,
+      origin: hasNoStep ? undefined : record.origin,
       mayPin: row.pin === undefined && row.unpinnedFrom !== code.version,
       mayPark: row.staysAwake !== true,
       hasEnded: row.endedAs !== undefined,
@@ -305,7 +302,6 @@ export class OwnedRun {
   #onEnd(end: ExecutionEnd | undefined, code: Code, executionId: number): Promise<unknown> {
     const record = this.#record
     if (end?.kind === 'again' && end.needsPin === true) return this.#pin(code)
-    this.#isUntouched = false
     // The ownership is lost, and this write fails with the reason.
     if (end === undefined) return record.refreshInbox()
     if (end.kind === 'lost') return onLost(record, end.failure, code)
@@ -377,7 +373,6 @@ export class OwnedRun {
   async #onContinued(end: Extract<ExecutionEnd, { kind: 'continued' }>, code: Code): Promise<void> {
     const record = this.#record
     await record.continueAs(end, code)
-    this.#isUntouched = true
     // Without this read, a function that always continues at once would never see its inbox change.
     if (record.isInboxStale) await record.refreshInbox()
     this.#warnOfLeftovers(end.unfinished, undefined)
@@ -406,7 +401,6 @@ export class OwnedRun {
     const { functionName, input } = record.row
     const value = await record.context.retry(() => record.context.contents.load(input))
     await record.continueAs({ ...end, kind: 'continued', functionName, value }, code, { unreadStarts })
-    this.#isUntouched = true
   }
 
   /**

@@ -15,7 +15,6 @@ import type { OutputItem } from '../../../../platform/run-output.ts'
 import { idOf, isNote } from '../../journal/entries.ts'
 import type { Code } from '../code/code.ts'
 import { awaitsAny } from '../decide/decisions.ts'
-import { isUntouched } from '../state/rows.ts'
 import type { RunRecord } from './run-record.ts'
 import type { Trial } from './trial.ts'
 import { type JobFailure } from '../../../../platform/workers.ts'
@@ -23,6 +22,8 @@ import { passShared } from './undo-record.ts'
 
 /** A parked execution keeps this many lines for its next owner. */
 const heldOutputMax = 256
+/** If no step has begun by then, a guess that one will is removed from the row, where it would outlive this member. */
+const guessKeptMs = 50
 
 interface Annotation {
   readonly trouble: string | undefined
@@ -39,6 +40,7 @@ export class Relay implements ExecutionEvents {
   #entries: readonly Entry[] | undefined
   #end: ExecutionEnd | undefined
   #needsClaim = false
+  #isGuessOverdue = false
   #annotation: Annotation | undefined
 
   constructor(record: RunRecord) {
@@ -123,9 +125,14 @@ export class Relay implements ExecutionEvents {
     const { member, closed, memory } = record.context
     this.#needsClaim = false
     memory.onStepReached(record.row, code)
-    if (isUntouched(record.row)) await record.update({ hasSteps: true })
+    await record.markSteps()
     await member.ownership.whenHeld(closed)
     execution.claimed(record.origin)
+  }
+
+  #onGuessOverdue(): void {
+    this.#isGuessOverdue = true
+    this.#record.wakeup.wake()
   }
 
   #annotate(annotation: Annotation): Promise<void> {
@@ -169,6 +176,9 @@ export class Relay implements ExecutionEvents {
       record.wakeup.wake()
     })
     const stopMetering = meter.executions.add({ execution, run: record, beganMs: member.clock.now() })
+    const cancelTimer = record.hasStoredGuess
+      ? member.clock.after(guessKeptMs, () => this.#onGuessOverdue())
+      : undefined
     try {
       while (!isParked) {
         const entries = this.#entries
@@ -185,6 +195,7 @@ export class Relay implements ExecutionEvents {
         else if (record.isInboxStale) await this.#refreshInbox(execution)
         else if (trial?.isOver === true) await this.#endTrial(trial)
         else if (this.#needsClaim) await this.#claimSteps(execution, code)
+        else if (this.#isGuessOverdue && record.hasStoredGuess) await record.update({})
         else if (this.#annotation !== undefined) await this.#annotate(this.#annotation)
         else if (record.output?.isDue === true) await record.output.flush()
         else if (this.#wait !== undefined) isParked = await this.#park(this.#wait, execution)
@@ -192,6 +203,7 @@ export class Relay implements ExecutionEvents {
       }
       return 'parked'
     } finally {
+      cancelTimer?.()
       stopMetering()
       stopListening()
       if (!isParked) this.#close(execution)

@@ -466,7 +466,19 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   if (facts.keepsSlot) row.keepsSlot = true
   if (tags !== undefined && tags.length > 0) row.tags = tags
   if (row.continuation !== undefined) row.continuation = { ...row.continuation, input: continued }
+  if (row.hasSteps === true && hasFailedWithoutStep(row)) row.hasSteps = undefined
   return row
+}
+
+/**
+ * Releases up to 0.5.0 have kept `hasSteps` in the rows of jobs whose function had steps only in other jobs. A step
+ * that has begun leaves a record or a cut-off by the time its attempt has failed, so a row without either has none.
+ */
+function hasFailedWithoutStep(row: RunRow): boolean {
+  const { state, failures, cutOffAt, losses } = row
+  if (hasRecords(row) || cutOffAt !== undefined || losses > 0) return false
+  if (state.kind !== 'waiting') return state.kind === 'failed'
+  return failures !== undefined && state.messages?.length === 0 && state.trouble === undefined
 }
 
 function unpackedRow(packed: PackedDetails, facts: RunFacts, input: StoredValue): DraftRow {
