@@ -278,6 +278,8 @@ export interface RunHistory {
   readonly wasCutOff?: boolean | undefined
   /** The previous execution has ended with this flag, so no attempt follows if the function throws. Only for a work. */
   readonly isFailureFinal?: boolean | undefined
+  /** The first argument is the error of a failed run, whose cause must be revived. Only for a work. */
+  readonly isHandler?: boolean | undefined
   /** The encoded value for the middleware. Only for a work. */
   readonly carried?: Uint8Array | undefined
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */

@@ -264,6 +264,7 @@ export class Wiring {
     this.#reports = new FailureReports({
       background: member.background,
       clock: member.clock,
+      engine: member.engine,
       contents: this.contents,
       workers,
       log: machine.logFailure,

@@ -83,6 +83,7 @@ export interface RunStart {
   readonly parent?: MemoryRun | undefined
   /** It is a failure handler, or descends from one. */
   readonly isOfHandler?: boolean | undefined
+  readonly isHandler?: boolean | undefined
 }
 
 const runsByJob = new WeakMap<object, MemoryRun>()
@@ -293,6 +294,7 @@ export class MemoryRun {
       carried: this.carried,
       cancel: reason,
       isAwaited: this.#parent !== undefined,
+      isHandler: this.call.input === this.#start.input ? this.#start.isHandler : undefined,
       valueBytesMax: contentBytesMax,
       generation: this.#generation,
       ...this.#facts,
@@ -573,6 +575,7 @@ export class MemoryRun {
       input,
       settings: { ...settings, carried: this.carried },
       isOfHandler: true,
+      isHandler: true,
     })
     this.handler.setDeadline(deadlineMs)
   }

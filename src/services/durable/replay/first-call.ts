@@ -30,9 +30,9 @@ const lazyStep: ProxyHandler<() => FirstCall> = {
 }
 
 export function executionOf(history: RunHistory, thread: ReplayThread): ThreadExecution {
-  const { isUntouched, journal, resumes, cancel, earlierEvents } = history
+  const { isUntouched, journal, resumes, cancel, earlierEvents, isHandler } = history
   const isNew = isUntouched === true && journal.length === 0
-  return isNew && (resumes ?? cancel ?? earlierEvents) === undefined
+  return isNew && (resumes ?? cancel ?? earlierEvents ?? isHandler) === undefined
     ? new FirstCall(history, thread)
     : Replayer.of(history, thread)
 }

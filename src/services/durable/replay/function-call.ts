@@ -35,7 +35,7 @@ import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './scopes.ts'
 import { SkippedSteps } from './skipped-steps.ts'
-import type { KnownClasses } from './step-errors.ts'
+import type { KnownClasses, StepErrors } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
 import { type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
 import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
@@ -69,9 +69,14 @@ export interface Caller extends LiveContext {
   onAsked(step: PendingStep): void
 }
 
-/** `run-ends.ts` cuts stored stack traces at this function's name. */
-export function callDurableFunction(target: DurableFunction, input: Uint8Array): unknown {
-  return target(...(decodeCopy(input) as unknown[]))
+/**
+ * `run-ends.ts` cuts stored stack traces at this function's name.
+ * @param errors - set for a failure handler.
+ */
+export function callDurableFunction(target: DurableFunction, input: Uint8Array, errors?: StepErrors): unknown {
+  const args = decodeCopy(input) as unknown[]
+  errors?.reviveCauseOf(args[0])
+  return target(...args)
 }
 
 /** Where a step is asked for. */
@@ -174,12 +179,13 @@ export class FunctionCall {
     this.name = this.target?.functionName ?? target.name
   }
 
-  async call(target: DurableFunction, input: Uint8Array): Promise<void> {
+  async call(target: DurableFunction, { input, isHandler }: Pick<RunHistory, 'input' | 'isHandler'>): Promise<void> {
+    const errors = isHandler === true ? this.#caller.errors : undefined
     wrapRaces()
     try {
       if (isGeneratorFunction(target))
         throw new TypeError('A generator cannot be a durable function: use an async function.')
-      this.onReturned({ result: await withStep(this.step, () => callDurableFunction(target, input)) })
+      this.onReturned({ result: await withStep(this.step, () => callDurableFunction(target, input, errors)) })
     } catch (error) {
       this.onReturned({ error })
     }

@@ -301,7 +301,7 @@ export class Replayer {
     this.#rehearsals = mayRehearse || this.#call.scopes !== undefined ? this.#rehearsalsOf(target) : undefined
     if (this.#target !== undefined) return
     this.onCalled(target)
-    void this.#call.call(target, this.#history.input)
+    void this.#call.call(target, this.#history)
   }
 
   /** New steps ahead of records, recorded failures and branches can need a rehearsal, which needs the whole journal. */

@@ -74,11 +74,16 @@ export class StepErrors {
   /** Returns what the step throws. A child's failure keeps its wrapper, and has the revived value as its cause. */
   revive(record: unknown, step: StepIdentity): unknown {
     const error = asError(record)
-    if (step.type === 'call' && isError(error.cause)) error.cause = this.#revived(error.cause)
+    if (step.type === 'call') this.reviveCauseOf(error)
     const thrown = this.#revived(error)
     if (isObject(thrown)) (this.#stepOfObject ??= new WeakMap()).set(thrown, step)
     else (this.#stepOfPrimitive ??= new Map()).set(thrown, step)
     return thrown
+  }
+
+  /** Gives the error of a failed run the value that its function threw. */
+  reviveCauseOf(error: unknown): void {
+    if (isError(error) && isError(error.cause)) error.cause = this.#revived(error.cause)
   }
 
   /** The step that threw this value, or one of its causes. */

@@ -266,6 +266,11 @@ export function keyBelow(runKey: string, generation: number, step: string): stri
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`
 }
 
+/** What all keys of `keyBelow` begin with if their steps begin with `stem`, also those that are shortened. */
+export function prefixBelow(runKey: string, generation: number, stem: string): string {
+  return keyBelow(runKey, generation, stem).slice(0, keyLengthMax - 2 * sha256.outputLen - 1)
+}
+
 /** Names a step in a message. */
 export function labelOf({ type, name, occurrence }: StepIdentity): string {
   return `${type === 'step' ? type : `step.${type}`} "${name}"${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}`

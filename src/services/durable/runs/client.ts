@@ -70,6 +70,7 @@ import {
 import { cancelRuns } from './control/cancellation.ts'
 import { pinProblemOf } from './code/pins.ts'
 import { deleteRuns } from './control/deletion.ts'
+import { lateHandlerCode } from './control/late-handlers.ts'
 import { judgeAfterReviews, withoutReview } from './control/review.ts'
 import { checkStrictFilter } from './read/strict-filter.ts'
 import type { FailureReports } from './end/failure-reports.ts'
@@ -715,7 +716,7 @@ export class DurableClient implements Runs {
           : await judgeAfterReviews(this.#parts, this.#endings, run, guard)
       if (judged === undefined) return 'under-way'
       run = judged.run
-      const { refusal, warning } = judged
+      const { refusal, handlerWarning } = judged
       const hasUndoneChild = refusal !== undefined && refusal.key !== run.key
       if (refusal !== undefined && options.force !== true) return refusedRetry(key, refusal, hasUndoneChild)
       const isAdopted = await guard.write(() => versions.adopt(module))
@@ -723,9 +724,17 @@ export class DurableClient implements Runs {
         skipsUnasked: options.skipUnasked === true,
         ...(options.force === true && { isForced: options.force }),
       }
-      const isWarned = warning !== undefined && options.force !== true
-      await retryRun(member, this.#endings, isWarned ? { ...run, row: { ...run.row, warning } } : run, mode, guard)
-      if (isWarned) warn(warningCode, warning)
+      const undoWarning = options.force === true ? undefined : judged.warning
+      const warning = [undoWarning, handlerWarning].filter(Boolean).join(' ')
+      await retryRun(
+        member,
+        this.#endings,
+        warning === '' ? run : { ...run, row: { ...run.row, warning } },
+        mode,
+        guard,
+      )
+      if (undoWarning !== undefined) warn(warningCode, undoWarning)
+      if (handlerWarning !== undefined) warn(lateHandlerCode, handlerWarning)
       // If the run lacks a worker or is running, the retry has an effect only if it has adopted other code.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined))
         return isAdopted || 'no-worker'

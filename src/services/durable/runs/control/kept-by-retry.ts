@@ -8,6 +8,7 @@ import { isChildOf } from '../state/moved-runs.ts'
 import { isCancelAsked, readableJournal } from '../state/parts.ts'
 import { endOf, readableRunOf, type StoredRun } from '../state/rows.ts'
 import { unreadUndoneChildren } from '../create/children.ts'
+import { warningOfHandlers } from './late-handlers.ts'
 
 /** Why a retry needs `force`. */
 export interface RetryRefusal {
@@ -24,6 +25,7 @@ export interface RetryRefusal {
 export interface Findings {
   readonly refusal?: RetryRefusal
   readonly warning?: string
+  readonly handlerWarning?: string
   /** The keys of all descendants that are still cleaning up. The retry would continue them, but they have no verdict yet. */
   readonly cancellingKeys?: readonly string[]
 }
@@ -44,7 +46,9 @@ export async function judgeFamily(
   const verdict = judgeRetry(view, end, role)
   const obstacle = verdict?.retryObstacle
   const doubt = role === 'dropped' ? undefined : doubtOfRetry(view)
+  const handlerWarning = await warningOfHandlers(engine, run)
   const own = {
+    ...(handlerWarning !== undefined && { handlerWarning }),
     ...(verdict && { refusal: { key: run.key, run, obstacle, isCurable: obstacle && isCurable(view, obstacle) } }),
     ...(doubt && rulingOn('retry', doubt) === 'warn' && { warning: warningText(run.key, doubt) }),
   }

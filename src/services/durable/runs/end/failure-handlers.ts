@@ -15,7 +15,7 @@ import { retentionMsDefault } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, type StoredValue } from '../../../contents/interface.ts'
-import { keyBelow } from '../../replay/step-requests.ts'
+import { keyBelow, prefixBelow } from '../../replay/step-requests.ts'
 import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { RunTemplate, Starts } from '../create/starts.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
@@ -25,6 +25,7 @@ import { type EndedState, generationOf, runIdOf, type RunRow, type StoredRun } f
 import { errorOfFailure } from '../state/failure-text.ts'
 
 const hashBytes = 8
+const handlerStem = '@failure-'
 
 export interface HandlerParts {
   readonly contents: Values
@@ -43,7 +44,20 @@ export function asHandled(row: RunRow): RunRow {
 
 /** No step has such a key, since "@" is escaped in the names of steps. @param id - tells the run's failures apart. */
 export function handlerKeyOf(key: string, generation: number, id: string): string {
-  return keyBelow(key, generation, `@failure-${toHex(sha256(toUtf8(id)).subarray(0, hashBytes))}`)
+  return keyBelow(key, generation, `${handlerStem}${toHex(sha256(toUtf8(id)).subarray(0, hashBytes))}`)
+}
+
+export function handlerPrefixOf(run: StoredRun): string {
+  return prefixBelow(firstKeyOf(run), generationOf(run.row), handlerStem)
+}
+
+/** The key of the run whose failure this run handles. Undefined if it is not a handler. */
+export function handledKeyOf({
+  key,
+  row: { parent, isOfHandler, isHandler },
+}: Pick<StoredRun, 'key' | 'row'>): string | undefined {
+  const hasHandlerKey = key.startsWith(handlerStem, key.lastIndexOf('/') + 1)
+  return isHandler === true || (isOfHandler === true && hasHandlerKey) ? parent?.key : undefined
 }
 
 /** The handler's encoded arguments. If they cannot be stored together, it gets only the text of the error, and no `args`. */
@@ -83,7 +97,8 @@ export async function startOfHandler(
   const call = { module, functionName, input, deadlineMs: Infinity, retentionMs: retentionMsDefault }
   const { template, check } = await starts.declared({ ...call, carried, traceContext, given: [] })
   const spec = starts.specOf(withTagsOf(row, template), await contents.store(input, rowNameOf(key)))
-  return together(check, startOf(key, firstRow({ ...spec, parent, lineage: lineageBelow(failed), isOfHandler: true })))
+  const first = firstRow({ ...spec, parent, lineage: lineageBelow(failed), isOfHandler: true, isHandler: true })
+  return together(check, startOf(key, first))
 }
 
 /** A handler has a copy of the run's arguments, and may outlive the run. So a deletion by tag must find it too. */

@@ -10,6 +10,7 @@ import { anyOutage } from '../../../../base/temporary-errors.ts'
 import { isError, messageOf } from '../../../../base/thrown.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel, Clock } from '../../../../platform/clock.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
@@ -18,9 +19,11 @@ import { type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { OwedUndo } from '../../types.ts'
 import type { Code, LocalWork } from '../code/code.ts'
 import type { KnownWorkers } from '../code/workers.ts'
+import { updateOf } from '../state/changes.ts'
 import { errorOfFailure, failureTextOf, withRootCause } from '../state/failure-text.ts'
-import { type EndedState, queueOf, type RunRow, stoppedRun } from '../state/rows.ts'
+import { type EndedState, queueOf, readableRunsAt, type RunRow, stoppedRun } from '../state/rows.ts'
 import { newlyOwed, owingText } from '../undos/owed-undos.ts'
+import { handledKeyOf } from './failure-handlers.ts'
 
 /** In each period, a function gets this many lines about failed runs, and one that sums up the rest. */
 const linesMax = 20
@@ -33,6 +36,7 @@ export type LogFailure = (text: string, fields: Fields) => void
 
 interface Parts extends BackgroundOwner {
   readonly clock: Clock
+  readonly engine: Engine
   readonly contents: Values
   readonly workers: KnownWorkers
   readonly log: LogFailure | undefined
@@ -56,6 +60,8 @@ export class FailureReports {
    * @param before - the row that the commit has replaced. What that says has been reported already.
    */
   onStored(key: string, row: RunRow, code?: Code, before?: RunRow): void {
+    if (row.isOfHandler === true && before?.endedAs === undefined)
+      this.#track(this.#reportIfLate(key, row).catch(reportAs(this.#parts, 'report a late failure handler', anyOutage)))
     if (!isFailure(row) && row.owedUndos === undefined) return
     const work = code?.kind === 'work' ? code : this.#workOf(row)
     if (isFailure(row) && before?.endedAs === undefined) this.#track(this.#report(key, row, work))
@@ -122,6 +128,19 @@ export class FailureReports {
     const text = `The run ${JSON.stringify(key)} ${subject}: ${withRootCause(cause, error)}`
     this.#print(`runs ${subject}`, text, { module, functionName, state }, key, error.cause)
     await work?.onFailed?.(error, { ...(await this.#workRunOf(key, row)), state })
+  }
+
+  /** A retry warns only of the handlers that it finds, and a new start or another attempt of a parent looks for none. */
+  async #reportIfLate(key: string, row: RunRow): Promise<void> {
+    const { module, functionName, state } = row
+    const handledKey = handledKeyOf({ key, row })
+    if (handledKey === undefined || (state.kind !== 'done' && state.kind !== 'failed')) return
+    const [run] = await readableRunsAt(this.#parts.engine, [handledKey])
+    if (run?.row.state.kind !== 'done' || run.row.state.atMs > state.atMs) return
+    const subject = `${oneLine(functionName)} in ${module} ended after`
+    const warning = `The failure handler ${subject} the run ${JSON.stringify(handledKey)} had succeeded. Check whether ${JSON.stringify(key)} has overwritten that success.`
+    this.#print(`handlers ${subject} a success`, warning, { module, functionName }, handledKey, undefined)
+    if (run.row.warning === undefined) await this.#parts.engine.transact(updateOf(run, { warning }))
   }
 
   async #reportOwed(key: string, row: RunRow, undos: readonly OwedUndo[], work: LocalWork | undefined): Promise<void> {

@@ -262,6 +262,7 @@ export class OwnedRun {
       terms: code.kind === 'work' ? undefined : code.terms,
       traceContext,
       carried: row.carried,
+      isHandler: continuation === undefined ? row.isHandler : undefined,
       deadlineAtMs: hasLimits ? deadlineAtMs : undefined,
       input: past.input,
       journal: past.journal,

@@ -27,6 +27,7 @@ import {
   type StoredRun,
   unknownRun,
 } from '../state/rows.ts'
+import { lateHandlerCode, warningOfHandlers } from '../control/late-handlers.ts'
 import { type KeptUndos, undosKeptByFork } from './kept-by-fork.ts'
 import type { Started, StartParts } from '../create/starts.ts'
 
@@ -66,6 +67,8 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
     if (!(await copy(parts, fork, source, entries, undos, guard))) continue
     if (undos.doubt !== undefined) warn(warningCode, warningText(key, undos.doubt))
+    const handlerWarning = await warningOfHandlers(engine, source)
+    if (handlerWarning !== undefined) warn(lateHandlerCode, handlerWarning)
     return { isNew: true, runId: startId }
   }
 }

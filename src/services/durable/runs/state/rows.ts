@@ -125,6 +125,8 @@ export interface RunSpec extends Retention {
   readonly lineage?: Lineage
   /** The run is a failure handler or descends from one, so its own failure starts none. */
   readonly isOfHandler?: true
+  /** The run is a failure handler. Those that 0.5.0 has started lack this, and so keep the branches that they took. */
+  readonly isHandler?: true
   /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
   /** Set if the key may be reused. The run's generations and offsets count from this number (`../create/key-reuse.ts`). */
