@@ -39,6 +39,8 @@ export interface Staging {
   endedAmong(transactions: readonly string[]): Promise<readonly string[]>
   /** The first committed rows, in the order in which they were added. */
   read(lanes: Lanes): Promise<readonly StagedRow[]>
+  /** The lanes that begin with the prefix and have a committed row, as of one moment. */
+  lanes(prefix: string): Promise<readonly string[]>
   remove(ids: readonly string[]): Promise<void>
   count(): Promise<number>
   /** While there are rows and the engine object has a watch, the listener is called at least every few seconds. */

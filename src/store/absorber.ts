@@ -261,7 +261,7 @@ const damaged: Applier = {
   apply: () => Promise.reject(new CardumenError('state-damaged', 'Its content cannot be read.')),
 }
 
-function writeOf({ id, value }: StagedRow): StagedWrite {
+export function writeOf({ id, value }: StagedRow): StagedWrite {
   const unreadable = { kind: 'damaged', subject: `row ${id}`, bytes: empty }
   try {
     const write = decodeRow({ key: id, value }) as StagedWrite

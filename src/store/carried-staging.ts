@@ -13,6 +13,7 @@ export function carriedStaging(engine: Engine): Staging {
     addIn: refuse,
     add: refuse,
     endedAmong: refuse,
+    lanes: refuse,
     onRows: () => undefined,
     async read({ only, except }) {
       for await (const { entries } of pagesOf(engine, carriedPrefix)) {

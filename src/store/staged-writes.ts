@@ -9,16 +9,18 @@
 import { reportAs } from '../base/background-errors.ts'
 import { toHex } from '../base/bytes.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
+import { chunksOf } from '../base/chunks.ts'
 import type { Signal } from '../base/signal.ts'
 import { anyOutage, engineOutage } from '../base/temporary-errors.ts'
 import { settlesWithin, sleep, timerMsMax } from '../kernel/sleep.ts'
 import type { Cancel } from '../platform/clock.ts'
 import type { StagedRow } from '../platform/staging.ts'
-import { Absorber, type AbsorberParts } from './absorber.ts'
+import { Absorber, type AbsorberParts, writeOf } from './absorber.ts'
 import { type Request, request, type WriteGuard } from './request.ts'
 import { decodeRow, encodeRow } from './rows.ts'
 import { refusedPrefix, type RefusedWrite, stagedBellKey, type StagedWrite } from './staged-rows.ts'
 
+const lanesAtOnce = 256
 const askMsMin = 2
 const askMsMax = 1_000
 /** The delay before the next poll is this share of the transaction's age. */
@@ -113,6 +115,17 @@ export class StagedWrites {
   /** Makes the committed rows of the lane take effect, as far as this process can. @throws CardumenError what the engine throws. */
   async catchUp(lane: string): Promise<void> {
     await this.#absorber.absorb([lane])
+  }
+
+  /** Like `catchUp` for many lanes. Resolves to the writes that are left. */
+  async catchUpAll(lanes: readonly string[], signal: Signal): Promise<StagedWrite[]> {
+    const left: StagedWrite[] = []
+    for (const only of chunksOf(lanes, lanesAtOnce)) {
+      if (signal.aborted) throw signal.reason
+      if ((await this.#absorber.absorb(only)) === 'done') continue
+      for (const lane of only) left.push(...(await this.#parts.staging.read({ only: [lane], except: [] })).map(writeOf))
+    }
+    return left
   }
 
   /**

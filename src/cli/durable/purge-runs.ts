@@ -1,4 +1,4 @@
-/** `cardumen work runs --purge`. It joins only to waive undos, since a full etcd would refuse that. */
+/** `cardumen work runs --purge`. It joins only to waive undos or to apply staged starts, since a full etcd would refuse that. */
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { NodeReport } from '../../engines/etcd/inspector.ts'
@@ -13,7 +13,7 @@ import type { RunDeletion, RunFilter, RunSummary } from '../../services/durable/
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { joinExisting, openExisting } from '../shell/joined.ts'
+import { joinExisting, joinUnlessFull, openExisting } from '../shell/joined.ts'
 import { confirmMany, mayAsk } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
@@ -34,6 +34,11 @@ const keptShownMax = 5
 /** Failed runs can still be retried, so they stay unless the key or the state names them, or undos are waived. */
 export async function purge(options: PurgeOptions, filter: RunFilter, key: string | undefined): Promise<number> {
   await using engine = await openExisting(options)
+  // A staged start would otherwise find its key free, and repeat the work of a purged run.
+  if (((await engine.staging?.count()) ?? 0) > 0) {
+    await using member = await joinUnlessFull(options)
+    await member?.internals.runs.committed.apply({ timeoutMs: Infinity })
+  }
   const named = key === undefined ? undefined : await runsOfKey(engine, key)
   // This throws if the run is damaged, or if the key names nothing.
   if (key !== undefined && !named?.some(({ movedFrom }) => movedFrom === key))

@@ -154,6 +154,7 @@ export const runsCommand = defineCommand({
     if (options.fork !== undefined) return await fork(options, key, options.fork)
     if (verbOf(options) !== undefined && (key === undefined || !options.dryRun)) {
       await using system = await joinExisting(options)
+      if (key === undefined) await applyCommittedStarts(system, options)
       if (key === undefined && options.descendants) return await cancelWithDescendants(system, options)
       if (key === undefined) return await changeAll(system, options)
       return (await change(system.runs, key, options)) ? exitCode.ok : exitCode.failed
@@ -171,6 +172,16 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
   const { newKey, occurrence, force } = options
   const run = await system.runs.get(key).fork(step, { key: newKey, occurrence, force })
   print(options.json === true ? JSON.stringify({ key: run.key, forkedFrom: key, isNew: run.isNew }) : run.key)
+}
+
+/** The command changes the runs that it has listed, so it cannot wait for a start that is held. */
+async function applyCommittedStarts({ internals }: System, options: Options): Promise<void> {
+  const { mayMatch } = await import('../../services/durable/runs/client.ts')
+  for (const start of await internals.runs.committed.apply({ timeoutMs: Infinity }))
+    if (mayMatch(start, filterOf(options)))
+      note(
+        `The start of ${shellWord(start.claim.key)} has yet to take effect, so it is left out: repeat the command later.`,
+      )
 }
 
 function finderOf({ runs, internals }: System, { stuck }: Options): Finder {

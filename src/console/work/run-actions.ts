@@ -3,7 +3,6 @@ import { parseExactJson } from '../../base/exact-json.ts'
 import { changeQuietly, exclusionsFor } from '../../admin/run-changes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
-import type { Member } from '../../kernel/member.ts'
 import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
 import type { Exclusion } from '../../services/durable/types.ts'
@@ -52,7 +51,7 @@ export function actorOf(
   if (action === 'runNow') return (key) => changeQuietly(runs, key, { runNow: true })
   if (action === 'retryUndos' || action === 'waiveUndos')
     return (key) => changeQuietly(runs, key, { undos: { action, step: given.name, occurrence } })
-  if (action === 'delete') return (key) => deleteRun(internals.member, key, given.waiveUndos === true)
+  if (action === 'delete') return (key) => deleteRun(internals, key, given.waiveUndos === true)
   if (name === '')
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork')
@@ -94,8 +93,13 @@ export function takesDescendants({ action, descendants }: RunAction): boolean {
  * Runs that have moved aside from the key stay, since the list shows them by themselves. The page cannot name the
  * descendants that would be left behind, so a run stays until all of those can go with it.
  */
-async function deleteRun(member: Member, text: string, waivesUndos: boolean): Promise<ChangeAnswer> {
+async function deleteRun(
+  { member, runs }: System['internals'],
+  text: string,
+  waivesUndos: boolean,
+): Promise<ChangeAnswer> {
   const key = keyOfText(text)
+  await runs.committed.apply({}, key)
   const waivedBy = waivesUndos ? member : undefined
   const preview = new Deletion(member.engine, { waivedBy, onWouldDelete: () => undefined })
   for (const deletion of [preview, new Deletion(member.engine, { waivedBy })]) {

@@ -144,6 +144,14 @@ export class StagingTable implements Staging {
     return rows.map(({ id, lane, value }) => ({ id, lane: decodeURI(lane), value: plainView(value) }))
   }
 
+  async lanes(prefix: string): Promise<readonly string[]> {
+    const rows = await this.#read<{ lane: string }>(
+      'select distinct lane from @.staged where position > $1 and starts_with(lane, $2::text)',
+      [this.floor.position, escaped(prefix)],
+    )
+    return rows.map(({ lane }) => decodeURI(lane))
+  }
+
   /**
    * Waits for rows that another process is removing. All processes lock rows in the same order, which avoids deadlocks.
    */

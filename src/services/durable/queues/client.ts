@@ -35,10 +35,12 @@ import type { Resource } from '../../naming/resources/interface.ts'
 import {
   anyWorkerOf,
   checkChangeOptions,
+  type CommittedStarts,
   flawOf,
   foundPages,
   isUnreadable,
   type LimitsReview,
+  mayJoinQueue,
   readableRunOf,
   type RunCallOptions,
   type Runs,
@@ -79,7 +81,7 @@ interface Parts {
   readonly member: Member
   readonly contents: Values
   readonly resources: Resources
-  readonly runs: Runs
+  readonly runs: Runs & { readonly committed: CommittedStarts }
   /** The `Queues` of the system's current member. Handles that were opened on an earlier member use it too. */
   latest(this: void): Queues
 }
@@ -363,11 +365,26 @@ class QueueClient implements Queue {
     checkOptionNames('empty', options, ['all', 'signal', 'timeoutMs'])
     const { all = false, ...wait } = options
     checkFlag('all', all)
-    const { id, ask } = await this.#open(steer, wait)
+    const queue = await this.#open(steer, wait)
+    const { committed } = this.#parts().runs
+    const held = (await committed.apply(wait)).filter((start) => mayJoinQueue(start, queue.id))
+    yield* this.#cancelJobs(queue, all, wait, () => true)
+    if (held.length === 0) return
+    await committed.untilApplied(held, wait)
+    yield* this.#cancelJobs(queue, all, wait, (key) => held.some(({ claim }) => claim.key === key))
+  }
+
+  async *#cancelJobs(
+    { id, ask }: { readonly id: string; readonly ask: Ask },
+    all: boolean,
+    wait: RunCallOptions,
+    isMeant: (key: string) => boolean,
+  ): AsyncGenerator<readonly EmptiedJob[]> {
     const parts = this.#parts()
+    const removal = new Removal(parts, id, ask)
     // With `all`, awaited children are left for the second pass. A parent must be cancelled before its children, or it
     // would treat their cancellation as a failure.
-    for await (const keys of new Removal(parts, id, ask).empty(({ parent }) => !all || parent?.awaits !== true))
+    for await (const keys of removal.empty(({ key, row }) => isMeant(key) && (!all || row.parent?.awaits !== true)))
       yield keys.map((key) => ({ key, outcome: true }))
     if (!all) return
     const cancel = async (key: string): Promise<EmptiedJob> => {
@@ -375,7 +392,7 @@ class QueueClient implements Queue {
       return { key, outcome: await isCancelled.catch(ifUnreadable) }
     }
     for await (const keys of inPages(unfinishedJobs(parts.member.engine, id), changesAtOnce))
-      yield await Promise.all(keys.map(cancel))
+      yield await Promise.all(keys.filter(isMeant).map(cancel))
   }
 
   async remove(keys: Parameters<Queue['remove']>[0], options: RunCallOptions = {}): Promise<number> {
@@ -387,6 +404,7 @@ class QueueClient implements Queue {
       let count = 0
       for await (const page of inPages(typeof held === 'string' ? [held] : held, keysPerPage)) {
         const parts = this.#parts()
+        await parts.runs.committed.apply(options)
         count += await new Removal(parts, id, ask).remove([...new Set(page.map((key) => parts.runs.get(key).key))])
       }
       return count
@@ -400,6 +418,7 @@ class QueueClient implements Queue {
     checkDuration('olderThanMs', olderThanMs)
     const { id, ask } = await this.#open(steer, options)
     const parts = this.#parts()
+    await parts.runs.committed.apply(options)
     // Without `olderThanMs`, every job qualifies, even if this clock is behind the workers' clocks.
     const untilMs = olderThanMs === 0 ? Infinity : parts.member.clock.wallMs() - olderThanMs
     return await new Removal(parts, id, ask).clean(state, untilMs)

@@ -54,7 +54,7 @@ export class Removal {
   }
 
   /** Cancels the chosen jobs that were queued before this call, and yields their keys. No job begins meanwhile. */
-  async *empty(isChosen: (row: RunRow) => boolean): AsyncGenerator<readonly string[]> {
+  async *empty(isChosen: (run: StoredRun) => boolean): AsyncGenerator<readonly string[]> {
     const { engine, clock } = this.#parts.member
     const hold = new QueueHold(this.#parts.member, this.#id)
     const beganAtMs = clock.wallMs()
@@ -62,8 +62,8 @@ export class Removal {
       await this.#ask((guard) => guard.write(() => hold.renew()))
       const beganAt = await this.#ask(() => engine.runs.latestVersion())
       // Neither test is enough alone: clocks differ, and an old job may be written again.
-      const isMeant = ({ version, row }: StoredRun): boolean =>
-        isChosen(row) && (version <= beganAt || row.startedAtMs <= beganAtMs)
+      const isMeant = (run: StoredRun): boolean =>
+        isChosen(run) && (run.version <= beganAt || run.row.startedAtMs <= beganAtMs)
       for await (const entries of askedPages(
         engine,
         this.#ask,

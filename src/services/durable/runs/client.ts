@@ -83,6 +83,7 @@ import { type OutputSource, readLog } from './output/output-reader.ts'
 import { criteriaOf } from './read/run-filter.ts'
 import { withStoredKey } from './read/short-keys.ts'
 import type { Situation } from './wait/stuck-children.ts'
+import { CommittedStarts, mayMatch } from './start/committed-starts.ts'
 import { forkRun } from './start/fork.ts'
 import { startWithMessage } from './start/start-with-message.ts'
 import { Starter } from './start/starter.ts'
@@ -150,6 +151,7 @@ export {
   readWorkerRow,
   KnownWorkers,
 } from './code/workers.ts'
+export { type CommittedStarts, mayJoinQueue, mayMatch } from './start/committed-starts.ts'
 export type { PlannedStart } from './create/planner.ts'
 export type { Declared, Destination, RunTemplate, Starts } from './create/starts.ts'
 export type { RunCallOptions, RunHandle, Runs, StartOptions } from '../types.ts'
@@ -193,6 +195,7 @@ const stagedRuns = new Lazy(() => import('./start/staged-runs.ts'))
 
 export class DurableClient implements Runs {
   readonly starts: Starts
+  readonly committed: CommittedStarts
   readonly #starter: Starter
   readonly #parts: DurableParts & { readonly starts: Starts }
   /** The runs whose results this member is waiting for. */
@@ -208,6 +211,7 @@ export class DurableClient implements Runs {
   constructor(parts: DurableParts) {
     this.starts = new Starts(parts)
     this.#parts = { ...parts, starts: this.starts }
+    this.committed = new CommittedStarts(parts.member, parts.staged)
     this.#starter = new Starter(this.#parts)
     this.#endings = new Endings(parts.member, this.#parts)
   }
@@ -368,18 +372,32 @@ export class DurableClient implements Runs {
     return await this.#cancelMany(runs, options)
   }
 
-  #cancelMany(runs: string | readonly string[] | RunFilter, options: RunCancellationOptions): Promise<RunCancellation> {
+  async #cancelMany(
+    runs: string | readonly string[] | RunFilter,
+    options: RunCancellationOptions,
+  ): Promise<RunCancellation> {
     checkOptionNames('runs.cancel', options, ['descendants', 'force', 'signal', 'timeoutMs'])
     for (const name of ['descendants', 'force'] as const)
       if (typeof (options[name] ?? false) !== 'boolean') throw invalidOption(name, options[name], 'true or false')
     const { engine } = this.#parts.member
     const parts = { ...this.#parts, find: (key: string) => this.#withRun(key, (stored) => existingRun(engine, stored)) }
-    if (typeof runs === 'string') return cancelRuns(parts, { keys: [runs] }, options)
-    if (Array.isArray(runs)) return cancelRuns(parts, { keys: runs as readonly string[] }, options)
+    if (typeof runs === 'string' || Array.isArray(runs)) {
+      await this.committed.apply(options)
+      return await cancelRuns(parts, { keys: typeof runs === 'string' ? [runs] : (runs as readonly string[]) }, options)
+    }
     const filter = runs as RunFilter
     checkStrictFilter('cancel', filter, [...filterNames, 'after'])
     checkFilter(filter)
-    return cancelRuns(parts, { filter }, options)
+    const wait = waitOf(filter, options)
+    const held = (await this.committed.apply(wait)).filter((start) => mayMatch(start, filter))
+    const first = await cancelRuns(parts, { filter }, options)
+    if (held.length === 0) return first
+    await this.committed.untilApplied(held, wait)
+    const second = await cancelRuns(parts, { filter }, options)
+    return {
+      cancelled: [...new Set([...first.cancelled, ...second.cancelled])],
+      unreadable: [...new Set([...first.unreadable, ...second.unreadable])],
+    }
   }
 
   async delete(runs: string | RunFilter, options: RunDeletionOptions = {}): Promise<RunDeletion> {
@@ -391,6 +409,9 @@ export class DurableClient implements Runs {
       checkStrictFilter('delete', runs, [...filterNames, 'after'])
       checkFilter(runs)
     }
+    await (typeof runs === 'string'
+      ? this.committed.apply(options, keyOfText(runs))
+      : this.committed.apply(waitOf(runs, options)))
     return await deleteRuns(this.#parts.member, runs, options)
   }
 
@@ -487,7 +508,11 @@ export class DurableClient implements Runs {
   ): Promise<boolean> {
     checkChangeOptions(options)
     noteWrite('run', action)
-    const answer = await this.#gate.call(options, change, 'if-not-executed')
+    const changeCommitted = async (rest: Options): Promise<true | Reason | UnchangedRun> => {
+      await this.#latest.committed.apply(rest, key)
+      return await change(rest)
+    }
+    const answer = await this.#gate.call(options, changeCommitted, 'if-not-executed')
     if (answer !== true) options.onUnchanged?.(typeof answer === 'string' ? unchangedRun(key, answer) : answer)
     return answer === true
   }
@@ -797,6 +822,13 @@ function asRolledBack(error: unknown): never {
 
 function about(action: string, key: string, { signal, timeoutMs }: RunCallOptions): Request {
   return { subject: `${action} run ${JSON.stringify(key)}`, signal, timeoutMs }
+}
+
+function waitOf(
+  filter: RunFilter,
+  { signal = filter.signal, timeoutMs = filter.timeoutMs }: RunCallOptions,
+): RunCallOptions {
+  return { signal, timeoutMs }
 }
 
 function checkFilter({ state, tag }: RunFilter): void {

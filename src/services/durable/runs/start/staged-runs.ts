@@ -32,7 +32,7 @@ import { checkSameCall, type RunTemplate, type Starts } from '../create/starts.t
 
 type Parts = MessageParts & { readonly starts: Starts }
 
-interface StagedStart extends StagedWrite {
+export interface StagedStart extends StagedWrite {
   readonly kind: 'start'
   readonly claim: Claim
   readonly template: Omit<RunTemplate, 'input'>

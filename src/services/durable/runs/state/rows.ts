@@ -390,9 +390,11 @@ export function replacedKeyOf(key: string, runId: string): string {
   return `${replacedPrefix}${runId}/${key}`
 }
 
+export const runLanePrefix = 'run '
+
 /** The staged writes of one run take effect in order. */
 export function runLaneOf(key: string): string {
-  return `run ${JSON.stringify(key)}`
+  return runLanePrefix + JSON.stringify(key)
 }
 
 export function outcomeIdOf(child: string): string {

@@ -1,0 +1,65 @@
+/**
+ * Lets a change from outside see the starts that programs have committed before it, and that are still staged.
+ *
+ * A start is *held* while it cannot take effect, as when an earlier run with its key cleans up. A cancellation first acts on
+ * all other runs, which may be what frees that key, and then waits for the held starts that it may mean.
+ */
+import { sleep } from '../../../../kernel/sleep.ts'
+import type { Participant } from '../../../../store/participant.ts'
+import { request, type RequestOptions, type WriteGuard } from '../../../../store/request.ts'
+import type { StagedWrites } from '../../../../store/staged-writes.ts'
+import type { RunFilter } from '../../types.ts'
+import { runLaneOf, runLanePrefix } from '../state/rows.ts'
+import type { StagedStart } from './staged-runs.ts'
+
+const pollMs = 100
+
+export class CommittedStarts {
+  readonly #member: Participant
+  readonly #staged: () => Promise<StagedWrites>
+
+  constructor(member: Participant, staged: () => Promise<StagedWrites>) {
+    this.#member = member
+    this.#staged = staged
+  }
+
+  /** Applies the staged writes of the run with this key, or of all runs. Resolves to the starts that are held. */
+  async apply({ signal, timeoutMs }: RequestOptions = {}, key?: string): Promise<readonly StagedStart[]> {
+    const { staging } = this.#member.engine
+    if (staging === undefined) return []
+    return await request(this.#member, { subject: 'apply committed starts', signal, timeoutMs }, async (guard) =>
+      this.#catchUp(await staging.lanes(key === undefined ? runLanePrefix : runLaneOf(key)), guard),
+    )
+  }
+
+  /** Resolves when these starts have taken effect, or were refused. */
+  async untilApplied(starts: readonly StagedStart[], { signal, timeoutMs }: RequestOptions): Promise<void> {
+    const asked = { subject: 'wait for committed starts', signal, timeoutMs, executedIfGivenUp: 'unknown' } as const
+    const ids = new Set(starts.map(({ claim }) => claim.startId ?? claim.key))
+    const lanes = [...new Set(starts.map(({ claim }) => runLaneOf(claim.key)))]
+    await request(this.#member, asked, async (guard) => {
+      for (;;) {
+        const held = (await this.#catchUp(lanes, guard)).find(({ claim }) => ids.has(claim.startId ?? claim.key))
+        if (held === undefined) return
+        guard.obstacle = `All other runs are cancelled, but the start of ${JSON.stringify(held.claim.key)} has yet to take effect. An earlier run with that key may be cleaning up: repeat the call later.`
+        await sleep(this.#member.clock, pollMs, guard.signal)
+      }
+    })
+  }
+
+  async #catchUp(lanes: readonly string[], guard: WriteGuard): Promise<StagedStart[]> {
+    if (lanes.length === 0) return []
+    const left = await (await this.#staged()).catchUpAll(lanes, guard.signal)
+    return left.filter((write): write is StagedStart => write.kind === 'start')
+  }
+}
+
+/** A start that has `given` still lacks its defaults, which may bring any tag or queue. */
+export function mayMatch({ claim, template }: StagedStart, { prefix = '', functionName, tag }: RunFilter): boolean {
+  if (!claim.key.startsWith(prefix) || (functionName ?? template.functionName) !== template.functionName) return false
+  return tag === undefined || template.given !== undefined || template.tags?.includes(tag) === true
+}
+
+export function mayJoinQueue({ template: { job, given } }: StagedStart, id: string): boolean {
+  return job === undefined ? given !== undefined : job.queue === id
+}
