@@ -11,6 +11,7 @@ import { durableMutants } from './durable-mutants.ts'
 import { eventMutants } from './event-mutants.ts'
 import { fileMutants } from './file-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
+import { guessMutants } from './guess-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
 import { keeperMutants } from './keeper-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
@@ -64,6 +65,7 @@ export const testedMutants: readonly TestedMutant[] = [
   ...claimMutants,
   ...undoMutants,
   ...cancellationMutants,
+  ...guessMutants,
   ...outputMutants,
   ...poolMutants,
   ...poolerMutants,

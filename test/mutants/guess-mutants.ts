@@ -1,0 +1,74 @@
+/** Planted bugs in which a guess or a partial view decides about a run; `mutant.ts` explains the fields. */
+import type { TestedMutant } from './mutant.ts'
+
+const runs = 'src/services/durable/runs'
+const endedJobs = { file: 'test/workflows/ended-jobs.test.ts' }
+const stagedStarts = { file: 'test/durable/staged-starts.test.ts', title: 'committed and still staged' }
+const lateHandlers = { file: `${runs}/end/late-handlers.test.ts` }
+
+export const guessMutants: readonly TestedMutant[] = [
+  {
+    name: 'guess-of-steps-is-kept',
+    breaks: 'A cancellation calls a job without steps, because another job of its function had some.',
+    file: `${runs}/execute/owned-run.ts`,
+    find: 'if (claimed.wasUntouched) this.#record.setGuessAside()',
+    replace: '',
+    test: endedJobs,
+  },
+  {
+    name: 'guess-of-steps-outlives-worker',
+    breaks: 'A cancellation calls a job without steps whose worker has died.',
+    file: `${runs}/execute/relay.ts`,
+    find: 'this.#isGuessOverdue = true',
+    replace: '',
+    test: endedJobs,
+  },
+  {
+    name: 'guess-of-earlier-release-is-trusted',
+    breaks: 'A cancellation calls a job that 0.5.0 has marked by its guess.',
+    file: `${runs}/state/rows.ts`,
+    find: 'row.hasSteps === true && hasFailedWithoutStep(row)',
+    replace: 'false',
+    test: endedJobs,
+  },
+  {
+    name: 'change-misses-staged-start',
+    breaks: 'A cancellation or a deletion does not see a start that was committed before it.',
+    file: `${runs}/start/committed-starts.ts`,
+    find: 'if (staging === undefined) return []',
+    replace: 'return []',
+    test: stagedStarts,
+  },
+  {
+    name: 'cancel-misses-held-start',
+    breaks: 'A start that waits for the cleanup of an earlier run escapes a cancellation.',
+    file: `${runs}/client.ts`,
+    find: 'if (held.length === 0) return first',
+    replace: 'return first',
+    test: stagedStarts,
+  },
+  {
+    name: 'retry-ignores-live-handler',
+    breaks: 'A retry does not warn of a failure handler that is still under way.',
+    file: `${runs}/control/late-handlers.ts`,
+    find: 'run.row.failures?.isHandled !== true',
+    replace: 'true',
+    test: lateHandlers,
+  },
+  {
+    name: 'handler-ends-late-in-silence',
+    breaks: 'A failure handler overwrites the success of a new start, and nothing reports it.',
+    file: `${runs}/end/failure-reports.ts`,
+    find: 'row.isOfHandler === true && before?.endedAs === undefined',
+    replace: 'false',
+    test: lateHandlers,
+  },
+  {
+    name: 'handler-gets-plain-cause',
+    breaks: "The cause of a handler's error has lost its class.",
+    file: 'src/services/durable/replay/function-call.ts',
+    find: 'errors?.reviveCauseOf(args[0])',
+    replace: '',
+    test: lateHandlers,
+  },
+]
