@@ -8,22 +8,6 @@ const lateHandlers = { file: `${runs}/end/late-handlers.test.ts` }
 
 export const guessMutants: readonly TestedMutant[] = [
   {
-    name: 'guess-of-steps-is-kept',
-    breaks: 'A cancellation calls a job without steps, because another job of its function had some.',
-    file: `${runs}/execute/owned-run.ts`,
-    find: 'if (claimed.wasUntouched) this.#record.setGuessAside()',
-    replace: '',
-    test: endedJobs,
-  },
-  {
-    name: 'guess-of-steps-outlives-worker',
-    breaks: 'A cancellation calls a job without steps whose worker has died.',
-    file: `${runs}/execute/relay.ts`,
-    find: 'this.#isGuessOverdue = true',
-    replace: '',
-    test: endedJobs,
-  },
-  {
     name: 'guess-of-earlier-release-is-trusted',
     breaks: 'A cancellation calls a job that 0.5.0 has marked by its guess.',
     file: `${runs}/state/rows.ts`,

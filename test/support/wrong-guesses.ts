@@ -18,10 +18,6 @@ type Force = (mock: TestContext['mock']) => unknown
 const functionNames = ['main', 'neighbour', 'job', 'parent']
 
 export const wrongGuesses: Readonly<Record<string, Force>> = {
-  'every function is expected to have steps': (mock) =>
-    mock.method(WorkerMemory.prototype, 'functionsWithSteps', () => functionNames),
-  'no function is expected to have steps': (mock) =>
-    mock.method(WorkerMemory.prototype, 'functionsWithSteps', () => []),
   'a thread has lost the runs that its owner takes for warm': (mock) =>
     mock.method(WarmRuns.prototype, 'keep', () => true),
   'an owner has forgotten its warm runs': (mock) => mock.method(WorkerMemory.prototype, 'onWarm', () => undefined),

@@ -164,3 +164,14 @@ it('a job whose first step was cut off by a crash still cleans up', () =>
     await assert.rejects(system.runs.get('job').result(), { code: 'cancelled' })
     assert.equal(calls.at(-1), 'tidied')
   }))
+
+it('a job whose worker has died at its first line is not called either', () =>
+  inWorld(false, async (world, system, work, calls) => {
+    await world.on('worker', () => work.job.with({ key: 'job', queue: '/queues/mails' }).start('crashes'))
+    while (calls.length === 0) await world.sleep(1)
+    world.crash('worker')
+    await system.runs.get('job').cancel()
+    await world.restart('worker')
+    await assert.rejects(system.runs.get('job').result())
+    assert.equal(calls.length, 1)
+  }))

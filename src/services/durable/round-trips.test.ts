@@ -97,7 +97,7 @@ describe('sequential round trips', () => {
     (await work.call.start()).result(),
   )
 
-  takes(0, 'from the first line of a job to its first step', async (_, work) =>
+  takes(1, 'from the first line of a job to its first step', async (_, work) =>
     (await work.stepOnce.with({ queue: '/queues/q' }).start()).result(),
   )
 

@@ -17,7 +17,6 @@ async function withOpenClaim(): Promise<{ claimer: Claimer; answer: (claimed: Cl
   const context = {
     member: { engine, clock: { wallMs: () => 0 } },
     offer: { has: () => true, workOf: () => ({ slots: { count: slots } }) },
-    memory: { functionsWithSteps: () => [] },
   }
   const table = {
     roomFor: () => ({ runsMax: slots, fullQueues: [] }),

@@ -124,7 +124,7 @@ export class Claimer {
     { scope: { module, queue, queues, routes }, others, version, hasPeers }: Terms,
     isUnbounded: boolean,
   ): Offer {
-    const { member, workerKey, memory } = this.#context
+    const { member, workerKey } = this.#context
     const { runsMax, fullQueues } = this.#table.roomFor(module, queue)
     this.#fullQueues = fullQueues
     return {
@@ -138,7 +138,7 @@ export class Claimer {
       afterQueue: this.#lastQueue,
       others,
       label: version,
-      marked: memory.functionsWithSteps(module, version),
+      marked: [],
     }
   }
 

@@ -35,7 +35,6 @@ import {
   asClaimed,
   foundPages,
   type InboxItem,
-  isUntouched,
   notificationPrefixOf,
   readableRunOf,
   type RunRow,
@@ -241,10 +240,10 @@ export class RunTable implements OwnRuns {
       batch.onRefused({ route: entry.facts.route, isOver: () => true })
       return this.#giveBack(entry)
     }
-    const { key, version, facts, claim, parts } = entry
-    let row = asClaimed(before, facts, { label: code.version, isMarked: claim?.isMarked === true })
+    const { key, version, facts, parts } = entry
+    let row = asClaimed(before, facts, { label: code.version, isMarked: false })
     if (row.referredTo !== undefined && row.misfits === undefined) row = { ...row, referredTo: undefined }
-    const run = { run: { key, row, version }, parts, code, wasUntouched: isUntouched(before), sentAtMs: batch.sentAtMs }
+    const run = { run: { key, row, version }, parts, code, sentAtMs: batch.sentAtMs }
     if (this.#context.workers.isUsual(before, code.version) && !isSuspect(before)) return run
     return this.#examine(entry, before, place, run, batch)
   }
@@ -316,7 +315,7 @@ export class RunTable implements OwnRuns {
     item: InboxItem | undefined,
     written: Promise<Written | undefined>,
   ): Promise<RunRow | undefined> {
-    const { member, workers, offer, memory } = this.#context
+    const { member, workers, offer } = this.#context
     const { module } = before
     // A queued job must wait for earlier jobs, and for the limits of its queue.
     if (before.job !== undefined || isSuspect(before) || !workers.takes(module)) return undefined
@@ -326,11 +325,10 @@ export class RunTable implements OwnRuns {
       return undefined
     const place = this.#reserve(key, module, undefined, this.#slotsOf(module, undefined))
     const state = enter.running(item === undefined ? 'start' : 'claim', member.address)
-    const row = memory.withStepsFlag({ ...before, state }, code)
-    const wasUntouched = isUntouched(before)
+    const row = { ...before, state }
     const sentAtMs = member.clock.now()
     const claiming = this.#outcomeOfClaim(key, row, item, written).then(
-      (found) => found && { run: found.run, parts: found.parts, code, wasUntouched, sentAtMs },
+      (found) => found && { run: found.run, parts: found.parts, code, sentAtMs },
     )
     place.outcome = this.#execute(key, place, claiming)
     return row

@@ -35,8 +35,6 @@ const differencesMax = 3
 /** A run right after its claim. */
 export interface ClaimedRun {
   readonly run: StoredRun
-  /** Whether the run had no steps before the claim. A claim may set `hasSteps` early, to save a commit. */
-  readonly wasUntouched: boolean
   readonly sentAtMs: number
   /** The parts that came with the claim. Undefined unless they include the whole inbox. */
   readonly parts: readonly RunPart[] | undefined
@@ -76,7 +74,6 @@ export class OwnedRun {
     this.#freeSlot = freeSlot
     this.#trial = trial
     this.#record = new RunRecord(context, claimed.run, claimed.parts)
-    if (claimed.wasUntouched) this.#record.setGuessAside()
     if (trial !== undefined) trial.onOver = () => this.#record.wakeup.wake()
   }
 
@@ -175,7 +172,7 @@ export class OwnedRun {
     if (this.#execution === undefined) return await record.release()
     // No other job may block the event loop between the freshness check and a job's first line.
     this.#execution.begin(record.row.job === undefined ? 'soon' : 'now')
-    const end = await relay.run(this.#execution, code, this.#trial)
+    const end = await relay.run(this.#execution, this.#trial)
     if (end === 'parked') return this.#onParked({ code: own, executionId, execution: this.#execution, relay })
     if (end?.kind === 'done' || end?.kind === 'failed') this.#onReturned(end, beganAtMs)
     await this.#onEnd(end, code, executionId)
@@ -188,7 +185,7 @@ export class OwnedRun {
     // The thread may be ending the execution at this moment, and would then miss a cancellation.
     this.#knewOfCancel = false
     relay.unpark(this.#record, execution)
-    const end = await relay.run(execution, code, this.#trial)
+    const end = await relay.run(execution, this.#trial)
     if (end === 'parked') this.#onParked(parked)
     else await this.#onEnd(end, code, executionId)
   }

@@ -13,8 +13,8 @@ import type {
 } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
 import { idOf, isNote } from '../../journal/entries.ts'
-import type { Code } from '../code/code.ts'
 import { awaitsAny } from '../decide/decisions.ts'
+import { isUntouched } from '../state/rows.ts'
 import type { RunRecord } from './run-record.ts'
 import type { Trial } from './trial.ts'
 import { type JobFailure } from '../../../../platform/workers.ts'
@@ -22,8 +22,6 @@ import { passShared } from './undo-record.ts'
 
 /** A parked execution keeps this many lines for its next owner. */
 const heldOutputMax = 256
-/** If no step has begun by then, a guess that one will is removed from the row, where it would outlive this member. */
-const guessKeptMs = 50
 
 interface Annotation {
   readonly trouble: string | undefined
@@ -40,7 +38,6 @@ export class Relay implements ExecutionEvents {
   #entries: readonly Entry[] | undefined
   #end: ExecutionEnd | undefined
   #needsClaim = false
-  #isGuessOverdue = false
   #annotation: Annotation | undefined
 
   constructor(record: RunRecord) {
@@ -120,19 +117,13 @@ export class Relay implements ExecutionEvents {
     trial.end()
   }
 
-  async #claimSteps(execution: Execution, code: Code): Promise<void> {
+  async #claimSteps(execution: Execution): Promise<void> {
     const record = this.#record
-    const { member, closed, memory } = record.context
+    const { member, closed } = record.context
     this.#needsClaim = false
-    memory.onStepReached(record.row, code)
-    await record.markSteps()
+    if (isUntouched(record.row)) await record.update({ hasSteps: true })
     await member.ownership.whenHeld(closed)
     execution.claimed(record.origin)
-  }
-
-  #onGuessOverdue(): void {
-    this.#isGuessOverdue = true
-    this.#record.wakeup.wake()
   }
 
   #annotate(annotation: Annotation): Promise<void> {
@@ -165,7 +156,7 @@ export class Relay implements ExecutionEvents {
    * Resolves to the end of the execution, or to undefined if ownership is lost. Running steps continue while ownership
    * is in doubt.
    */
-  async run(execution: Execution, code: Code, trial: Trial | undefined): Promise<ExecutionEnd | 'parked' | undefined> {
+  async run(execution: Execution, trial: Trial | undefined): Promise<ExecutionEnd | 'parked' | undefined> {
     const record = this.#record
     const { member, closed, meter } = record.context
     let isLost = false
@@ -176,9 +167,6 @@ export class Relay implements ExecutionEvents {
       record.wakeup.wake()
     })
     const stopMetering = meter.executions.add({ execution, run: record, beganMs: member.clock.now() })
-    const cancelTimer = record.hasStoredGuess
-      ? member.clock.after(guessKeptMs, () => this.#onGuessOverdue())
-      : undefined
     try {
       while (!isParked) {
         const entries = this.#entries
@@ -194,8 +182,7 @@ export class Relay implements ExecutionEvents {
         } else if (this.#end !== undefined || isLost) return this.#end
         else if (record.isInboxStale) await this.#refreshInbox(execution)
         else if (trial?.isOver === true) await this.#endTrial(trial)
-        else if (this.#needsClaim) await this.#claimSteps(execution, code)
-        else if (this.#isGuessOverdue && record.hasStoredGuess) await record.update({})
+        else if (this.#needsClaim) await this.#claimSteps(execution)
         else if (this.#annotation !== undefined) await this.#annotate(this.#annotation)
         else if (record.output?.isDue === true) await record.output.flush()
         else if (this.#wait !== undefined) isParked = await this.#park(this.#wait, execution)
@@ -203,7 +190,6 @@ export class Relay implements ExecutionEvents {
       }
       return 'parked'
     } finally {
-      cancelTimer?.()
       stopMetering()
       stopListening()
       if (!isParked) this.#close(execution)

@@ -74,7 +74,6 @@ import {
   generationOf,
   hasEnded,
   type InboxItem,
-  isUntouched,
   notificationPrefixOf,
   queueOf,
   type RunRow,
@@ -139,8 +138,6 @@ export class RunRecord {
   #row: RunRow
   /** The fence. */
   #version: number
-  /** The version that was stored with `hasSteps` only because the function is expected to have steps. */
-  #guessedVersion: number | undefined
   /** The parts that came with the claim, until the journal is read. */
   #knownParts: readonly RunPart[] | undefined
 
@@ -152,24 +149,6 @@ export class RunRecord {
     this.key = key
     this.#row = row
     if (row.hasOutput === true) this.output = new OutputRecord(this)
-  }
-
-  /** Call this if no step has begun. A guess in the stored row then decides nothing, and the next write removes it. */
-  setGuessAside(): void {
-    if (this.#row.hasSteps !== true) return
-    this.#row = { ...this.#row, hasSteps: undefined }
-    this.#guessedVersion = this.#version
-  }
-
-  /** Whether the stored row says that a step may have begun, although none has. */
-  get hasStoredGuess(): boolean {
-    return this.#guessedVersion === this.#version && isUntouched(this.#row)
-  }
-
-  /** Call this before a step begins. It needs no commit if the stored row still has the guess. */
-  async markSteps(): Promise<void> {
-    if (this.hasStoredGuess) this.#row = { ...this.#row, hasSteps: true }
-    else if (isUntouched(this.#row)) await this.update({ hasSteps: true })
   }
 
   get row(): RunRow {
@@ -379,7 +358,7 @@ export class RunRecord {
   ): Promise<void> {
     await this.write(entries)
     if (this.output !== undefined) await this.output.flush()
-    const { engine, memory, retry } = this.context
+    const { engine, retry } = this.context
     const key = this.key
     const before = this.#row
     const generation = generationOf(before) + 1
@@ -404,9 +383,7 @@ export class RunRecord {
       unfinished: unfinished ?? before.unfinished,
     }
     const holding = this.#changeOfParts([{ name: generationPartOf(generation), value: encodeRow([]) }])
-    const next = memory.withStepsFlag(row, code)
-    await (before.hasUndos === true ? continueWithUndos(this, next, holding) : this.update(next, holding))
-    this.setGuessAside()
+    await (before.hasUndos === true ? continueWithUndos(this, row, holding) : this.update(row, holding))
     const unused = Array.from({ length: before.pages }, (_, page) => pagePartOf(page))
     if (this.#row.hasTokens === true)
       for (const used of await retry(() => usedTokenParts(engine, key))) unused.push(used)

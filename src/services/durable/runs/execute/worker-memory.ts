@@ -3,9 +3,6 @@ import { BoundedMap } from '../../../../base/bounded-map.ts'
 import type { OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'
 
-const modulesMax = 1_024
-const versionsMax = 16
-const none: readonly string[] = []
 const warmRunsMax = 4_096
 
 /** The end of a run's journal when its function was suspended and kept in a thread's memory. */
@@ -20,28 +17,7 @@ export class WorkerMemory {
   executionCount = 0
   /** The searches of `stranded-jobs.ts` that are under way. */
   readonly strandedSearches = new Set<string>()
-  /** By module and version, the functions that have reached a step. */
-  readonly #withSteps = new BoundedMap<string, BoundedMap<string, readonly string[]>>(modulesMax)
   readonly #positions = new BoundedMap<string, WarmPosition>(warmRunsMax)
-
-  onStepReached(row: RunRow, code: OfferedCode): void {
-    const known = this.functionsWithSteps(row.module, code.version)
-    const { functionName } = row.continuation ?? row
-    if (known.includes(functionName)) return
-    const byVersion = this.#withSteps.get(row.module) ?? new BoundedMap<string, readonly string[]>(versionsMax)
-    byVersion.set(code.version, [...known, functionName])
-    this.#withSteps.set(row.module, byVersion)
-  }
-
-  functionsWithSteps(module: string, version: string): readonly string[] {
-    return this.#withSteps.get(module)?.get(version) ?? none
-  }
-
-  /** Sets `hasSteps` in a row that is written anyway, if the function is known to have steps. That saves a commit. */
-  withStepsFlag(row: RunRow, code: OfferedCode): RunRow {
-    const isKnown = this.functionsWithSteps(row.module, code.version).includes((row.continuation ?? row).functionName)
-    return row.hasSteps !== true && isKnown ? { ...row, hasSteps: true } : row
-  }
 
   onWarm(key: string, row: RunRow, code: OfferedCode, executionId: number): void {
     this.#positions.set(key, {

@@ -519,7 +519,7 @@ function unpackedState(state: PackedState): StoredState {
   }
 }
 
-/** A claim's label is the version of the worker's code. Its mark says that the function is known to have steps. */
+/** A claim's label is the version of the worker's code. Only 0.5.0 and earlier mark it, and may then begin a step without a write. */
 export function asClaimed(row: RunRow, facts: RunFacts, { label, isMarked }: NonNullable<RunEntry['claim']>): RunRow {
   const state = { kind: 'running', owner: facts.owner as Address, sinceMs: facts.dueMs ?? row.startedAtMs } as const
   // A job may work outside of steps and leave no record, so the claim records the version that begins it.
