@@ -2,7 +2,8 @@
  * The order of the versions of each module, in the row `durable/releases/MODULE`.
  *
  * A version gets its rank when it first appears, and keeps it. It is the newest, unless its release is a number that is
- * lower than that of an earlier one. So an old instance that restarts during a deployment stays old.
+ * lower than that of an earlier one. So an old instance that restarts during a deployment stays old. Among commit hashes, one
+ * that happens to have only digits is not a number.
  */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
 import { attempt } from '../../../../base/thrown.ts'
@@ -16,6 +17,7 @@ import { type Pin } from '../state/rows.ts'
 export const releasesPrefix = 'durable/releases/'
 const releasesKeptMax = 256
 const ranksKeptMax = 4_096
+const hashPattern = /^[\da-f]{6,}$/i
 
 /** Stored: fields may be added, never renamed. */
 export interface KnownVersion {
@@ -92,21 +94,37 @@ export function rankAmong(
   known: readonly Pick<KnownVersion, 'release' | 'rank'>[],
   release: string | undefined,
 ): number {
-  const next = known.findIndex((each) => isLower(release, each.release))
+  const hashes = known.flatMap(({ release: name = '' }) => (hashPattern.test(name) && /\D/.test(name) ? name : []))
+  const own = numbersOf(release, hashes)
+  const next = known.findIndex((each) => isLower(own, numbersOf(each.release, hashes)))
   if (next === -1) return Math.floor(known.at(-1)?.rank ?? 0) + 1
   return ((known[next - 1]?.rank ?? 0) + (known[next]?.rank ?? 0)) / 2
 }
 
-function isLower(release: string | undefined, other: string | undefined): boolean {
-  const [own, others] = [numbersOf(release), numbersOf(other)]
+function isLower(own: readonly number[] | undefined, others: readonly number[] | undefined): boolean {
   if (own === undefined || others === undefined) return false
   const at = others.findIndex((number, index) => number !== (own[index] ?? 0))
   return at !== -1 && (own[at] ?? 0) < (others[at] as number)
 }
 
-/** The numbers in a release such as 412, v1.10.2 or 2026-12-26.3. */
-function numbersOf(release = ''): number[] | undefined {
+/**
+ * The numbers in a release such as 412, v1.10.2 or 2026-12-26.3.
+ * @param hashes - the module's releases that are hashes with a letter. Git lengthens its short hashes as a repository grows.
+ */
+function numbersOf(release = '', hashes: readonly string[]): number[] | undefined {
+  if (hashPattern.test(release) && hashes.some(({ length }) => Math.abs(length - release.length) <= 1)) return undefined
   return /^v?\d+(?:[._-]\d+)*$/.test(release) ? release.match(/\d+/g)?.map(Number) : undefined
+}
+
+/** A live version that outranks this one, although it appeared first. The deployment of this one then counts as a rollback. */
+export function outrankedBy(
+  known: readonly KnownVersion[],
+  version: string,
+  live: readonly Pick<KnownVersion, 'version'>[],
+): KnownVersion | undefined {
+  const own = known.find((each) => each.version === version)
+  const above = known.filter((each) => own && each.rank > own.rank && each.appearedAtMs < own.appearedAtMs)
+  return above.findLast((each) => live.some((code) => code.version === each.version))
 }
 
 /** The name under which runs and members know one version of a module. */

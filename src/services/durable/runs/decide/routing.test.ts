@@ -12,6 +12,11 @@ describe('releases that appear in this order', () => {
     ['f3a 9c1 0ab', 'f3a 9c1 0ab'],
     ['2026-12-26.2 hotfix 2026-12-26.1', '2026-12-26.1 2026-12-26.2 hotfix'],
     ['5 4 3 6', '3 4 5 6'],
+    ['e41b7a0 8351902 2046917', 'e41b7a0 8351902 2046917'],
+    ['8351902 e41b7a0 2046917 1.0.0', '8351902 e41b7a0 2046917 1.0.0'],
+    ['e41b7a0 83519021 20469170', 'e41b7a0 83519021 20469170'],
+    ['e41b7a0 412 411', 'e41b7a0 411 412'],
+    ['20261227 hotfix 20261226', '20261226 20261227 hotfix'],
   ] as const)
     it(`${appearing} count as ${ordered}`, () => {
       let known: { release: string; rank: number }[] = []
