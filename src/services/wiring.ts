@@ -312,7 +312,7 @@ export class Wiring {
       machine.copy,
       machine.ServiceClient,
     )
-    const timed = { member, resources: this.resources, workers, durable: this.runs, Cron: machine.Cron, warn }
+    const timed = { member, resources: this.resources, workers, versions, durable: this.runs, Cron: machine.Cron, warn }
     this.schedules = new ScheduleClient(timed)
     const scheduleServer = new ScheduleServer(timed)
     this.queues = new Queues({
@@ -470,7 +470,7 @@ export class Wiring {
         onServing: (closed) => this.#offerSampling(closed),
         release: this.versions.release,
         root: ownRootOf(this.#root),
-        queueIdOf: (path) => queues.idOf(path),
+        queueIdOf: (path) => queues.servedIdOf(path),
         reviewLimits: (path, review) => queues.reviewLimits(path, review),
       },
       work,

@@ -156,17 +156,31 @@ export class Queues {
     return (this.#cached(named, enqueue) ?? (await this.#findDeclared(named, enqueue, options))).id
   }
 
+  /** Like `idOf`, for `system.serve`. */
+  async servedIdOf(path: string, use: ResourceUse = enqueue): Promise<string> {
+    checkTarget(path, 'queue')
+    const { member, resources } = this.#parts
+    // A worker must be able to start while the directory's server is silent, so it asks that only for a new queue.
+    const mayRead = !this.#declaring.has(path) && resources.cached(path, 'queue', use) === undefined
+    const stored = mayRead
+      ? await request(member, { subject: `find ${path}` }, () => resources.stored(path, 'queue', use))
+      : undefined
+    if (stored === undefined) return (await this.#findDeclared(path, use, {})).id
+    await askAbout(member, stored, {}, () => enterQueue(member.engine, stored))
+    return stored.id
+  }
+
   /** Unlike `idOf`, it creates no queue. */
   async existingIdOf(path: string): Promise<string | undefined> {
-    return (await this.#parts.resources.existing(path, ['queue']).catch(recoverWith(undefined, 'name-unknown')))?.id
+    const { resources } = this.#parts
+    const stored = await resources.stored(path, 'queue')
+    return (stored ?? (await resources.existing(path, ['queue']).catch(recoverWith(undefined, 'name-unknown'))))?.id
   }
 
   /** See `DeclaredLimits.review`. Only `system.serve` creates a queue, so a removed one does not come back by itself. */
   async reviewLimits(path: string, review: LimitsReview): Promise<boolean> {
-    const id =
-      review.occasion === 'workers-change'
-        ? await this.existingIdOf(path)
-        : (await this.#findDeclared(path, steer, {})).id
+    const isServing = review.occasion === 'current-serves' || review.occasion === 'older-serves'
+    const id = await (isServing ? this.servedIdOf(path, steer) : this.existingIdOf(path))
     return id !== undefined && (await this.#limits.review(id, review))
   }
 

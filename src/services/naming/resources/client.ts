@@ -182,6 +182,18 @@ export class Resources {
     throw wrongKind(target, `${withArticle(resource.kind)}, not ${withArticle(expected)}`)
   }
 
+  /** Finds a resource in the engine alone. Undefined if `open` or `existing` must ask the directory, or would refuse. */
+  async stored(path: string, kind: ResourceKind, right?: ResourceRight): Promise<Resource | undefined> {
+    const capability = await this.#lookUpStored(namesToRow(path))
+    if (capability === undefined) return undefined
+    const { resource, grant } = await this.#verify(path, capability, kind)
+    return resource.kind === kind && (right === undefined || allows(grant, right)) ? resource : undefined
+  }
+
+  async #lookUpStored(names: readonly string[]): Promise<Capability | undefined> {
+    return await lookUpStored(this.#member.engine, await this.#directoryIssuer.get(), this.#root().capability, names)
+  }
+
   async isResource(capability: Capability): Promise<boolean> {
     return mayBeResource(capability) && Capability.portOf(capability) === (await this.#issuer.get()).port
   }
@@ -248,10 +260,9 @@ export class Resources {
   }
 
   async #findOrCreate(path: string, names: readonly string[], kind: ResourceKind): Promise<Verified> {
-    const { engine, reach } = this.#member
     // Adding a job must need only the engine, and a caller has no directory of its own.
-    if (kind === 'queue' && reach.isCaller) {
-      const stored = await lookUpStored(engine, await this.#directoryIssuer.get(), this.#root().capability, names)
+    if (kind === 'queue' && this.#member.reach.isCaller) {
+      const stored = await this.#lookUpStored(names)
       if (stored !== undefined) return await this.#verify(path, stored, kind)
     }
     const found = await this.#lookups.add(names.slice(0, -1).join('/'), path)
