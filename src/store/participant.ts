@@ -7,6 +7,8 @@ export interface Participant
     Member,
     'engine' | 'background' | 'clock' | 'random' | 'crypto' | 'address' | 'tracer' | 'endError' | 'onceInUse' | 'audit'
   > {
+  /** A thin client has none, and warns through `background`. */
+  readonly notices?: Member['notices']
   /** A thin client has no lease. */
   readonly ownership?: Pick<Ownership, 'leaseId' | 'removeLater'>
 }

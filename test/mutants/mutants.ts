@@ -5,7 +5,7 @@ import { cancellationMutants } from './cancellation-mutants.ts'
 import { capabilityMutants } from './capability-mutants.ts'
 import { claimMutants } from './claim-mutants.ts'
 import { controlMutants } from './control-mutants.ts'
-import { deploymentMutants } from './deployment-mutants.ts'
+import { deploymentMutants, releaseMutants } from './deployment-mutants.ts'
 import { directoryMutants } from './directory-mutants.ts'
 import { durableMutants } from './durable-mutants.ts'
 import { eventMutants } from './event-mutants.ts'
@@ -63,6 +63,7 @@ export const mutants: readonly Mutant[] = [
 
 export const testedMutants: readonly TestedMutant[] = [
   ...claimMutants,
+  ...releaseMutants,
   ...undoMutants,
   ...cancellationMutants,
   ...guessMutants,

@@ -48,32 +48,27 @@ export class DeclaredLimits {
 
   /** Safe to repeat. Resolves to whether the limits have changed. */
   async review(queue: string, review: LimitsReview): Promise<boolean> {
-    const { module, declaration, rank, limits, occasion } = review
     const key = prefix + queue
     const stored = await this.#limitsOf(queue)
     const entry = await this.#engine.get(key)
     const origin = entry && attempt(() => decodeRow(entry) as Origin)
-    const own = origin?.module === module ? origin : undefined
-    if (limits === undefined) {
-      if (own === undefined || !review.withdraws(own)) return false
-      const isChanged = isSameLimits(stored, own.limits) && (await this.#change(queue, stored, own.before))
+    const own = origin?.module === review.module ? origin : undefined
+    const next = await originAfter(review, stored, own, entry === undefined)
+    if (next === 'unchanged') return false
+    if (next === 'withdrawn') {
+      const isChanged =
+        own !== undefined && isSameLimits(stored, own.limits) && (await this.#change(queue, stored, own.before))
       await this.#engine.transact({ conditions: [asRead(key, entry)], then: [{ kind: 'delete', key }] })
       return isChanged
     }
-    const maySet = {
-      'current-serves': true,
-      'older-serves': entry === undefined && isSameLimits(stored, {}),
-      'workers-change': entry === undefined || own !== undefined,
-    }[occasion]
-    if (!maySet) return false
-    const value = encodeRow({ module, declaration, rank, limits, before: own?.before ?? stored ?? {} } satisfies Origin)
+    const value = encodeRow(next)
     if (entry === undefined || !equalBytes(entry.value, value)) {
       const then = [{ kind: 'put', key, value } as const, ...(this.#isInUse ? [] : [inUseMark(feature)])]
       const { succeeded } = await this.#engine.transact({ conditions: [asRead(key, entry)], then })
       if (!succeeded) return await this.review(queue, review)
     }
     this.#isInUse = true
-    return await this.#change(queue, stored, limits)
+    return await this.#change(queue, stored, next.limits)
   }
 
   async forget(queue: string): Promise<void> {
@@ -90,6 +85,49 @@ export class DeclaredLimits {
     await this.#engine.runs.changeQueue(queue, { kind: 'limit', limits })
     return true
   }
+}
+
+/**
+ * @param own - set if this work has set the limits.
+ * @param isUnclaimed - no work has set them, or all that have done so have taken them back.
+ */
+async function originAfter(
+  review: LimitsReview,
+  stored: QueueLimits | undefined,
+  own: Origin | undefined,
+  isUnclaimed: boolean,
+): Promise<Origin | 'withdrawn' | 'unchanged'> {
+  const { module, declaration, rank, limits, occasion } = review
+  const origin = { module, declaration, rank, limits: limits ?? {}, before: own?.before ?? stored ?? {} }
+  switch (occasion) {
+    case 'current-serves':
+      return { ...origin, limits: stricterOf(origin.limits, stored ?? {}) }
+    case 'older-serves':
+      return isUnclaimed && isSameLimits(stored, {}) ? origin : 'unchanged'
+    case 'governs':
+      if (own === undefined) return isUnclaimed && limits !== undefined ? origin : 'unchanged'
+      if ((await review.standingOf(own)) === 'newer') return 'unchanged'
+      return limits === undefined ? 'withdrawn' : origin
+    case 'restrains':
+      // The jobs that are left keep their limits, unless the withdrawn release had raised those.
+      if (own === undefined || (await review.standingOf(own)) !== 'withdrawn') return 'unchanged'
+      return { ...own, limits: stricterOf(own.limits, limits ?? own.before) }
+  }
+}
+
+function stricterOf(left: QueueLimits, right: QueueLimits): QueueLimits {
+  const stricter = { ...left }
+  for (const name of ['concurrency', 'perGroup'] as const) {
+    const count = right[name]
+    if (count !== undefined && count < (left[name] ?? Infinity)) stricter[name] = count
+  }
+  for (const name of ['rate', 'ratePerGroup'] as const) {
+    const [own, rate] = [left[name], right[name]]
+    if (rate !== undefined && (own === undefined || rate.calls / rate.perMs < own.calls / own.perMs))
+      stricter[name] = rate
+  }
+  if (right.keepSlot === true) stricter.keepSlot = true
+  return stricter
 }
 
 export function isSameLimits(left: QueueLimits | undefined, right: QueueLimits): boolean {

@@ -21,6 +21,7 @@ export class QueueServer {
       for (const claimer of this.#inTurn) claimer.onRoom(jobModule)
     }
     context.workers.changed.add(() => this.#onWorkersChanged())
+    context.offer.settled.add(() => this.#onWorkersChanged())
   }
 
   close(): Promise<void> {
@@ -37,7 +38,7 @@ export class QueueServer {
     const others = scopes.length === 0 ? [] : liveScopes(workers)
     const former = this.#claimers
     this.#claimers = new Map()
-    for (const scope of scopes) {
+    for (const scope of scopes.filter(({ module }) => offer.mayClaim(module))) {
       const id = `${scope.queue} ${scope.module}`
       const terms = {
         scope,

@@ -117,7 +117,9 @@ export {
   writtenBytesOf,
 } from './state/changes.ts'
 export { enter } from './state/transitions.ts'
-export { dutySetter, shareOf } from './code/duties.ts'
+export { isSameRelease } from './code/configurations.ts'
+export { dutySetter, oldestAmong, shareOf } from './code/duties.ts'
+export { isOlder } from './code/older-workers.ts'
 export {
   flawOf,
   foundPages,
@@ -136,7 +138,7 @@ export {
 export { unfinishedRun, untilFinished } from './end/endings.ts'
 export type { LocalWork } from './code/code.ts'
 export type { Declaration, LimitsReview } from './code/declarations.ts'
-export { versionOf } from './code/release-order.ts'
+export { type KnownVersion, rankAmong, type ReleaseOrder, versionOf } from './code/release-order.ts'
 export { liveScopes, ownScopes, without, type WorkerScope } from './code/scopes.ts'
 export { Slots } from './code/slots.ts'
 export { cancelQueued, isQueued, keepCancellations } from './control/bulk-changes.ts'
@@ -148,6 +150,7 @@ export {
   anyWorkerOf,
   isAnyWorkerAlive,
   type KnownWorker,
+  type LiveCandidate,
   readWorkerRow,
   KnownWorkers,
 } from './code/workers.ts'

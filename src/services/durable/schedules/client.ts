@@ -1,32 +1,17 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
+import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
-import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/request.ts'
-import {
-  type DurableClient,
-  type PlannedStart,
-  type RunCallOptions,
-  type RunHandle,
-  type KnownWorkers,
-  together,
-} from '../runs/client.ts'
+import { type DurableClient, type PlannedStart, type RunCallOptions, type RunHandle, together } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { admit } from './backlog.ts'
-import {
-  ambiguityIn,
-  type Calendar,
-  calendarOf,
-  type CronClass,
-  instantText,
-  intervalCalendar,
-  intervalInWords,
-} from './calendar.ts'
+import { ambiguityIn, type Calendar, calendarOf, instantText, intervalCalendar, intervalInWords } from './calendar.ts'
 import { conditionOf, overlapOf, scheduleTable } from './inspect.ts'
 import {
   missedChoices,
@@ -40,15 +25,19 @@ import {
 } from './interface.ts'
 import { plainPattern } from './pattern.ts'
 import { patternInWords } from './pattern-words.ts'
+import { ownDeclarer, type ReleaseParts, standbyPrefix, storeDeclaration } from './releases.ts'
 import {
   calendarOfRow,
   declaredOf,
+  hasSameInstants,
   lastRunOf,
   newerPattern,
+  nextFrom,
   readSchedule,
   removeIfDamaged,
   replacementOf,
   runsLeftOf,
+  type ScheduleDeclaration,
   schedulePrefix,
   type ScheduleRow,
   templateAt,
@@ -82,12 +71,9 @@ const unreadable = {
     'The row of the schedule is damaged, or a newer version wrote it. Declare a damaged schedule again, or remove it.',
 } as const
 
-export interface ScheduleParts {
-  readonly member: Member
+export interface ScheduleParts extends ReleaseParts {
   readonly resources: Resources
-  readonly workers: KnownWorkers
   readonly durable: DurableClient
-  readonly Cron: CronClass | undefined
   readonly warn: ((text: string) => void) | undefined
 }
 
@@ -150,23 +136,30 @@ export class ScheduleClient implements Schedules {
       const hasDefaults = template.given === undefined && bare.settings.given !== undefined
       const asGiven = hasDefaults ? await this.#asGiven({ ...bare, signal: guard.signal }) : undefined
       await removeIfDamaged(member.engine, resource.id)
-      await this.#edit(resource.id, guard, (row) => {
-        isNewEnd = row?.endAtMs !== endAtMs
-        const goesOn = row && timingOf(row) === timing && row.timeZone === timeZone && row.nextAtMs !== Infinity
-        const keepsTime = row && (row.nextAtMs === undefined || goesOn)
-        const runs = runsMax === undefined ? undefined : { max: runsMax, count: row?.runs?.count ?? 0 }
-        const times = { nextAtMs: keepsTime ? row.nextAtMs : this.#nextFromNow(calendar, row), lastAtMs: row?.lastAtMs }
-        const declared = {
-          pattern,
-          writtenPattern: written === pattern ? undefined : written,
-          timeZone,
-          missed,
-          overlap,
-          ...(pattern === newerPattern && { timing, endAtMs, runs }),
-        }
-        const names = { path: resource.path, runPrefix: runPrefixOf(resource) }
-        return { ...names, ...declared, template, ...(asGiven && { asGiven }), ...times, skipped: row?.skipped }
+      const declaration = {
+        path: resource.path,
+        runPrefix: runPrefixOf(resource),
+        pattern,
+        writtenPattern: written === pattern ? undefined : written,
+        timeZone,
+        missed,
+        overlap,
+        ...(pattern === newerPattern && { timing, endAtMs, runsMax }),
+        template,
+        ...(asGiven && { asGiven }),
+        declarer: ownDeclarer(this.#parts, template.module),
+      }
+      const whenNew = { conditions: [], then: [inUseMark(schedulesFeature)] }
+      const { before, waits } = await storeDeclaration(this.#parts, guard, resource.id, {
+        declaration,
+        calendar,
+        whenNew,
       })
+      isNewEnd = !waits && before?.endAtMs !== endAtMs
+      if (waits && before !== undefined && isAnotherCall(before, declaration))
+        this.#parts.warn?.(
+          `The schedule ${resource.path} keeps the declaration of a newer release, ${inWordsOf(before)}. The one of this process takes effect if its release becomes current again.`,
+        )
     })
     if (isNewEnd && endAtMs !== undefined && endAtMs < member.clock.wallMs())
       this.#parts.warn?.(
@@ -258,12 +251,8 @@ export class ScheduleClient implements Schedules {
   }
 
   async #resumed(row: ScheduleRow): Promise<ScheduleRow> {
-    return { ...row, nextAtMs: row.nextAtMs ?? this.#nextFromNow(await calendarOfRow(row, this.#parts.Cron), row) }
-  }
-
-  /** This member's clock may be behind the clock of the member that fired the schedule last. */
-  #nextFromNow(calendar: Calendar, row: ScheduleRow | undefined): number {
-    return calendar(Math.max(this.#parts.member.clock.wallMs(), row?.lastAtMs ?? 0, row?.skipped?.lastAtMs ?? 0))
+    const { member, Cron } = this.#parts
+    return { ...row, nextAtMs: row.nextAtMs ?? nextFrom(member.clock.wallMs(), await calendarOfRow(row, Cron), row) }
   }
 
   #runNow(target: ResourceTarget, options: RunCallOptions): Promise<RunHandle> {
@@ -336,8 +325,9 @@ export class ScheduleClient implements Schedules {
   async #edit(id: string, writer: Pick<Engine, 'transact'>, edit: Edit): Promise<void> {
     for (;;) {
       const stored = await readSchedule(this.#parts.member.engine, id)
-      const mark = { conditions: [], then: stored.row === undefined ? [inUseMark(schedulesFeature)] : [] }
-      if ((await writer.transact(together(replacementOf(stored, await edit(stored.row)), mark))).succeeded) return
+      const row = await edit(stored.row)
+      const standbys = { conditions: [], then: row ? [] : [{ kind: 'delete', key: standbyPrefix + id } as const] }
+      if ((await writer.transact(together(replacementOf(stored, row), standbys))).succeeded) return
     }
   }
 
@@ -368,6 +358,12 @@ function checkedInterval(interval: ScheduleInterval, timeZone: string): CheckedT
   warnOfNumber('every', every)
   if (timeZone !== 'UTC') throw invalidOption('timeZone', timeZone, 'left out, or given with a cron pattern')
   return { timing: every, written: intervalInWords(every), calendar: intervalCalendar(every) }
+}
+
+/** Whether they differ in more than their options, which change with the defaults of each release. */
+function isAnotherCall(row: ScheduleRow, declaration: ScheduleDeclaration): boolean {
+  const [stored, { functionName, input }] = [row.template, declaration.template]
+  return !hasSameInstants(row, declaration) || stored.functionName !== functionName || !equalBytes(stored.input, input)
 }
 
 function inWordsOf(row: ScheduleRow): string {

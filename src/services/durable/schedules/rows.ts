@@ -4,7 +4,7 @@
  *     schedule/row/ID                  the declaration and its next instant; its revision fences every writer
  *     schedule/due/"MODULE"/TIME/ID    the index by that instant; absent during a pause and after the end
  *
- * `backlog.ts` has the rows that keep its runs apart.
+ * `backlog.ts` has the rows that keep its runs apart, and `releases.ts` the declarations of other releases.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
@@ -12,7 +12,15 @@ import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/rows.ts'
-import { type Declared, flawOf, type RunChange, type RunTemplate, scoped, type Starts } from '../runs/client.ts'
+import {
+  type Declared,
+  flawOf,
+  noChange,
+  type RunChange,
+  type RunTemplate,
+  scoped,
+  type Starts,
+} from '../runs/client.ts'
 import { type Calendar, calendarOf, type CronClass, instantText, intervalCalendar } from './calendar.ts'
 import type { MissedInstants, Overlap, Planned } from './interface.ts'
 
@@ -38,6 +46,8 @@ export interface ScheduleRow {
   readonly template: RunTemplate
   /** Set if `template` includes defaults: the template with the given options alone. A schedule that 0.4.0 has stored lacks it. */
   readonly asGiven?: Omit<RunTemplate, 'module' | 'input'> | undefined
+  /** The release whose declaration this is. Unset if that is unknown, as before 0.6.0. */
+  readonly declarer?: Declarer | undefined
   /** Undefined while it is paused, and Infinity after its end. */
   readonly nextAtMs: number | undefined
   /** The last instant that got a run. */
@@ -46,6 +56,17 @@ export interface ScheduleRow {
   readonly skipped?: { readonly count: number; readonly lastAtMs: number } | undefined
   /** The problem that kept an instant from getting its run. It applies only while that instant is the next. */
   readonly trouble?: { readonly atMs: number; readonly message: string } | undefined
+}
+
+/** A stated release, or else the version of the module. */
+export interface Declarer {
+  readonly release?: string | undefined
+  readonly version?: string
+}
+
+/** The fields that `system.schedule` gives. */
+export type ScheduleDeclaration = Omit<ScheduleRow, 'runs' | 'nextAtMs' | 'lastAtMs' | 'skipped' | 'trouble'> & {
+  readonly runsMax?: number | undefined
 }
 
 export interface StoredSchedule {
@@ -58,7 +79,10 @@ export function timingOf({ timing, pattern }: Pick<ScheduleRow, 'timing' | 'patt
   return timing ?? pattern
 }
 
-export async function calendarOfRow(row: ScheduleRow, Cron: CronClass | undefined): Promise<Calendar> {
+export async function calendarOfRow(
+  row: Pick<ScheduleRow, 'timing' | 'pattern' | 'timeZone' | 'endAtMs'>,
+  Cron: CronClass | undefined,
+): Promise<Calendar> {
   const [timing, { timeZone, endAtMs = Infinity }] = [timingOf(row), row]
   const endless =
     typeof timing === 'number' ? intervalCalendar(timing) : await calendarOf({ pattern: timing, timeZone }, Cron)
@@ -66,6 +90,41 @@ export async function calendarOfRow(row: ScheduleRow, Cron: CronClass | undefine
     const atMs = endless(afterMs)
     return atMs > endAtMs ? Infinity : atMs
   }
+}
+
+export function declarationIn(row: ScheduleRow): ScheduleDeclaration {
+  const { runs, nextAtMs: _next, lastAtMs: _last, skipped: _skipped, trouble: _trouble, ...declared } = row
+  return { ...declared, runsMax: runs?.max }
+}
+
+export function hasSameInstants(
+  left: Pick<ScheduleRow, 'timing' | 'pattern' | 'timeZone'>,
+  right: typeof left,
+): boolean {
+  return timingOf(left) === timingOf(right) && left.timeZone === right.timeZone
+}
+
+/** The row under a new declaration. It keeps its pause and its counts, and its next instant unless the pattern has changed. */
+export function redeclared(
+  row: ScheduleRow | undefined,
+  { runsMax, ...declared }: ScheduleDeclaration,
+  calendar: Calendar,
+  nowMs: number,
+): ScheduleRow {
+  const goesOn = row && hasSameInstants(row, declared) && row.nextAtMs !== Infinity
+  const keepsTime = row && (row.nextAtMs === undefined || goesOn)
+  return {
+    ...declared,
+    ...(runsMax !== undefined && { runs: { max: runsMax, count: row?.runs?.count ?? 0 } }),
+    nextAtMs: keepsTime ? row.nextAtMs : nextFrom(nowMs, calendar, row),
+    lastAtMs: row?.lastAtMs,
+    skipped: row?.skipped,
+  }
+}
+
+/** This member's clock may be behind the clock of the member that fired the schedule last. */
+export function nextFrom(nowMs: number, calendar: Calendar, row: ScheduleRow | undefined): number {
+  return calendar(Math.max(nowMs, row?.lastAtMs ?? 0, row?.skipped?.lastAtMs ?? 0))
 }
 
 export function runsLeftOf({ runs }: ScheduleRow): number {
@@ -128,16 +187,30 @@ export function lastRunOf(row: ScheduleRow): string | undefined {
   return row.lastAtMs === undefined ? undefined : runKeyAt(row, row.lastAtMs)
 }
 
-/** The template of a run that the schedule starts now. Only a start may create the declared queue. */
+/**
+ * The template of a run that the schedule starts now. It has the defaults of the current release, or those of its declarer
+ * if the instances of that release disagree. Only a start may create the declared queue.
+ */
 export async function declaredOf(
   starts: Starts,
   { template, asGiven }: ScheduleRow,
   purpose: 'start' | 'read' = 'start',
 ): Promise<Declared> {
-  const given = asGiven === undefined ? template : { ...asGiven, module: template.module, input: template.input }
-  const declared = await (purpose === 'read' ? starts.preview(given) : starts.declared(given))
+  const { module, functionName, input } = template
+  const given = asGiven === undefined ? template : { ...asGiven, module, input }
+  const asDeclared = { template, check: noChange }
+  if (given.given === undefined) return asDeclared
+  const cached = purpose === 'read' ? undefined : await starts.declarations.of(module)
+  // No condition fails when a dispute ends.
+  const known =
+    cached === undefined || cached.disputes?.has(functionName) ? await starts.declarations.preview(module) : cached
+  if (asGiven !== undefined && known.disputes?.has(functionName)) return asDeclared
+  if (cached !== undefined && known !== cached) starts.declarations.distrust([cached.condition])
+  const declared = await starts.declaredBy(known, given, purpose === 'read')
   const isUndeclared = declared.template.given !== undefined && declared.refusal === undefined
-  return isUndeclared ? { ...declared, template } : declared
+  const queues = [template.job?.queue, declared.template.job?.queue]
+  const isOfOthers = queues[0] !== queues[1] && queues.every((id) => known.separateQueues?.includes(id ?? ''))
+  return isUndeclared || isOfOthers ? { ...declared, template } : declared
 }
 
 export function templateAt(template: RunTemplate, plannedAtMs: number): RunTemplate {

@@ -16,6 +16,7 @@ import { firingOf } from './calendar.ts'
 import type { ScheduleParts } from './client.ts'
 import { conditionOf, overlapOf } from './inspect.ts'
 import { schedulesFeature } from './interface.ts'
+import { releaseFollower } from './releases.ts'
 import {
   calendarOfRow,
   declaredOf,
@@ -47,11 +48,13 @@ export class ScheduleServer {
   )
   /** A member that fires any schedules advances all backlogs, whatever their modules. */
   readonly #setAdvancing = dutySetter((_, signal) => void advanceBacklogs(this.#parts, signal))
+  readonly #followReleases: () => void
   #isClosed = false
 
   constructor(parts: ScheduleParts) {
     this.#parts = parts
     this.#joinedMs = parts.member.clock.now()
+    this.#followReleases = releaseFollower(parts, () => this.#isClosed)
     parts.member.onceInUse(schedulesFeature, () => {
       parts.workers.changed.add(() => this.#review())
       this.#review()
@@ -70,6 +73,7 @@ export class ScheduleServer {
     const modules = [...(workers.all().find(({ address }) => address === member.address)?.modules ?? [])].filter(isMine)
     this.#setModules(modules)
     this.#setAdvancing(modules.length > 0 ? ['backlogs'] : [])
+    this.#followReleases()
   }
 
   #workersOf(module: string): readonly KnownWorker[] {

@@ -134,7 +134,10 @@ export class CodeOffer {
   /** Resolves when other members can see that this member serves the work. @throws CardumenError from the engine. */
   async add(work: LocalWork): Promise<void> {
     await request(this.#member, { subject: `serve ${work.url}` }, async (progress) => {
-      await this.#declarer.beforeServing(work)
+      await this.#declarer.beforeServing(work, (path) => {
+        progress.obstacle = `It waits for the queue ${path}. Only the directory can create a new one: "cardumen doctor" shows whether its server answers.`
+      })
+      progress.obstacle = undefined
       await progress.transact({ then: [inUseMark(durableFeature)] })
     })
     this.#warnOfDroppedQueues(work)
@@ -174,6 +177,16 @@ export class CodeOffer {
   has(module: string): boolean {
     const current = this.#ownCode.currentOf(module)
     return this.#works.has(current) || this.#chosen.has(current) || this.#bundled.has(module)
+  }
+
+  /** See `Declarer.mayClaim`. The listeners of `settled` should ask again. */
+  mayClaim(module: string): boolean {
+    const work = this.#works.get(this.#ownCode.currentOf(module))
+    return work === undefined || this.#declarer.mayClaim(work)
+  }
+
+  get settled(): Declarer['settled'] {
+    return this.#declarer.settled
   }
 
   remove(work: LocalWork): void {

@@ -4,8 +4,9 @@
  *     durable/declaration/"MODULE"/row          the declaration
  *     durable/declaration/"MODULE"/is/ID        present while that has this id; the id is "none" before the first
  *     durable/declaration/"MODULE"/served/ID    the same, under the lease of a worker that keeps the row current
+ *     durable/declaration/"MODULE"/agreed/ID    the same, while no live instance of its release declares something else
  *
- * A caller keeps what it has read, and each of its starts requires one of the last two keys. They are separate keys because
+ * A caller keeps what it has read, and each of its starts requires one of the last three keys. They are separate keys because
  * PostgreSQL checks the presence of a key without leaving its fast path for runs.
  */
 import { BoundedMap } from '../../../../base/bounded-map.ts'
@@ -14,14 +15,16 @@ import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
 import { declaredNames, type RunDeclaration } from '../../../../platform/run-defaults.ts'
 import type { QueueLimits } from '../../../../platform/run-store.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/rows.ts'
 import { scoped } from '../state/rows.ts'
+import { type Disputes, disputesWith, variantsOf } from './configurations.ts'
 import type { KnownVersion, ReleaseOrder } from './release-order.ts'
 import type { LiveCode } from '../decide/routing.ts'
 import type { KnownWorkers } from './workers.ts'
 
-/** A worker may come and go without touching these keys. So a row that no worker keeps current is trusted only this long. */
+/** A worker may come and go without touching these keys. So what was read without the key `agreed` is trusted only this long. */
 const unattendedMs = 5_000
 const worksKeptMax = 1_024
 
@@ -35,17 +38,24 @@ export interface Declaration {
   readonly root?: number | undefined
 }
 
-/** What a declaration says about the limits of one queue. */
-export interface LimitsReview {
-  readonly module: string
-  /** The id of the declaration, and the rank of its version. */
+/** The id of a declaration, and the rank of its version. */
+export interface RankedDeclaration {
   readonly declaration: string
   readonly rank: number
+}
+
+/** What a declaration says about the limits of one queue. */
+export interface LimitsReview extends RankedDeclaration {
+  readonly module: string
   /** Undefined if it declares none. */
   readonly limits: QueueLimits | undefined
-  readonly occasion: 'current-serves' | 'older-serves' | 'workers-change'
-  /** Whether it takes back the limits that another declaration of the work has set. */
-  withdraws(other: Pick<LimitsReview, 'declaration' | 'rank'>): boolean
+  /**
+   * `current-serves` and `older-serves` come before the worker is live, so they raise no limit. Later, a declaration `governs`
+   * the queues that it uses if it is of the current release. In other queues it only `restrains` what a withdrawn release has left.
+   */
+  readonly occasion: 'current-serves' | 'older-serves' | 'governs' | 'restrains'
+  /** Compares the declaration that has set the limits with this one. */
+  standingOf(other: RankedDeclaration): Promise<'newer' | 'withdrawn' | 'not newer'>
 }
 
 export interface DeclarationRow {
@@ -58,6 +68,8 @@ export interface DeclarationRow {
   readonly order: readonly string[]
   /** The rank of the module's newest version, live or not, when the row was written. */
   readonly newestRank: number
+  /** The ids of the queues that instances of one release have kept apart (`separateQueuesOf`). */
+  readonly separateQueues?: readonly string[]
   /** Unset if no function has `onFailure`. */
   readonly handlers?: readonly DeclaredHandler[]
 }
@@ -80,8 +92,11 @@ export interface StoredDeclaration {
 }
 
 export interface KnownDeclaration extends Pick<Declaration, 'root'> {
+  readonly separateQueues?: readonly string[] | undefined
   /** Empty if no declaration counts. */
   readonly functions: ReadonlyMap<string, RunDeclaration>
+  /** Where the live instances of the current release disagree with `functions`. */
+  readonly disputes?: Disputes
   /** Holds for as long as `functions` is right. */
   readonly condition: Condition
   readonly trustedUntilMs: number
@@ -90,9 +105,15 @@ export interface KnownDeclaration extends Pick<Declaration, 'root'> {
 export function declarationKeysOf(
   module: string,
   id = 'none',
-): Readonly<Record<'prefix' | 'row' | 'is' | 'served', string>> {
+): Readonly<Record<'prefix' | 'row' | 'is' | 'served' | 'agreed', string>> {
   const prefix = scoped('durable/declaration/', module)
-  return { prefix, row: `${prefix}row`, is: `${prefix}is/${id}`, served: `${prefix}served/${id}` }
+  return {
+    prefix,
+    row: `${prefix}row`,
+    is: `${prefix}is/${id}`,
+    served: `${prefix}served/${id}`,
+    agreed: `${prefix}agreed/${id}`,
+  }
 }
 
 export async function readDeclaration(engine: Engine, module: string): Promise<StoredDeclaration> {
@@ -113,6 +134,12 @@ export function currentAmong<Code extends Pick<LiveCode, 'rank' | 'declaration'>
   return live.toSorted((left, right) => left.rank - right.rank || placeOf(left) - placeOf(right)).at(-1)
 }
 
+interface NamedStart {
+  readonly module: string
+  readonly functionName: string
+  readonly given?: readonly string[] | undefined
+}
+
 interface Reading {
   readonly promise: Promise<KnownDeclaration>
   known?: KnownDeclaration
@@ -124,6 +151,8 @@ export class KnownDeclarations {
   readonly #order: ReleaseOrder
   readonly #readings = new BoundedMap<string, Reading>(worksKeptMax)
   readonly #refused = new WeakSet<Condition>()
+  /** The works of whose disputes this process has warned. */
+  readonly #warned = new BoundedMap<string, true>(worksKeptMax)
 
   constructor(member: Participant, workers: KnownWorkers, order: ReleaseOrder) {
     this.#member = member
@@ -160,6 +189,17 @@ export class KnownDeclarations {
     for (const condition of conditions) this.#refused.add(condition)
   }
 
+  /** Call this for a start that takes its defaults from `known`. It warns once for each work. */
+  warnIfDisputed({ disputes }: KnownDeclaration, { module, functionName, given = [] }: NamedStart): void {
+    const open = disputes?.get(functionName)?.filter((option) => !given.includes(option)) ?? []
+    if (open.length === 0 || this.#warned.has(module)) return
+    this.#warned.set(module, true)
+    const { notices, background } = this.#member
+    const text = `Live instances of one release of the work ${workNameOf(module)} may declare different defaults for ${functionName} (${open.join(', ')}). A start that only names the work takes those that appeared last. Import the work's definition, or give these options with the start. If this is a deployment, state a new release.`
+    if (notices === undefined) background.warn(text)
+    else notices.tell(text)
+  }
+
   #isTrusted({ condition, trustedUntilMs }: KnownDeclaration): boolean {
     return !this.#refused.has(condition) && this.#member.clock.now() < trustedUntilMs
   }
@@ -179,28 +219,29 @@ export class KnownDeclarations {
   }
 
   async #knownFrom(module: string, { row, entries }: StoredDeclaration): Promise<KnownDeclaration> {
-    const { clock } = this.#member
     const keys = declarationKeysOf(module, row?.declaration.id)
-    const root = row?.declaration.root
-    if (row !== undefined && entries.has(keys.served))
-      return {
-        functions: functionsOf(row),
-        root,
-        condition: { kind: 'present', key: keys.served },
-        trustedUntilMs: Infinity,
-      }
-    const condition = { kind: 'present', key: keys.is } as const
+    const isServed = entries.has(keys.served)
+    const condition = { kind: 'present', key: isServed ? keys.served : keys.is } as const
     if (row === undefined) return { functions: new Map(), condition, trustedUntilMs: Infinity }
-    const functions = (await this.#isCurrent(module, row)) ? functionsOf(row) : new Map<string, RunDeclaration>()
-    return { functions, root, condition, trustedUntilMs: clock.now() + unattendedMs }
-  }
-
-  /** While no worker is alive, the last declaration holds, so that a backlog grows in its own queue. */
-  async #isCurrent(module: string, { declaration, order, newestRank }: DeclarationRow): Promise<boolean> {
+    const { declaration, order, newestRank, separateQueues } = row
+    const stored = { functions: functionsOf(row), root: declaration.root, separateQueues }
+    if (isServed && entries.has(keys.agreed))
+      return { ...stored, condition: { kind: 'present', key: keys.agreed }, trustedUntilMs: Infinity }
     const [workers, versions] = await Promise.all([this.#workers.read(), this.#order.of(module)])
-    const current = currentAmong(this.#workers.candidatesOf(module, undefined, workers), order)
-    if (current !== undefined) return current.declaration === declaration.id
-    return versions.every(({ rank }) => rank <= newestRank)
+    const live = this.#workers.candidatesOf(module, undefined, workers)
+    const current = currentAmong(live, order)
+    // While no worker is alive, the last declaration holds, so that a backlog grows in its own queue.
+    const isCurrent = current
+      ? current.declaration === declaration.id
+      : versions.every(({ rank }) => rank <= newestRank)
+    const trustedUntilMs = this.#member.clock.now() + unattendedMs
+    if (!isServed && !isCurrent) return { ...stored, functions: new Map(), condition, trustedUntilMs }
+    const own = currentAmong(
+      live.filter((each) => each.declaration === declaration.id),
+      order,
+    )
+    const disputes = disputesWith(declaration.functions, own ? variantsOf(own, live) : [])
+    return { ...stored, disputes, condition, trustedUntilMs }
   }
 }
 

@@ -12,9 +12,11 @@ import { backoffMs } from '../../../../base/backoff.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { follow, type Following } from '../../../../kernel/follow.ts'
 import type { Member } from '../../../../kernel/member.ts'
+import { workNameOf } from '../../../../platform/work-targets.ts'
 import type { Code, LocalWork } from './code.ts'
+import { sharedDefaultsOf } from './configurations.ts'
 import { laterNamesOf, movedPrefix, type Moves, movesFeature, readMoves, recordMove } from './module-moves.ts'
-import { versionOf } from './release-order.ts'
+import { outrankedBy, versionOf } from './release-order.ts'
 import type { LiveCode } from '../decide/routing.ts'
 import type { LiveCandidate, KnownWorkers } from './workers.ts'
 import type { Files, LastStart, Versions } from './versions.ts'
@@ -51,12 +53,15 @@ export class OwnCode {
   readonly #failures = new Map<string, { readonly version: string; readonly count: number; readonly untilMs: number }>()
   /** By module, the version that this member has last announced by itself. */
   readonly #announced = new Map<string, string>()
+  /** By module, the version whose rank this member has compared with those of the live versions. */
+  readonly #compared = new Map<string, string>()
   /** The imported modules of which another live program has a newer version. */
   readonly #superseded = new Set<string>()
   /** By module, how many modules this member had imported when it last looked for a successor. */
   readonly #examined = new Map<string, number>()
   /** By former name, the module or work that this member has. */
   #current: ReadonlyMap<string, string> = new Map()
+  #hasWarnedOfRank = false
   #hasMoves = false
   #movedRows: Following | undefined
 
@@ -71,7 +76,22 @@ export class OwnCode {
   async workOf({ url, version, declaration }: LocalWork): Promise<LiveCode> {
     const { order, release } = this.#parts.versions
     const rank = await order.add(url, version, release)
-    return { version, release, rank, declaration: declaration.id }
+    await this.#warnIfOutranked(url, { version, release })
+    return { version, release, rank, declaration: declaration.id, defaults: sharedDefaultsOf(declaration) }
+  }
+
+  async #warnIfOutranked(module: string, { version, release }: Pick<LiveCode, 'version' | 'release'>): Promise<void> {
+    if (release === undefined || this.#hasWarnedOfRank || this.#compared.get(module) === version) return
+    const { member, versions, workers } = this.#parts
+    await workers.start()
+    const live = workers.candidatesOf(module).filter((each) => each.version !== version)
+    const above = live.length === 0 ? undefined : outrankedBy(await versions.order.of(module), version, live)
+    this.#compared.set(module, version)
+    if (above === undefined) return
+    this.#hasWarnedOfRank = true
+    member.notices.tell(
+      `The release ${release} of ${workNameOf(module) ?? module} ranks below the live release ${above.release ?? above.version}, although it appeared later. It gets no new runs while that is alive, and then counts as a rollback. Releases of only digits are compared as numbers: if this one is newer, give it a higher number, or a name with a letter, such as "git-${release}".`,
+    )
   }
 
   /**
@@ -159,6 +179,7 @@ export class OwnCode {
     const version = versionOf(files.digest, versions.release)
     if (this.#announced.get(module) !== version) await versions.announce(module, files.url)
     this.#announced.set(module, version)
+    await this.#warnIfOutranked(module, { version, release: versions.release })
     return await this.#ranked(module, files, versions.release)
   }
 

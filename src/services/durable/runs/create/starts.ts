@@ -18,7 +18,7 @@ import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import type { QueueTarget, RunCallOptions } from '../../types.ts'
 import { refuseCopiedModule } from '../code/copied-modules.ts'
-import { KnownDeclarations } from '../code/declarations.ts'
+import { type KnownDeclaration, KnownDeclarations } from '../code/declarations.ts'
 import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import type { Versions } from '../code/versions.ts'
 import type { KnownWorkers } from '../code/workers.ts'
@@ -151,17 +151,26 @@ export class Starts {
     return this.#declared(template, hasCaller, keying, false)
   }
 
-  /** Like `declared`, for a reader: it writes nothing. The template has no `job` if the declared queue does not exist yet. */
-  preview(template: RunTemplate): Promise<Declared> {
-    return this.#declared(template, false, 'own', true)
+  /**
+   * Like `declared`, for a caller that has read the declaration.
+   * @param isPreview - it writes nothing. The template has no `job` if the declared queue does not exist yet.
+   */
+  declaredBy(known: KnownDeclaration, template: RunTemplate, isPreview: boolean): Promise<Declared> {
+    return this.#declared(template, false, 'own', isPreview, known)
   }
 
-  async #declared(template: RunTemplate, hasCaller: boolean, keying: Keying, isPreview: boolean): Promise<Declared> {
+  async #declared(
+    template: RunTemplate,
+    hasCaller: boolean,
+    keying: Keying,
+    isPreview: boolean,
+    given?: KnownDeclaration,
+  ): Promise<Declared> {
     if (template.given === undefined) return { template, check: noChange }
     const wasCached = this.declarations.cached(template.module) !== undefined
-    const { functions, root, condition } = await (isPreview
-      ? this.declarations.preview(template.module)
-      : this.declarations.of(template.module))
+    const known = given ?? (await this.declarations.of(template.module))
+    if (known.disputes !== undefined && !isPreview) this.declarations.warnIfDisputed(known, template)
+    const { functions, root, condition } = known
     const check = { conditions: [condition], then: [] }
     const defaults: RunDeclaration | undefined = functions.get(template.functionName)
     if (defaults === undefined) return { template, check }

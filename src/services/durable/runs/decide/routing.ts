@@ -5,6 +5,7 @@
  * not tried. It goes to a version older than the last that executed it only if all live versions are older.
  */
 import type { Address } from '../../../../base/identifiers.ts'
+import type { RunDeclaration } from '../../../../platform/run-defaults.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 
 /** The version of one module that a member has. It is stored: fields may be added, never renamed. */
@@ -15,6 +16,8 @@ export interface LiveCode {
   readonly release?: string | undefined
   /** The id of a work's declaration (`../code/declarations.ts`). Unset for a module. */
   readonly declaration?: string | undefined
+  /** The defaults of that declaration, each with the functions that have them. Unset before 0.6.0, and if they are large. */
+  readonly defaults?: readonly (readonly [defaults: RunDeclaration, functions: readonly string[]])[] | undefined
   /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
   /** The member leaves the runs to members that offer threads, unless no other member has this version. */

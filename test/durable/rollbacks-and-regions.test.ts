@@ -1,0 +1,206 @@
+/** What the model of deployments (`deployment-model.test.ts`) leaves out, and the races that its seeds may miss. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { defineWork, type ServedWork, type System } from '../../src/cardumen.ts'
+import type { WorkDefaults } from '../../src/services/durable/work/defaults.ts'
+import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
+import type { World } from '../../src/simulator/members/world.ts'
+
+const functions = { job: (): void => undefined, other: (): void => undefined }
+const named = defineWork<typeof functions>('jobs')
+const settleMs = 1_000
+/** Longer than a lease. */
+const crashMs = 12_000
+const [daily, weekly, monthly] = ['0 3 * * *', '0 3 * * MON', '0 3 1 * *']
+
+interface Instance {
+  schedule(path: string, pattern: string): Promise<unknown>
+  close(): Promise<void>
+}
+
+interface Stage {
+  readonly world: World
+  /** A web server, which states no release. */
+  readonly web: System
+  readonly start: (member: string, release: string, defaults?: WorkDefaults, queues?: string[]) => Promise<Instance>
+}
+
+function play(name: string, test: (stage: Stage) => Promise<void>): void {
+  const stageOf = (world: World, web: System): Stage => ({
+    world,
+    web,
+    start: (member, release, defaults = {}, queues) =>
+      world.on(member, async (system) => {
+        const work = defineWork('jobs', functions, { defaults })
+        system.internals.versions.release = release
+        const served = await system.serve(work, { queues })
+        return {
+          schedule: (path, pattern) => world.on(member, () => system.schedule(path, pattern, system.open(work).job)),
+          close: () => world.on(member, () => served.close()).then(() => world.sleep(settleMs)),
+        }
+      }),
+  })
+  it(name, () =>
+    playOnHosts((world) => world.on('m4', (web) => test(stageOf(world, web))), { members: 4, hosts: 4, sites: 1 }),
+  )
+}
+
+const limited = (queue: string, concurrency: number): WorkDefaults => ({ queue, limits: { concurrency } })
+const limitOf = async (web: System, queue: string): Promise<unknown> => (await web.queue(queue).describe()).concurrency
+const patternOf = async (web: System): Promise<string> => (await web.schedules.get('/s').describe()).pattern
+const queueOf = async (web: System, path: string): Promise<unknown> =>
+  (await (await web.schedules.get(path).runNow()).describe()).queue
+
+describe('limits', () => {
+  for (const leaves of ['closes', 'crashes'])
+    play(`no job begins under the higher limit of a release that ${leaves}`, async ({ world, web }) => {
+      let [running, most] = [0, 0]
+      const serve = (member: string, release: string, concurrency: number): Promise<ServedWork> =>
+        world.on(member, (system) => {
+          const job = async (): Promise<void> => {
+            if (release === '1') most = Math.max(most, ++running)
+            await system.sleep(200)
+            if (release === '1') running--
+          }
+          system.internals.versions.release = release
+          const work = defineWork('jobs', { job }, { defaults: limited('/q', concurrency) })
+          return system.serve(work, { concurrency: release === '1' ? 10 : 1 })
+        })
+      await Promise.all([serve('m1', '1', 1), serve('m2', '1', 1)])
+      const canary = await serve('m3', '2', 50)
+      await world.sleep(settleMs)
+      const jobs = await Promise.all(Array.from({ length: 8 }, () => web.open(named).job.start()))
+      if (leaves === 'crashes') world.crash('m3')
+      else await world.on('m3', () => canary.close())
+      for (const job of jobs) await job.result()
+      assert.equal(most, 1)
+    })
+
+  play('a release that fails to serve raises no limit', async ({ web, start }) => {
+    await start('m1', '1', limited('/q', 1))
+    await web.schedule('/taken', daily, web.open(named).job)
+    const defaults = { ...limited('/q', 50), functions: { other: limited('/taken', 1) } }
+    await assert.rejects(start('m2', '2', defaults), { code: 'wrong-kind' })
+    assert.equal(await limitOf(web, '/q'), 1)
+  })
+
+  play('a queue that a rollback abandons keeps the stricter of its limits and its earlier ones', async (stage) => {
+    const { web, start } = stage
+    await web.queue('/q', { concurrency: 2, perGroup: 9 }).describe()
+    await start('m1', '1')
+    await (await start('m2', '2', { queue: '/q', limits: { concurrency: 50, perGroup: 1 } })).close()
+    assert.partialDeepStrictEqual(await web.queue('/q').describe(), { concurrency: 2, perGroup: 1 })
+  })
+
+  play('a worker serves, and takes a rollback, while the server of the directory is silent', async (stage) => {
+    const { world, web, start } = stage
+    await (await start('m1', '1', limited('/q', 1), ['/q'])).close()
+    const holder = world.names.find((name) => world.system(name).internals.directories.isServing) as string
+    const [old = '', canary = ''] = ['m1', 'm2', 'm3'].filter((name) => name !== holder)
+    const heal = world.partition([holder], [old, canary])
+    await world.sleep(settleMs)
+    await start(old, '1', limited('/q', 1), ['/q'])
+    await (await start(canary, '2', limited('/q', 50), ['/q'])).close()
+    await assert.rejects(start(canary, '3', limited('/new', 1)), { code: 'timed-out', hint: /queue \/new.*directory/ })
+    heal()
+    assert.equal(await limitOf(web, '/q'), 1)
+  })
+})
+
+describe('regions', () => {
+  play('a schedule stays out of another region while its own is down or has an older release', async (stage) => {
+    const { web, start } = stage
+    const eu = await start('m1', '1', { queue: '/eu' }, ['/eu'])
+    const us = await start('m2', '1', { queue: '/us' }, ['/us'])
+    await eu.schedule('/s', daily)
+    await start('m3', '2', { queue: '/us' }, ['/us'])
+    assert.equal(await queueOf(web, '/s'), '/eu')
+    await eu.close()
+    await us.close()
+    assert.equal(await queueOf(web, '/s'), '/eu')
+    await start('m1', '3', { queue: '/all' }, ['/all'])
+    assert.equal(await queueOf(web, '/s'), '/all')
+  })
+
+  play('each instant of a schedule gets its run in the queue of its declarer', async ({ world, web, start }) => {
+    const eu = await start('m1', '1', { queue: '/eu' })
+    await eu.schedule('/s', '* * * * * *')
+    await world.sleep(2_000)
+    await start('m2', '1', { queue: '/us' })
+    await world.sleep(8_000)
+    assert.deepEqual(new Set(await Array.fromAsync(web.runs.list(), ({ queue }) => queue)), new Set(['/eu']))
+  })
+
+  play('a start by name warns once, and only of options that it leaves open', async ({ web, start }) => {
+    const notices: string[] = []
+    web.internals.member.notices.add((text) => notices.push(text))
+    const { job, other } = web.open(named)
+    const inRegion = (queue: string): WorkDefaults => ({ attempts: 2, functions: { job: { queue } } })
+    const eu = await start('m1', '1', inRegion('/eu'))
+    await eu.close()
+    await start('m2', '1', inRegion('/us'))
+    await job()
+    await start('m1', '1', inRegion('/eu'))
+    await Promise.all([other(), job.with({ queue: '/eu' })()])
+    assert.equal(notices.length, 0)
+    await Promise.all([job(), job()])
+    assert.equal(notices.length, 1)
+    assert.match(notices.join(), /different defaults for job \(queue\)/)
+  })
+})
+
+describe('patterns', () => {
+  play('the pattern returns when a canary crashes, and a pause stays', async ({ world, web, start }) => {
+    await (await start('m1', '1')).schedule('/s', daily)
+    await (await start('m2', '2')).schedule('/s', monthly)
+    await web.schedules.get('/s').pause()
+    world.crash('m2')
+    await world.sleep(crashMs)
+    assert.partialDeepStrictEqual(await web.schedules.get('/s').describe(), { pattern: daily, isPaused: true })
+    await web.schedules.get('/s').remove()
+    assert.deepEqual((await web.internals.member.engine.list('schedule/')).entries, [])
+  })
+
+  play('a rollback does not undo the choice of a customer', async ({ world, web, start }) => {
+    const old = await start('m1', '1')
+    await old.schedule('/s', daily)
+    const fresh = await start('m2', '2')
+    world.crash('m1')
+    await world.sleep(crashMs)
+    await fresh.schedule('/s', monthly)
+    await world.restart('m1')
+    await start('m1', '1')
+    await fresh.close()
+    assert.equal(await patternOf(web), monthly)
+  })
+
+  play('an old instance cannot repeat its pattern, but can pass on a new one', async ({ web, start }) => {
+    const old = await start('m1', '1')
+    await old.schedule('/s', daily)
+    await (await start('m2', '2')).schedule('/s', monthly)
+    await old.schedule('/s', daily)
+    assert.equal(await patternOf(web), monthly)
+    await old.schedule('/s', weekly)
+    assert.equal(await patternOf(web), weekly)
+  })
+
+  play('a process without a release replaces the pattern, and an old instance leaves that', async ({ web, start }) => {
+    const old = await start('m1', '1')
+    await (await start('m2', '2')).schedule('/s', monthly)
+    await web.schedule('/s', weekly, web.open(named).job)
+    await old.schedule('/s', daily)
+    assert.equal(await patternOf(web), weekly)
+  })
+
+  play('callers that are deployed first get their pattern with their workers', async ({ world, web, start }) => {
+    const old = await start('m1', '1')
+    web.internals.versions.release = '2'
+    await web.schedule('/s', monthly, web.open(named).job)
+    await old.schedule('/s', daily)
+    world.crash('m2')
+    await world.restart('m2')
+    await start('m2', '2')
+    await world.sleep(settleMs)
+    assert.equal(await patternOf(web), monthly)
+  })
+})
