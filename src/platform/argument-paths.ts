@@ -1,13 +1,27 @@
 /**
  * The option `fromArguments`: patterns such as "order-{0.id}", which take a run's group, key or tags from its arguments.
  * They are data, so that a caller without the code can apply them.
+ *
+ * The text between two paths has a *separator*, which is percent-encoded in the value before it, as is "%". So a filled
+ * pattern can be read in only one way. The last value is never encoded. Keys are stored, so this must never change.
  */
+import { toHex } from '../base/bytes.ts'
 import type { Refusal } from '../base/options.ts'
+import { toUtf8 } from '../base/text.ts'
 import { checkOptions, tagsMax } from './job-options.ts'
 
-const patternSyntax = /^([^{}]*)\{(\d+(?:\.[^{}.]+)*)\}([^{}]*)$/
+const pathSyntax = /\{(\d+(?:\.[^{}.]+)*)\}/
+const separatorSyntax = /[^\p{L}\p{N}%]/u
 
-/** Each pattern has one path in braces, which begins with the position of an argument: "tenant:{0.tenant.id}". */
+/** A path, and the text after it. */
+interface Placeholder {
+  readonly path: string
+  readonly after: string
+  /** Unset for the last path. */
+  readonly separator: string | undefined
+}
+
+/** Each pattern has paths in braces, which begin with the position of an argument: "invoice-{0.tenant.id}-{1}". */
 export interface FromArguments<Pattern = string> {
   /** The group in the function's queue, unless the start gives one. */
   readonly group?: Pattern | undefined
@@ -58,13 +72,32 @@ export function checkPatterns(declared: unknown, hasQueue: boolean, invalid: Ref
 
 /** The error does not quote the value, which may be private. @throws CardumenError `option-invalid`. */
 export function filledPattern(option: keyof FromArguments, pattern: string, args: unknown, invalid: Refusal): string {
-  const [before, path, after] = partsOf(option, pattern, invalid)
+  const { before, placeholders } = partsOf(option, pattern, invalid)
+  let filled = before
+  for (const { path, after, separator } of placeholders) {
+    const text = textAt(option, path, args, invalid)
+    filled += (separator === undefined ? text : escaped(text, separator)) + after
+  }
+  return filled
+}
+
+/** Call this with patterns that have been checked. */
+export function hasSeveralPaths({ group = '', key = '', tags = [] }: FromArguments): boolean {
+  return [group, key, ...tags].some((pattern) => pattern.indexOf('{') !== pattern.lastIndexOf('{'))
+}
+
+function escaped(text: string, separator: string): string {
+  const code = toHex(toUtf8(separator)).toUpperCase().replace(/../g, '%$&')
+  return text.replaceAll('%', '%25').replaceAll(separator, code)
+}
+
+function textAt(option: keyof FromArguments, path: string, args: unknown, invalid: Refusal): string {
   let value = args
   for (const field of path.split('.'))
     value =
       typeof value === 'object' && value !== null && Object.hasOwn(value, field) ? Reflect.get(value, field) : undefined
   if ((typeof value === 'string' && value !== '') || typeof value === 'bigint' || Number.isFinite(value))
-    return before + String(value) + after
+    return String(value)
   throw invalid(`The argument {${path}} for the ${option}`, flawOf(value), 'a text, or numeric')
 }
 
@@ -74,9 +107,23 @@ function flawOf(value: unknown): string {
   return typeof value === 'number' ? 'not finite' : `of type ${typeof value}`
 }
 
-function partsOf(option: string, pattern: unknown, invalid: Refusal): [before: string, path: string, after: string] {
-  const match = typeof pattern === 'string' ? patternSyntax.exec(pattern) : null
-  if (match !== null) return match.slice(1) as [string, string, string]
-  const shown = typeof pattern === 'string' ? JSON.stringify(pattern) : `of type ${typeof pattern}`
-  throw invalid(`fromArguments.${option}`, shown, 'a text with one path in braces, such as "order-{0.id}"')
+function partsOf(option: string, pattern: unknown, invalid: Refusal): { before: string; placeholders: Placeholder[] } {
+  const refusal = (expected: string): Error => {
+    const shown = typeof pattern === 'string' ? JSON.stringify(pattern) : `of type ${typeof pattern}`
+    return invalid(`fromArguments.${option}`, shown, expected)
+  }
+  // Texts and paths alternate.
+  const pieces = typeof pattern === 'string' ? pattern.split(pathSyntax) : []
+  if (pieces.length < 3 || pieces.some((piece) => /[{}]/.test(piece)))
+    throw refusal('a text with paths in braces, such as "order-{0.id}"')
+  const placeholders: Placeholder[] = []
+  for (let index = 1; index < pieces.length; index += 2) {
+    const [path = '', after = ''] = pieces.slice(index, index + 2)
+    const isLast = index + 2 === pieces.length
+    const separator = isLast || !after.isWellFormed() ? undefined : separatorSyntax.exec(after)?.[0]
+    if (!isLast && separator === undefined)
+      throw refusal('a text with a separator such as "-" or ":" between its paths, as in "{0.tenant}-{0.id}"')
+    placeholders.push({ path, after, separator })
+  }
+  return { before: pieces[0] ?? '', placeholders }
 }

@@ -26,6 +26,8 @@ export interface RunDeclaration extends RunDefaults {
   readonly fromArguments?: FromArguments | undefined
   /** The function that handles its failures. It is looked up when a run fails, so a start cannot give it. */
   readonly onFailure?: string | undefined
+  /** Fallback for level 7: only stored. A caller of 0.5.0 would refuse the pattern, but leaves unknown defaults to the worker. */
+  readonly hasSeveralPaths?: true
 }
 
 /** The options of a step that a work may declare. A step with `once` takes only the timeout. */

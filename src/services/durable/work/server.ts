@@ -11,6 +11,8 @@ import { toUtf8 } from '../../../base/text.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { type CloseOptions, closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Member } from '../../../kernel/member.ts'
+import { hasSeveralPaths } from '../../../platform/argument-paths.ts'
+import type { RunDeclaration } from '../../../platform/run-defaults.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import { RunningJob } from '../../../platform/running-job.ts'
@@ -119,11 +121,17 @@ function declarationOf(
 ): Declaration {
   const sizeBytes = attempt(() => encode(functions).length) ?? Infinity
   const declared = {
-    functions: sizeBytes > declarationBytesMax ? [] : functions,
+    functions:
+      sizeBytes > declarationBytesMax ? [] : functions.map(([name, run]) => [name, storedFormOf(run)] as const),
     limits,
     ...(root !== undefined && { root }),
   }
   return { id: bytesToHex(sha256(encode([module, declared]))).slice(0, digestCharacters), ...declared }
+}
+
+/** Fallback for level 7: see `hasSeveralPaths`. */
+function storedFormOf(run: RunDeclaration): RunDeclaration {
+  return hasSeveralPaths(run.fromArguments ?? {}) ? { ...run, hasSeveralPaths: true } : run
 }
 
 /** The hooks run in the context of the wrapper once it has called the function, and until then in an empty one. */

@@ -247,7 +247,7 @@ export class KnownDeclarations {
 
 /** A function with a default that only a later release of Cardumen knows is left to its worker. */
 function functionsOf({ declaration }: DeclarationRow): ReadonlyMap<string, RunDeclaration> {
-  const isKnown = (name: string): boolean => declaredNames.includes(name)
+  const isKnown = (name: string): boolean => declaredNames.includes(name) || name === 'hasSeveralPaths'
   return new Map(declaration.functions.filter(([, defaults]) => Object.keys(defaults).every(isKnown)))
 }
 
