@@ -3,8 +3,8 @@
  * `src/services/durable/runs/execute/owned-run.ts` does with them in the engine.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { equalBytes } from '../base/bytes.ts'
 import { invalidOption } from '../base/cardumen-error.ts'
+import { areSameArguments } from '../base/codec/comparable-form.ts'
 import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
@@ -452,7 +452,7 @@ export class MemoryRun {
     const { origin } = child.#start
     const decision = decideChild(this.key, entry, {
       isOwn: origin?.starter.key === this.key,
-      isSameCall: origin?.functionName === functionName && equalBytes(child.#start.input, input),
+      isSameCall: origin?.functionName === functionName && areSameArguments(child.#start.input, input),
       end: child.outcome,
     })
     switch (decision.kind) {

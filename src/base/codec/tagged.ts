@@ -61,6 +61,8 @@ const tagOf = {
   regExp: 11,
 } as const
 
+export const fieldsTag: number = tagOf.fields
+
 /** Limits for what an error carries: nested causes, levels of nested data, errors, and characters and bytes. */
 const causesMax = 8
 const carriedDepthMax = 16

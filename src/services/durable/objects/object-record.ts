@@ -7,6 +7,7 @@ import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
+import { areSameArguments, comparableForm } from '../../../base/codec/comparable-form.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
@@ -224,8 +225,7 @@ export class ObjectRecord {
     const entry = await member.engine.get(answerPrefixOf(id) + name)
     if (entry === undefined) return undefined
     const answer = decodeRow(entry) as AnswerRow
-    if (answer.operation === operation && answer.checksum === crc32(unmarked(input)))
-      return contents.load(answer.result)
+    if (answer.operation === operation && hasArgument(answer, input)) return contents.load(answer.result)
     const other = answer.operation === operation ? 'with another argument' : `of ${answer.operation}`
     throw new CardumenError('key-reused', `The key ${JSON.stringify(key)} of ${path} belongs to a call ${other}.`, {
       hint: 'Give each call a key of its own.',
@@ -245,7 +245,7 @@ export class ObjectRecord {
     if (answerName !== undefined) {
       const key = answerPrefixOf(id) + answerName
       const result = await contents.store(bytes, key)
-      const answer: AnswerRow = { operation, checksum: crc32(unmarked(input)), result, atMs: member.clock.wallMs() }
+      const answer: AnswerRow = { operation, ...checksumsOf(input), result, atMs: member.clock.wallMs() }
       conditions.push(...heldConditions(result, key))
       then.push({ kind: 'put', key, value: encodeRow(answer) })
     }
@@ -425,6 +425,15 @@ function rowAfter(
   }
 }
 
+function checksumsOf(input: Uint8Array): Pick<AnswerRow, 'checksum' | 'sortedChecksum'> {
+  const [checksum, sortedChecksum] = [crc32(unmarked(input)), crc32(comparableForm(input))]
+  return checksum === sortedChecksum ? { checksum } : { checksum, sortedChecksum }
+}
+
+function hasArgument({ checksum, sortedChecksum = checksum }: AnswerRow, input: Uint8Array): boolean {
+  return checksum === crc32(unmarked(input)) || sortedChecksum === crc32(comparableForm(input))
+}
+
 function keyRetentionMsOf({ service }: ObjectParts): number {
   return service.objects.keyRetentionMs ?? keyRetentionMsDefault
 }
@@ -443,10 +452,7 @@ function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
     const first = kept.find(({ key }) => key === plan.key) ?? plan
     if (first === plan) return true
     const isSameFunction = first.url === plan.url && first.functionName === plan.functionName
-    if (
-      isSameFunction &&
-      (plan.onConflict === 'use-existing' || equalBytes(unmarked(first.input), unmarked(plan.input)))
-    )
+    if (isSameFunction && (plan.onConflict === 'use-existing' || areSameArguments(first.input, plan.input)))
       return false
     throw new CardumenError(
       'run-exists',

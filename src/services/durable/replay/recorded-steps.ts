@@ -5,8 +5,7 @@
  * may ask in another order, and the oldest entry that it has asked for comes next. Entries of one name keep their
  * order as far as possible, because it decides which of several concurrent branches gets which record of the next step.
  */
-import { equalBytes } from '../../../base/bytes.ts'
-import { unmarked } from '../../../base/codec/buffer-marks.ts'
+import { areSameArguments } from '../../../base/codec/comparable-form.ts'
 import type { Entry, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { cancellationId } from '../journal/entries.ts'
 import { type Recorded, recordsInForce, type Replayable } from '../journal/records.ts'
@@ -232,7 +231,7 @@ export class RecordedSteps {
 }
 
 function isSameCall(left: Call, right: Call): boolean {
-  return left.functionName === right.functionName && equalBytes(unmarked(left.value), unmarked(right.value))
+  return left.functionName === right.functionName && areSameArguments(left.value, right.value)
 }
 
 function olderOf(record: Recorded, other: Recorded | undefined): Recorded {

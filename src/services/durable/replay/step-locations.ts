@@ -4,6 +4,7 @@
  */
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { encode } from '../../../base/codec/codec.ts'
+import { comparableForm } from '../../../base/codec/comparable-form.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
 import type { StepRequest } from './step-requests.ts'
@@ -104,7 +105,7 @@ function fieldTextOf(value: unknown): string {
 
 /** For a child it is not stored, since the entry has the call itself. */
 export function hashOfCall({ functionName, value }: { functionName: string; value: Uint8Array }): number {
-  const bytes = unmarked(value)
+  const bytes = comparableForm(value)
   return hashOf(`${functionName} ${bytes.length} ${bytes.subarray(0, bytesHashedMax).join()}`)
 }
 

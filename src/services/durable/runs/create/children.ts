@@ -26,7 +26,6 @@ import {
   deliveryOf,
   firstRow,
   inboxWriteOf,
-  isSameCall,
   noChange,
   partUnchanged,
   retryOf,
@@ -63,6 +62,7 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 import { lineageBelow } from '../state/lineage.ts'
+import { isSameCall } from '../state/same-call.ts'
 import { sealOf } from '../state/seals.ts'
 import { isChildOf, movedParentOf } from '../state/moved-runs.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
@@ -181,7 +181,7 @@ export async function startOfChild(
   const isForced = hasEnded(child.row.state) && child.row.state.atMs <= (parent.row.forcedAtMs ?? -Infinity)
   const decision = decideChild(parent.key, entry, {
     isOwn,
-    isSameCall: isSameCall(child.row, await underNameOf(stores.engine, child.row, spec)),
+    isSameCall: await isSameCall(stores.contents, child.row, await underNameOf(stores.engine, child.row, spec)),
     end: endOf(child.row),
     isForced,
   })

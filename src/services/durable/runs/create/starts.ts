@@ -23,7 +23,7 @@ import { movesFeature, underNameOf } from '../code/module-moves.ts'
 import type { Versions } from '../code/versions.ts'
 import type { KnownWorkers } from '../code/workers.ts'
 import { cancellingRun, isBeingCancelled } from '../state/cancelling.ts'
-import { firstRow, isSameCall, noChange, type RunChange, startOf, together } from '../state/changes.ts'
+import { firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import {
   type Claim,
   isFree,
@@ -35,6 +35,7 @@ import {
   withInstance,
 } from './key-reuse.ts'
 import { readRun, runIdOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
+import { isSameCall, isSameFunction, type StoredCall } from '../state/same-call.ts'
 import { type Call, type PlannedStart, Planner } from './planner.ts'
 
 /**
@@ -307,8 +308,33 @@ export class Starts {
     const isCancelling = await isBeingCancelled(engine, existing, clock.wallMs())
     if (isCancelling ? isFreedByCancellation(row, clock.wallMs(), replace) : replace?.includes('any'))
       return { kind: 'end-first', run: existing, isCancelling }
-    checkSameCall(row, await underNameOf(engine, row, spec), claim, isCancelling)
+    await this.checkSameCall(row, spec, claim, isCancelling)
     return { kind: 'existing', isNew: false, runId: runIdOf(row) }
+  }
+
+  /** Checks that a start may return the run that has its key. @throws CardumenError `run-exists`, `content-missing`. */
+  async checkSameCall(existing: StoredCall, call: StoredCall, claim: Claim, isCancelling: boolean): Promise<void> {
+    const { member, contents } = this.#parts
+    const { key, replace } = claim
+    const wanted = await underNameOf(member.engine, existing, call)
+    if (isCancelling) {
+      // A run that is being cancelled does no new work, so only an exact repeat of its start may return it.
+      if (replace === undefined && (await isSameCall(contents, existing, wanted))) return
+      throw new CardumenError(
+        'run-exists',
+        `The key ${JSON.stringify(key)} belongs to a run that is being cancelled.`,
+        {
+          hint: 'With replace: "failed" or "ended", the start waits for the end of that run and takes its key.',
+        },
+      )
+    }
+    const isOfFunction = isSameFunction(existing, wanted)
+    if (isOfFunction && claim.onConflict === 'use-existing') return
+    if (await isSameCall(contents, existing, wanted)) return
+    const other = isOfFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
+    throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
+      hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun, and onConflict: "use-existing" returns a run of the same function.',
+    })
   }
 
   /** Finds the queue that a step has named by its path. */
@@ -387,25 +413,4 @@ export function templateFor(plan: PlannedStart, { module, queueId }: Destination
   if (crashes !== undefined) template = { ...template, crashes }
   if (retentionByOutcome !== undefined) template = { ...template, retentionByOutcome }
   return traceContext === undefined ? template : { ...template, traceContext }
-}
-
-/** @throws CardumenError `run-exists`. */
-export function checkSameCall(
-  existing: RunSpec,
-  wanted: RunSpec,
-  { key, onConflict, replace }: Claim,
-  isCancelling: boolean,
-): void {
-  // A run that is being cancelled does no new work, so only an exact repeat of its start may return it.
-  if (isCancelling && (replace !== undefined || !isSameCall(existing, wanted)))
-    throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run that is being cancelled.`, {
-      hint: 'With replace: "failed" or "ended", the start waits for the end of that run and takes its key.',
-    })
-  if (isSameCall(existing, wanted)) return
-  const isSameFunction = existing.module === wanted.module && existing.functionName === wanted.functionName
-  if (isSameFunction && onConflict === 'use-existing') return
-  const other = isSameFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
-  throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
-    hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun, and onConflict: "use-existing" returns a run of the same function.',
-  })
 }

@@ -10,7 +10,6 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import { WriteGuard } from '../../../../store/request.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import { isDrawnKey } from '../create/planner.ts'
-import { checkSameCall } from '../create/starts.ts'
 import { changeOfRun, firstRow, noChange, type RunChange, startOf, together } from '../state/changes.ts'
 import { bellPart, inboxPrefix } from '../state/parts.ts'
 import { readRun, runIdOf, type RunSpec, type StoredRun } from '../state/rows.ts'
@@ -54,7 +53,7 @@ async function successorOf(
   key: string,
   settings: Partial<RunSpec>,
 ): Promise<{ readonly start: RunChange; readonly runId: string }> {
-  const { engine, contents } = context
+  const { engine, contents, starts } = context
   const parent = row.parent && ({ ...row.parent, isKeyChosen: true } as const)
   const startId = parent === undefined ? formerKey : undefined
   const claim: Claim = { key, startId }
@@ -63,7 +62,7 @@ async function successorOf(
     if (existing === undefined) break
     const isOwn = runIdOf(existing.row) === runIdOf({ ...row, startId })
     if (isOwn || !isOver(existing.row, nowMs)) {
-      checkSameCall(existing.row, row, claim, false)
+      await starts.checkSameCall(existing.row, row, claim, false)
       return { start: noChange, runId: runIdOf(existing.row) }
     }
     await vacate(context, existing, claim, nowMs)

@@ -11,7 +11,7 @@ import type { WriteGuard } from '../../../../store/request.ts'
 import type { Recorded } from '../../journal/records.ts'
 import { warningCode, warningText } from '../../journal/rules.ts'
 import { JournalView } from '../../journal/view.ts'
-import { changeOfRun, firstRow, isSameCall, reservedRow, startOf, together, writeOf } from '../state/changes.ts'
+import { changeOfRun, firstRow, reservedRow, startOf, together, writeOf } from '../state/changes.ts'
 import { appended } from '../decide/decisions.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
@@ -28,6 +28,7 @@ import {
   unknownRun,
 } from '../state/rows.ts'
 import { lateHandlerCode, warningOfHandlers } from '../control/late-handlers.ts'
+import { isSameCall } from '../state/same-call.ts'
 import { type KeptUndos, undosKeptByFork } from './kept-by-fork.ts'
 import type { Started, StartParts } from '../create/starts.ts'
 
@@ -53,7 +54,7 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
       await vacate({ engine, contents }, existing, fork, clock.wallMs())
       continue
     }
-    if (existing !== undefined) return sameFork(existing, fork)
+    if (existing !== undefined) return await sameFork(parts, existing, fork)
     const source = await existingRun(engine, from.key)
     if (source.row.isBeingRemoved === true) throw unknownRun()
     const journal = fork.input === undefined ? await readJournal(engine, source.key, source.row) : []
@@ -73,10 +74,14 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
   }
 }
 
-function sameFork({ key, row }: StoredRun, { from, startId, input }: Fork): Started {
+async function sameFork(
+  { contents }: StartParts,
+  { key, row }: StoredRun,
+  { from, startId, input }: Fork,
+): Promise<Started> {
   const { forkedFrom: own } = row
   const isSamePoint = own?.key === from.key && own.step === from.step && own.occurrence === from.occurrence
-  if (isSamePoint && (input === undefined || isSameCall({ ...row, input }, row)))
+  if (isSamePoint && (input === undefined || (await isSameCall(contents, { ...row, input }, row))))
     return { isNew: row.startId === startId, runId: runIdOf(row) }
   throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to another run.`, {
     hint: 'Choose another key for the fork, or leave it out.',

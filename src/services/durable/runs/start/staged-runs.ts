@@ -10,8 +10,7 @@ import type { Applier } from '../../../../store/absorber.ts'
 import { type Request, request, WriteGuard } from '../../../../store/request.ts'
 import type { StagedWrite } from '../../../../store/staged-rows.ts'
 import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
-import { checkValueSize, inlineBytesMax } from '../../../contents/interface.ts'
-import { underNameOf } from '../code/module-moves.ts'
+import { checkValueSize } from '../../../contents/interface.ts'
 import { withStoredKey } from '../read/short-keys.ts'
 import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../state/cancelling.ts'
 import { noChange } from '../state/changes.ts'
@@ -28,7 +27,7 @@ import {
 import { existingRun, hasEnded, readRun, runLaneOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'
 import type { PlannedStart } from '../create/planner.ts'
-import { checkSameCall, type RunTemplate, type Starts } from '../create/starts.ts'
+import type { RunTemplate, Starts } from '../create/starts.ts'
 
 type Parts = MessageParts & { readonly starts: Starts }
 
@@ -151,10 +150,11 @@ async function wouldCreate(
   if (replace.includes('pending') && isPending(run.row)) return true
   const isCancelling = await isBeingCancelled(engine, run, clock.wallMs())
   if (isCancelling && isFreedByCancellation(run.row, clock.wallMs(), replace)) return true
-  const bytes = unmarked(template.input)
-  const input =
-    bytes.length <= inlineBytesMax ? bytes : { digest: toHex(crypto.sha256(bytes)), sizeBytes: bytes.length }
-  const spec = starts.specOf(template, hasMessage ? run.row.input : input)
-  checkSameCall(run.row, await underNameOf(engine, run.row, spec), claim, isCancelling)
+  const { input } = run.row
+  // A repeated start need not read large arguments, which a thin client may be unable to.
+  const isRepeat =
+    !(input instanceof Uint8Array) &&
+    (input.unmarkedDigest ?? input.digest) === toHex(crypto.sha256(unmarked(template.input)))
+  await starts.checkSameCall(run.row, hasMessage || isRepeat ? { ...template, input } : template, claim, isCancelling)
   return false
 }

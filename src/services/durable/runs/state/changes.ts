@@ -2,17 +2,14 @@
  * The changes of a durable run, each as the conditions and operations of a transaction, so that several can be committed
  * together. If a condition fails, the writer reads the run again and builds a new change.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../../../base/bytes.ts'
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
-import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import type { Address } from '../../../../base/identifiers.ts'
 import type { Condition, Operation } from '../../../../platform/engine.ts'
 import { retentionFor } from '../../../../platform/run-retention.ts'
 import { operationsOf, type PartWrite, rowNameOf, type RunPart, type RunWrite } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { heldConditions, isSameValue, type StoredValue } from '../../../contents/interface.ts'
+import { heldConditions } from '../../../contents/interface.ts'
 import { putOf } from './facts.ts'
 import { bellPart, cancelPart, inboxPrefix, sealPart } from './parts.ts'
 import {
@@ -138,16 +135,6 @@ export function startOf(key: string, row: RunRow): RunChange {
   checkTransition(undefined, row.state)
   const put = putOf(withRetentionOfState(row))
   return { conditions: heldConditions(row.input, rowNameOf(key)), then: [], runs: [{ key, ifVersion: 0, put }] }
-}
-
-export function isSameCall(left: RunSpec, right: RunSpec): boolean {
-  const isSameFunction = left.module === right.module && left.functionName === right.functionName
-  return isSameFunction && (isSameValue(left.input, right.input) || digestOf(left.input) === digestOf(right.input))
-}
-
-/** A Buffer equals a Uint8Array with the same bytes, which is how earlier releases stored it. */
-function digestOf(input: StoredValue): string {
-  return input instanceof Uint8Array ? toHex(sha256(unmarked(input))) : (input.unmarkedDigest ?? input.digest)
 }
 
 /** Replaces the run's row, unless it has changed since it was read. */
