@@ -12,6 +12,7 @@ import type { EarlierEvents, OutputItem } from './run-output.ts'
 import type { TraceContext } from './tracer.ts'
 import type { JobFailure } from './workers.ts'
 import type { JobSettings } from './job-options.ts'
+import type { OnConflict } from './run-defaults.ts'
 import type { Retention } from './run-retention.ts'
 
 /** A run fails when its journal has this many entries. */
@@ -155,6 +156,10 @@ export type StepEntry = StepIdentity &
         readonly retention?: Retention
         /** The program chose the key instead of using the step's key, so other runs may use it too. */
         readonly isKeyChosen?: true
+        /** As the step or the imported work gives it. For a work that is only named, the stored declaration decides. */
+        readonly onConflict?: OnConflict
+        /** Set if other steps of the run await this shared child too. Each then has a number, and an outcome of its own. */
+        readonly callNumber?: number
         readonly deadlineMs?: number
         /** The span of the execution that asked for the child. */
         readonly traceContext?: TraceContext
@@ -230,6 +235,7 @@ export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
   | { readonly kind: 'message'; readonly name: string; readonly atMs: number; readonly startsRun?: true }
   | {
       readonly kind: 'child'
+      /** The `outcomeKeyOf` the call. */
       readonly key: string
       readonly isFailure: boolean
       readonly atMs?: number

@@ -21,9 +21,14 @@ export interface RunDefaults
   readonly retentionMs?: number | RetentionByOutcome | undefined
 }
 
+export const conflictChoices = ['fail', 'use-existing'] as const
+export type OnConflict = (typeof conflictChoices)[number]
+
 /** All that a work declares for the runs of one function. */
 export interface RunDeclaration extends RunDefaults {
   readonly fromArguments?: FromArguments | undefined
+  /** It concerns a start and not its run, so it is not among the settings of `resolveRun`. */
+  readonly onConflict?: OnConflict | undefined
   /** The function that handles its failures. It is looked up when a run fails, so a start cannot give it. */
   readonly onFailure?: string | undefined
   /** Fallback for level 7: only stored. A caller of 0.5.0 would refuse the pattern, but leaves unknown defaults to the worker. */
@@ -55,7 +60,13 @@ export const runDefaultNames: readonly (keyof RunDefaults)[] = [
   'tags',
 ]
 
-export const declaredNames: readonly string[] = [...runDefaultNames, 'fromArguments', 'onFailure']
+export const declaredNames: readonly string[] = [...runDefaultNames, 'fromArguments', 'onConflict', 'onFailure']
+
+/** @throws CardumenError `option-invalid`. */
+export function checkOnConflict(value: OnConflict | undefined, invalid: Refusal): void {
+  if (value !== undefined && !conflictChoices.includes(value))
+    throw invalid('onConflict', value, `one of ${conflictChoices.join(', ')}`)
+}
 
 /** Each option replaces its default as a whole, unless it is undefined. */
 export function withDefaults<Options extends object>(

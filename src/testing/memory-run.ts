@@ -17,6 +17,8 @@ import { type Retention, retentionMsDefault, retentionTimesOf } from '../platfor
 import { RunningJob } from '../platform/running-job.ts'
 import { workTargetOf } from '../platform/work-targets.ts'
 import { contentBytesMax } from '../services/contents/interface.ts'
+import { outcomeKeyOf } from '../services/durable/journal/entries.ts'
+import { isRetriedCall } from '../services/durable/journal/records.ts'
 import { Replayer, type ReplayThread } from '../services/durable/replay/replayer.ts'
 import { type BodyRequest, bodyRequest, stepKey, type StepRequest } from '../services/durable/replay/step-requests.ts'
 import {
@@ -31,6 +33,7 @@ import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
 import {
   afterExecution,
   arrivalOf,
+  asShared,
   attemptLimitOf,
   awaitsAny,
   decideChild,
@@ -78,9 +81,11 @@ export interface RunStart {
   readonly isMock?: boolean
   readonly settings?: JobSettings | undefined
   readonly retention?: Retention
-  /** Set for a child. */
-  readonly origin?: { readonly starter: MemoryRun; readonly functionName: string }
+  /** Set for a child. A shared one has no starter. */
+  readonly origin?: { readonly starter: MemoryRun | undefined; readonly functionName: string }
   readonly parent?: MemoryRun | undefined
+  /** The run whose `step.call` has started it, also if it is shared. */
+  readonly caller?: MemoryRun | undefined
   /** It is a failure handler, or descends from one. */
   readonly isOfHandler?: boolean | undefined
   readonly isHandler?: boolean | undefined
@@ -129,6 +134,10 @@ export class MemoryRun {
   readonly #running = new Set<RunningCode>()
   /** Tells the receipts of `step.transaction` from those of earlier tests with the same key. */
   readonly #startId = randomUUID()
+  /** By `outcomeKeyOf`, the shared children that it awaits. */
+  readonly #sharedCalls = new Map<string, MemoryRun>()
+  /** The runs that have called it as a shared child. */
+  readonly #sharers = new Set<MemoryRun>()
   /** The run that awaits it. */
   #parent: MemoryRun | undefined
   #generation = 0
@@ -159,7 +168,7 @@ export class MemoryRun {
     family.runs.set(start.key, this)
     const work = workTargetOf(start.target)?.work?.() as Work | undefined
     this.#work = work
-    const inherited = work === undefined && start.parent !== undefined ? start.parent.#named : undefined
+    const inherited = work === undefined && start.caller !== undefined ? start.caller.#named : undefined
     this.#named = inherited ?? new Map(Object.entries({ ...work?.[workKey].errors, ...work }))
     // While a mock may be misspelt, real code waits on a timer, which fires only after the mock was checked.
     const delayMs =
@@ -437,23 +446,35 @@ export class MemoryRun {
 
   #startChild(entry: Extract<Entry, { kind: 'child' }>): void {
     const { key, functionName, value: input, settings, type, deadlineMs, atMs } = entry
+    const usesExisting = entry.isKeyChosen === true && entry.onConflict === 'use-existing'
+    const outcomeKey = outcomeKeyOf(entry)
     const child = this.#family.runs.get(key)
-    if (child === undefined || child.#isOver(atMs))
-      return new MemoryRun(this.#family, {
+    if (type === 'call') this.#sharedCalls.delete(outcomeKey)
+    if (child === undefined || child.#isOver(atMs)) {
+      const caller = type === 'call' ? this : undefined
+      const started = new MemoryRun(this.#family, {
         key,
         ...(this.#children.get(key) as Pick<RunStart, 'target'>),
         input,
         settings: { carried: this.carried, ...settings },
-        retention: retentionOfChild(this.#retention, entry),
-        origin: { starter: this, functionName },
-        parent: type === 'call' ? this : undefined,
+        retention: retentionOfChild(this.#retention, usesExisting ? { ...entry, type: 'start' } : entry),
+        origin: { starter: usesExisting ? undefined : this, functionName },
+        parent: usesExisting ? undefined : caller,
+        caller,
         isOfHandler: this.#start.isOfHandler,
-      }).setDeadline(deadlineMs)
+      })
+      if (type === 'call') this.#await(started, outcomeKey, usesExisting)
+      return started.setDeadline(deadlineMs)
+    }
     const { origin } = child.#start
+    const isShared = usesExisting && origin?.starter === undefined
+    const calledName = origin?.functionName ?? child.saved().functionName
     const decision = decideChild(this.key, entry, {
-      isOwn: origin?.starter.key === this.key,
-      isSameCall: origin?.functionName === functionName && areSameArguments(child.#start.input, input),
+      isOwn: origin?.starter?.key === this.key,
+      fits: calledName === functionName && (usesExisting || areSameArguments(child.#start.input, input)),
+      isShared,
       end: child.outcome,
+      isRetried: isShared && child.outcome?.mayBeUndone !== true && isRetriedCall(this.journal.slice(0, -1), entry),
     })
     switch (decision.kind) {
       case 'leave':
@@ -462,12 +483,11 @@ export class MemoryRun {
         this.stopReason = decision.error.message
         return this.close()
       case 'report':
-        return child.#report(decision.end, this)
+        return this.#onChildEnded(outcomeKey, usesExisting ? asShared(decision.end) : decision.end)
       case 'await':
-        child.#parent = this
-        return
+        return this.#await(child, outcomeKey, isShared)
       case 'retry':
-        child.#parent = this
+        this.#await(child, outcomeKey, isShared)
         child.journal.push({ kind: 'retried', atMs, skipsUnasked: false })
         child.outcome = undefined
         child.unfinished = undefined
@@ -477,6 +497,22 @@ export class MemoryRun {
         child.#executeSoon()
         child.setDeadline(deadlineMs)
     }
+  }
+
+  #await(child: MemoryRun, outcomeKey: string, isShared: boolean): void {
+    if (isShared) {
+      this.#sharedCalls.set(outcomeKey, child)
+      child.#sharers.add(this)
+    } else child.#parent = this
+  }
+
+  /** A shared child goes on, and only the call ends. */
+  #cancelCall(outcomeKey: string): void {
+    const { runs, time } = this.#family
+    const child = runs.get(outcomeKey)
+    if (this.#sharedCalls.delete(outcomeKey))
+      this.#onChildEnded(outcomeKey, { ...outcomeOfCancellation(outcomeKey, 'cancelled'), atMs: time.nowMs })
+    else if (child !== undefined && child.#parent === this) child.cancel('cancelled')
   }
 
   get #retention(): Retention {
@@ -490,12 +526,12 @@ export class MemoryRun {
 
   /** Returns false if the run has crashed instead of recording them all. */
   #record(entries: readonly Entry[]): boolean {
-    const { runs, time } = this.#family
+    const { time } = this.#family
     for (const entry of entries) {
       this.journal.push(entry)
       this.inbox.delete(arrivalOf(entry) ?? '')
-      if (entry.kind === 'cancelled') for (const key of entry.children) runs.get(key)?.cancel('cancelled')
-      if (entry.kind === 'began' && entry.cancels !== undefined) runs.get(entry.cancels)?.cancel('cancelled')
+      if (entry.kind === 'cancelled') for (const key of entry.children) this.#cancelCall(key)
+      if (entry.kind === 'began' && entry.cancels !== undefined) this.#cancelCall(entry.cancels)
       if (entry.kind === 'child') this.#startChild(entry)
       if (this.stopReason !== undefined) return false
       const isOutcome = entry.kind === 'done' || entry.kind === 'failed'
@@ -580,7 +616,14 @@ export class MemoryRun {
     this.handler.setDeadline(deadlineMs)
   }
 
-  #report(end: EndedState, parent = this.#parent): void {
-    parent?.deliver({ ...reportOf(this.key, end), value: end.value as Uint8Array })
+  #report(end: EndedState): void {
+    if (this.#parent !== undefined) this.#parent.#onChildEnded(this.key, end)
+    for (const run of this.#sharers)
+      for (const [outcomeKey, child] of run.#sharedCalls)
+        if (child === this && run.#sharedCalls.delete(outcomeKey)) run.#onChildEnded(outcomeKey, asShared(end))
+  }
+
+  #onChildEnded(outcomeKey: string, end: EndedState): void {
+    this.deliver({ ...reportOf(outcomeKey, end), value: end.value as Uint8Array })
   }
 }

@@ -110,7 +110,12 @@ class Bed extends AsyncDisposableStack {
 
   sweep(): Promise<void> {
     const stopper = new AbortController()
-    return removeExpiredRuns(this.system.internals.member, stopper.signal, async () => stopper.abort())
+    return removeExpiredRuns(
+      this.system.internals.member,
+      stopper.signal,
+      () => Promise.resolve(),
+      async () => stopper.abort(),
+    )
   }
 
   async unnamedFile(): Promise<Capability> {

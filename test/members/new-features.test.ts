@@ -70,6 +70,35 @@ describe('beside a member of the previous release', needs, () => {
     assert.equal(await system.runs.get('order-a').result(), 'new')
   })
 
+  it('a start by the old member follows a pattern with several paths, and a declared onConflict', async () => {
+    const { order } = old.open(previous.defineWork<{ order(id: string, more: number): string }>('shop'))
+    await serveNew({ functions: { order: { fromArguments: { key: 'order-{0}-{1}' } } } })
+    assert.equal(await order('a-b', 1), 'new')
+    assert.equal(await system.runs.get('order-a%2Db-1').result(), 'new')
+    await serveNew({ functions: { order: { onConflict: 'use-existing', fromArguments: { key: 'order-{0}' } } } })
+    assert.deepEqual([await order('c', 1), await order('c', 2)], ['new', 'new'])
+  })
+
+  it('a run that the old member has stored is found with its fields in another order', async () => {
+    type Scans = { scan(file: object): void }
+    const options = { key: 'scan' }
+    await old.open(previous.defineWork<Scans>('scans')).scan.with(options).start({ b: 1, a: 2 })
+    const run = await system.open(current.defineWork<Scans>('scans')).scan.with(options).start({ a: 2, b: 1 })
+    assert.equal(run.isNew, false)
+  })
+
+  it('parents get the outcome of a shared child that the old member executes', async () => {
+    await serveOld()
+    const share = (): Promise<void> =>
+      current.step.with({ key: 'spawn', onConflict: 'use-existing' }).call('spawn', named.spawn)
+    const parents = current.defineWork('parents', { share })
+    await system.serve(parents)
+    const runs = [await system.open(parents).share.start(), await system.open(parents).share.start()]
+    for (const run of runs) await eventually(async () => assert.equal((await run.describe()).state, 'waiting'))
+    await old.runs.get('spawn').send('go', true)
+    await Promise.all(runs.map((run) => run.result()))
+  })
+
   it('a schedule that the old member fires keeps a group that has no queue of its own', async () => {
     await serveNew()
     await system.schedule('/yearly', { every: 3e10 }, system.open(named).tick.with({ group: 'acme' }))

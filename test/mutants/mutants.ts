@@ -13,6 +13,7 @@ import { fileMutants } from './file-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { guessMutants } from './guess-mutants.ts'
 import { hostMutants } from './host-mutants.ts'
+import { keyMutants } from './key-mutants.ts'
 import { keeperMutants } from './keeper-mutants.ts'
 import { kernelMutants } from './kernel-mutants.ts'
 import { leaderMutants } from './leader-mutants.ts'
@@ -67,6 +68,7 @@ export const testedMutants: readonly TestedMutant[] = [
   ...undoMutants,
   ...cancellationMutants,
   ...guessMutants,
+  ...keyMutants,
   ...outputMutants,
   ...poolMutants,
   ...poolerMutants,

@@ -6,7 +6,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'standstill-grandchild-unnamed',
     breaks: 'A parent has no problem although its grandchild is stopped.',
     file: 'src/services/durable/runs/wait/stuck-children.ts',
-    find: 'await holdupOf(engine, child, problemOf)',
+    find: 'await holdupOf(engine, child, problemOf, [...above, run.key])',
     replace: 'undefined',
   },
   {

@@ -42,7 +42,7 @@ export interface StartOptions extends JobOptions {
   readonly replace?: Replaceable | readonly Replaceable[] | undefined
   /**
    * What happens if a run of this function with other arguments has the `key`, and is not replaced. `use-existing` returns
-   * that run, and drops these arguments. Default `fail`, with `run-exists`.
+   * that run, and drops these arguments. Default: what the work declares, or else `fail`, with `run-exists`.
    */
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
@@ -331,7 +331,7 @@ export interface RunDeletion {
 /** A run that was selected for deletion, or is a child or fork of one, and still exists. */
 export interface KeptRun {
   readonly key: string
-  /** `shared`: a child that another run or a program has started. `changed`: it kept changing during the deletion. */
+  /** `shared`: a shared child, or one that another run or a program has started. `changed`: it kept changing during the deletion. */
   readonly reason: 'not-ended' | 'owes-undos' | 'shared' | 'fork' | 'unreadable' | 'changed'
 }
 

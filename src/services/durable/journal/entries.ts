@@ -32,3 +32,15 @@ export function isNote<Note extends UndoNote>(
 export function isOfFunction(entry: EntryWith): boolean {
   return entry.kind !== 'undo' && !('isRequested' in entry)
 }
+
+/**
+ * The name under which the outcome of a call arrives, and under which the run awaits and cancels it. It is the child's key,
+ * with the call's number if it has one. No key of a run ends like that.
+ */
+export function outcomeKeyOf({ key, callNumber }: { readonly key: string; readonly callNumber?: number }): string {
+  return callNumber === undefined ? key : `${key}/@${callNumber}`
+}
+
+export function childKeyIn(outcomeKey: string): string {
+  return outcomeKey.replace(/\/@[1-9]\d*$/, '')
+}

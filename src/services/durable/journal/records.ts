@@ -61,6 +61,14 @@ export function retriedCallsOf(journal: readonly Entry[]): RetriedCalls | undefi
   )
 }
 
+/** Whether this call, which is not in the journal yet, repeats one that was made before a retry. */
+export function isRetriedCall(journal: readonly EntryWith[], call: Extract<Entry, { kind: 'child' }>): boolean {
+  const latest = journal.findLastIndex(
+    (entry) => entry.kind === 'child' && entry.key === call.key && idOf(entry) === idOf(call),
+  )
+  return latest >= 0 && journal.slice(latest).some((entry) => entry.kind === 'retried' && 'skipsUnasked' in entry)
+}
+
 /** What retries mean for the keys of steps. */
 interface KeyEvents {
   onNewKey(id: string): void

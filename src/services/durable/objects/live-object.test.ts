@@ -18,7 +18,12 @@ import type { ChangeContext } from './types.ts'
 import { WaitingCalls } from './waiting-calls.ts'
 
 const schema = z.object({ sum: z.number().min(0).default(0), data: z.unknown().optional() })
-const operations = { change: { input: z.number() }, read: { input: z.number(), reads: true }, ring: {} }
+const operations = {
+  change: { input: z.number() },
+  read: { input: z.number(), reads: true },
+  ring: {},
+  any: { input: z.unknown() },
+}
 type Body = (context: ChangeContext<z.output<typeof schema>>) => unknown
 
 const caller = 'm1#1' as Address
@@ -46,7 +51,7 @@ async function open(system: System, options: Partial<ObjectOptions> = {}, ring =
     contents,
     starts: (system.runs as DurableClient).starts,
     service: defineService('box', operations, { state: schema, ...options }),
-    handlers: { change: run, read: run, ring: run },
+    handlers: { change: run, read: run, ring: run, any: (_: unknown, context: never) => add(context) },
     waitingCalls: new WaitingCalls(),
     id: 'id',
     path: '/box',
@@ -220,6 +225,15 @@ describe('a repeated call', () => {
       assert.equal(await box.change(add, { number: numbers.take('id') }), 7)
       await system.sleep(100)
       assert.equal(await rowsOf(system, 'object/data/id/answer/call/'), 0)
+    }))
+
+  it('is recognised with the fields of its argument in another order, and so are its starts', () =>
+    play(async ({ change }, system) => {
+      const once = mailOf(system).with({ key: 'once' })
+      assert.equal(await change(({ start }) => start(once, { b: 1, a: 2 }) + start(once, { a: 2, b: 1 })), 'onceonce')
+      const call = (argument: object) => change(add, { key: 'k', operation: 'any', input: encode(argument) })
+      assert.deepEqual([await call({ c: 1, a: 2, b: 3 }), await call({ b: 3, c: 1, a: 2 })], [1, 1])
+      await assert.rejects(call({ b: 1, c: 3, a: 2 }), { code: 'key-reused' })
     }))
 
   it('is recognised until its key has expired', () =>

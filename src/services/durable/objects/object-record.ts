@@ -261,7 +261,7 @@ export class ObjectRecord {
   }
 
   async #startsOf(plans: readonly PlannedStart[]): Promise<RunChange> {
-    const distinct = oneForEachKey(plans)
+    const distinct = await oneForEachKey(this.#parts.starts, plans)
     const build = async (defersDefaults = false): Promise<RunChange> => {
       const built = together(...(await Promise.all(distinct.map((plan) => this.#startOf(plan, defersDefaults)))))
       // The limit for the starts of one call could not count the tags of a stored declaration.
@@ -443,22 +443,30 @@ export function mustReopen(path: string): CardumenError {
   return new CardumenError('lease-lost', `${path} is no longer open on this member.`)
 }
 
-function oneForEachKey(plans: readonly PlannedStart[]): PlannedStart[] {
+async function oneForEachKey(starts: RecordParts['starts'], plans: readonly PlannedStart[]): Promise<PlannedStart[]> {
   const kept = plans.filter(
     (plan, at) =>
       !plans.some(({ key, replace }, later) => later > at && key === plan.key && replace?.includes('pending') === true),
   )
-  return kept.filter((plan) => {
-    const first = kept.find(({ key }) => key === plan.key) ?? plan
-    if (first === plan) return true
-    const isSameFunction = first.url === plan.url && first.functionName === plan.functionName
-    if (isSameFunction && (plan.onConflict === 'use-existing' || areSameArguments(first.input, plan.input)))
-      return false
-    throw new CardumenError(
-      'run-exists',
-      `Two different runs have the key ${JSON.stringify(plan.key)}; give each its own.`,
-    )
-  })
+  const firsts = new Map<string, PlannedStart>()
+  for (const plan of kept) {
+    const { key, url: module, functionName, input } = plan
+    const first = firsts.get(key)
+    if (first === undefined) {
+      firsts.set(key, plan)
+      continue
+    }
+    const isRepeat =
+      first.url === module &&
+      first.functionName === functionName &&
+      (areSameArguments(first.input, input) || (await starts.usesExisting({ module, functionName }, plan)))
+    if (!isRepeat)
+      throw new CardumenError(
+        'run-exists',
+        `Two different runs have the key ${JSON.stringify(key)}; give each its own.`,
+      )
+  }
+  return [...firsts.values()]
 }
 
 function hasRoom(batch: Batch, rows: RunChange): boolean {

@@ -37,7 +37,7 @@ import { Scopes } from './scopes.ts'
 import { SkippedSteps } from './skipped-steps.ts'
 import type { KnownClasses, StepErrors } from './step-errors.ts'
 import { StepLocations } from './step-locations.ts'
-import { type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
+import { type ChildRequest, type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
 import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 import { UndeclaredCleanups } from './undeclared-cleanups.ts'
@@ -143,8 +143,8 @@ export class FunctionCall {
   readonly #caller: Caller
   readonly #carried: Uint8Array | undefined
   #hasCausedRejection = false
-  /** Maps each explicit child key to the id of the latest step that has called that child. */
-  #callsByKey: Map<string, string> | undefined
+  /** By explicit child key, the ids of the steps that have called that child, and may still await it. */
+  #callsByKey: Map<string, { readonly ids: Set<string>; readonly isShared: boolean }> | undefined
 
   constructor(history: RunHistory, caller: Caller) {
     this.#run = currentRunOf(history)
@@ -521,7 +521,7 @@ export class FunctionCall {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const position = { type: request.type, name, occurrence }
     const id = idOf(position)
-    if ('key' in request) this.#useKey(request.key, request.type === 'call' ? id : undefined)
+    const sharer = 'key' in request ? this.#useKey(request.key, request, id) : undefined
     const repeats = this.#caller.recorded().repeatsOf(id, request)
     const identity = repeats === undefined ? position : { ...position, repeats }
     const step: PendingStep = {
@@ -549,6 +549,7 @@ export class FunctionCall {
       cancellation: undefined,
       abortedCount: 0,
     }
+    if (sharer !== undefined) for (const each of [sharer, step]) each.sharesChild = true
     if (hasUndo(step) && cleanupDepth === undefined) step.location.hasUndo = true
     if (cleanupDepth !== undefined && cleanupDepth !== undoDepth) step.location.isCleanup = true
     if (request.type === 'step' && this.#caller.writer.ledger?.get(id) !== undefined) step.mayHaveEffect = true
@@ -569,14 +570,31 @@ export class FunctionCall {
     return false
   }
 
-  /** Refuses a key in use: a child's outcome reaches only one step, and a second start would discard it. */
-  #useKey(key: string, callId: string | undefined): void {
-    if (key === this.#run.key || this.pending.get(this.#callsByKey?.get(key) ?? '') !== undefined)
+  /**
+   * Refuses a key in use, unless the child is shared: any other reports to only one step, and a second start would discard
+   * its outcome. Returns the oldest step that awaits the child too.
+   */
+  #useKey(key: string, { type, onConflict }: ChildRequest, id: string): PendingStep | undefined {
+    const isShared = onConflict === 'use-existing'
+    const calls = this.#callsByKey?.get(key)
+    const other = calls && this.#oldestPendingOf(calls.ids)
+    if (key === this.#run.key || (other !== undefined && !(isShared && calls?.isShared === true)))
       throw new CardumenError(
         'run-exists',
         `The key "${key}" is that of this run, or of a child that it still awaits: choose another.`,
       )
-    if (callId !== undefined) (this.#callsByKey ??= new Map()).set(key, callId)
+    if (type === 'call') (this.#callsByKey ??= new Map()).set(key, { ids: (calls?.ids ?? new Set()).add(id), isShared })
+    return other
+  }
+
+  /** Removes the ids of the older steps. */
+  #oldestPendingOf(ids: Set<string>): PendingStep | undefined {
+    for (const id of ids) {
+      const step = this.pending.get(id)
+      if (step !== undefined) return step
+      ids.delete(id)
+    }
+    return undefined
   }
 
   settle(step: PendingStep, outcome: Outcome): void {
@@ -672,8 +690,9 @@ export class FunctionCall {
   /** Notes the effects of the steps whose outcomes the function has not got. Call this when they have stopped. */
   noteLeftOvers(): void {
     if (this.#leftCalls !== undefined) return
+    // A shared child has no undo that the run could owe.
     this.#leftCalls = [...this.pending.values()].filter(
-      ({ request, latest }) => request.type === 'call' && latest !== undefined,
+      ({ request, latest }) => request.type === 'call' && latest !== undefined && request.onConflict !== 'use-existing',
     )
     this.live.withdrawAnnounced()
     for (const [step, outcome] of this.rejected ?? []) this.#noteEffect(step, outcome)

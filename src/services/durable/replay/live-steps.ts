@@ -9,7 +9,7 @@ import { type SignalSource, signalSource, type Signal } from '../../../base/sign
 import { attempt as tryTo } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
-import { identityOf } from '../journal/entries.ts'
+import { identityOf, outcomeKeyOf } from '../journal/entries.ts'
 import { type RetriedCalls, retriedCallsOf } from '../journal/records.ts'
 import type { Cancellable } from './cancellable.ts'
 import { graceMs } from './cleanup.ts'
@@ -20,7 +20,14 @@ import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platfo
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
 import { mayHaveLost, type TrackedStep } from './races.ts'
-import { type BodyRequest, type ChildRequest, labelOf, type ReceiveRequest, stepKey } from './step-requests.ts'
+import {
+  type BodyRequest,
+  type ChildRequest,
+  callNumberOf,
+  labelOf,
+  type ReceiveRequest,
+  stepKey,
+} from './step-requests.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { RunValues } from './run-values.ts'
 import { parseToken } from './token-text.ts'
@@ -54,6 +61,8 @@ export interface PendingStep extends Located {
   cancellation: StepCancellation | undefined
   /** How many of its bodies were aborted, and are still in their grace. */
   abortedCount: number
+  /** Another step of the run has been pending with the same shared child. */
+  sharesChild?: true
   /** The journal says that its child is to be cancelled. */
   isChildCancelled?: boolean
   /** A crash may have cut the body off. Its `undo` needs a result, so even a cancelled step gets one more attempt. */
@@ -262,7 +271,7 @@ export class LiveSteps {
 
   /** The outcome of a call's child, if that has arrived and the step has not taken it. */
   childOutcomeOf({ latest }: PendingStep): Extract<Arrival, { kind: 'child' }> | undefined {
-    return latest?.kind === 'child' ? this.#children.get(latest.key) : undefined
+    return latest?.kind === 'child' ? this.#children.get(outcomeKeyOf(latest)) : undefined
   }
 
   /** Ends a call that was rejected with its run, if its child has succeeded all the same and there is something to undo. */
@@ -356,11 +365,11 @@ export class LiveSteps {
   }
 
   #endMsOf(step: PendingStep): number {
-    const { request, latest } = step
+    const { request } = step
     if (request.type === 'sleep') return dueMsOf(step)
     if (request.type === 'receive') return Math.min(dueMsOf(step), this.#messageFor(request)?.message.atMs ?? Infinity)
     if (request.type === 'step') return -Number.MAX_VALUE
-    return (latest?.kind === 'child' ? this.#children.get(latest.key)?.atMs : undefined) ?? -Infinity
+    return this.childOutcomeOf(step)?.atMs ?? -Infinity
   }
 
   #messageFor({ schemas }: ReceiveRequest): { readonly message: Message; isTaken: boolean } | undefined {
@@ -672,8 +681,10 @@ export class LiveSteps {
   }
 
   #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
-    const { type, module, functionName, value, settings, retention, deadlineMs } = request
-    const key = step.latest?.kind === 'child' ? step.latest.key : (request.key ?? this.keyOf(step))
+    const { type, module, functionName, value, settings, retention, onConflict, deadlineMs } = request
+    const child = step.latest?.kind === 'child' ? step.latest : this.#newChildOf(step, request)
+    const { key, callNumber } = child
+    const outcomeKey = outcomeKeyOf(child)
     if (step.latest === undefined || this.#hasFailedBeforeRetry(step)) {
       // A child that is called again keeps its step keys, even if its function has declared a key since.
       const isKeyChosen = step.latest?.kind === 'child' ? step.latest.isKeyChosen : request.key !== undefined
@@ -688,21 +699,29 @@ export class LiveSteps {
         ...(settings && { settings }),
         ...(retention && { retention }),
         ...(isKeyChosen === true && { isKeyChosen }),
+        ...(onConflict !== undefined && { onConflict }),
+        ...(callNumber !== undefined && { callNumber }),
         ...(deadlineMs !== undefined && { deadlineMs }),
         ...(traceContext !== undefined && { traceContext }),
       })
       // An outcome that precedes the call is from before a retry. The owner delivers it again if it still counts.
-      this.#arrivedIds.delete(this.#children.get(key)?.id ?? '')
-      this.#children.delete(key)
+      this.#arrivedIds.delete(this.#children.get(outcomeKey)?.id ?? '')
+      this.#children.delete(outcomeKey)
     }
     if (type === 'start') return this.#end(step, 'done', encode(key))
-    const outcome = this.#children.get(key)
+    const outcome = this.#children.get(outcomeKey)
     if (outcome === undefined) {
       if (step.cancellation === undefined || step.isChildCancelled === true) return
       step.isChildCancelled = true
-      return this.#context.writer.append({ kind: 'began', ...step.identity, ...step.location, atMs, cancels: key })
+      return this.#context.writer.append({
+        kind: 'began',
+        ...step.identity,
+        ...step.location,
+        atMs,
+        cancels: outcomeKey,
+      })
     }
-    this.#children.delete(key)
+    this.#children.delete(outcomeKey)
     this.#end(step, outcome.isFailure ? 'failed' : 'done', outcome.value, {
       arrival: outcome.id,
       ...(outcome.isResumable && { isResumable: true }),
@@ -712,10 +731,14 @@ export class LiveSteps {
     })
   }
 
+  #newChildOf(step: PendingStep, { key = this.keyOf(step) }: ChildRequest): { key: string; callNumber?: number } {
+    return step.sharesChild === true ? { key, callNumber: callNumberOf(step.id) } : { key }
+  }
+
   /** A retry also covers children whose failures the function had not seen yet. Calling them again retries them. */
   #hasFailedBeforeRetry({ latest, cancellation, tracked }: PendingStep): boolean {
     if (latest?.kind !== 'child' || this.#retriedCalls?.entries.has(latest) !== true) return false
-    const outcome = this.#children.get(latest.key)
+    const outcome = this.#children.get(outcomeKeyOf(latest))
     if (outcome?.isFailure !== true || cancellation !== undefined || mayHaveLost(tracked)) return false
     return (outcome.atMs ?? 0) <= this.#retriedCalls.atMs
   }

@@ -38,7 +38,7 @@ import {
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import type { System } from '../../system.ts'
-import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
+import { cancellationId, hasEffect, idOf, outcomeKeyOf } from '../journal/entries.ts'
 import { RecordedSteps } from './recorded-steps.ts'
 import { AttemptTimer } from './attempt-timer.ts'
 import { Cleanup, graceMs } from './cleanup.ts'
@@ -1001,7 +1001,9 @@ export class Replayer {
 
   #awaitedChildren(ofCleanupOnly = false): string[] {
     const steps = [...this.#live.waiting].filter((step) => !ofCleanupOnly || isCleanup(step))
-    return steps.flatMap(({ latest }) => (latest?.kind === 'child' && latest.type === 'call' ? [latest.key] : []))
+    return steps.flatMap(({ latest }) =>
+      latest?.kind === 'child' && latest.type === 'call' ? [outcomeKeyOf(latest)] : [],
+    )
   }
 
   #conclude(): void {

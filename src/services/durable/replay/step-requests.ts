@@ -22,7 +22,13 @@ import type { StepIdentity } from '../../../platform/journal.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
-import { resolveRun, type RunDefaults, withDefaults } from '../../../platform/run-defaults.ts'
+import {
+  checkOnConflict,
+  type OnConflict,
+  resolveRun,
+  type RunDeclaration,
+  withDefaults,
+} from '../../../platform/run-defaults.ts'
 import { defaultsIn, type WorkTarget, workTargetOf } from '../../../platform/work-targets.ts'
 import { type Retention } from '../../../platform/run-retention.ts'
 import { type Activity, onActivityKey } from './activities.ts'
@@ -103,6 +109,8 @@ export interface ChildRequest extends Call {
   readonly settings?: JobSettings
   readonly retention?: Retention
   readonly key?: string
+  /** Only with a `key`. */
+  readonly onConflict?: OnConflict
   readonly deadlineMs?: number
   readonly undo?: UndoRequests | undefined
 }
@@ -269,6 +277,11 @@ export function keyBelow(runKey: string, generation: number, step: string): stri
 /** What all keys of `keyBelow` begin with if their steps begin with `stem`, also those that are shortened. */
 export function prefixBelow(runKey: string, generation: number, stem: string): string {
   return keyBelow(runKey, generation, stem).slice(0, keyLengthMax - 2 * sha256.outputLen - 1)
+}
+
+/** Tells the steps apart that await one shared child. It follows from the step's id, since a replay may ask in another order. */
+export function callNumberOf(id: string): number {
+  return 1 + Number.parseInt(bytesToHex(sha256(toUtf8(id)).subarray(0, 6)), 16)
 }
 
 /** Names a step in a message. */
@@ -511,25 +524,28 @@ function settingsOf(
   { type, value: input }: ChildRequest,
   name: string,
   options: ChildOptions & UndoOption,
-  defaults: RunDefaults | 'unknown' | undefined,
+  defaults: RunDeclaration | 'unknown' | undefined,
   ofUndo: StepOptions,
-): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'deadlineMs' | 'undo'> {
+): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'onConflict' | 'deadlineMs' | 'undo'> {
   const invalid = refusalOf(name)
   const undoNames = type === 'call' ? ['undo', 'undoOptions'] : []
-  checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'deadlineMs', ...undoNames], invalid)
-  const { queue } = options
+  checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'onConflict', 'deadlineMs', ...undoNames], invalid)
+  const { queue, onConflict = defaults === 'unknown' ? undefined : defaults?.onConflict } = options
+  checkOnConflict(onConflict, invalid)
   const call = { input, takesKey: options.key === undefined }
   const { settings, retention, deadlineMs, key = options.key } = resolveRun(options, defaults, call, invalid)
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   if (key !== undefined && options.undo !== undefined)
     throw invalid('key', key, 'left out if the call has an undo, since other calls with that key share the result')
+  if (key === undefined && options.onConflict !== undefined)
+    throw invalid('onConflict', onConflict, 'given with a key, or for an imported function that declares one')
   if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
     throw invalid('queue', queue, 'a path, such as "/queues/mails"')
   return {
     settings,
     undo: undoRequestsOf(name, options, ofUndo),
     ...(retention !== undefined && { retention }),
-    ...(key !== undefined && { key: keyOfText(key) }),
+    ...(key !== undefined && { key: keyOfText(key), ...(onConflict && { onConflict }) }),
     ...(deadlineMs !== Infinity && { deadlineMs }),
   }
 }

@@ -110,6 +110,11 @@ export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>>
 export interface ChildOptions extends JobOptions {
   /** Any text. If a run of the same call has this key, no second one is started. Default: the key of the step. */
   readonly key?: string | undefined
+  /**
+   * With `use-existing` the child is shared: any run of the function that has the key will do, and any number of parents may
+   * await it. No parent cancels or undoes it. It needs a key. Default: what the work declares, or else `fail`.
+   */
+  readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The child is cancelled this long after its start, and fails with `timed-out`. Default Infinity. */
   readonly deadlineMs?: number | undefined
   /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */

@@ -4,6 +4,7 @@ import type { Refusal } from '../../../base/options.ts'
 import { checkPatterns } from '../../../platform/argument-paths.ts'
 import { checkDelay, checkOptions, jobSettingsOf, retriesOf } from '../../../platform/job-options.ts'
 import {
+  checkOnConflict,
   declaredNames,
   type Defaults,
   type RunDefaults,
@@ -18,6 +19,8 @@ import type { QueueOptions } from '../types.ts'
 export interface FunctionDefaults<Handler extends string = never, Patterns = never> extends RunDefaults {
   /** Takes the group, the key or tags from the arguments, as in `{ key: 'order-{0.id}' }`. Only for a single function. */
   readonly fromArguments?: Patterns | undefined
+  /** For every start and child that has a key, as in the options of a start and of `step.with`. */
+  readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The name of a function of the work. Each final failure starts it as a run, with the error and the `FailedRun`. */
   readonly onFailure?: Handler | undefined
   /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` replaces them. */
@@ -130,6 +133,7 @@ function merged(shared: FunctionDefaults, own: FunctionDefaults = {}, invalid: R
 function checkLevel(level: FunctionDefaults, invalid: Refusal): void {
   checkObject('The value', level, optionNames, invalid)
   const { queue, limits, steps = {} } = level
+  checkOnConflict(level.onConflict, invalid)
   checkObject('steps', steps, ['attempts', 'backoff', 'timeoutMs'], invalid)
   if ((queue ?? limits) !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
     throw invalid('queue', queue, 'a path, such as "/queues/mails"')

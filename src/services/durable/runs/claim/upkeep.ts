@@ -1,6 +1,7 @@
 /**
- * The duties of the oldest worker (`../code/duties.ts`): it releases the runs of lost owners, acts on deadlines, and
- * removes what has expired. All writes are conditional, so two members with one duty cost only some failed writes.
+ * The duties of the oldest worker (`../code/duties.ts`): it releases the runs of lost owners, acts on deadlines, delivers
+ * the outcomes of shared children, and removes what has expired.
+ * All writes are conditional, so two members with one duty cost only some failed writes.
  * The oldest worker of a work with failure handlers also looks for failures that lack theirs. A worker that serves
  * a work several times moves its backlog to the declared queues.
  */
@@ -14,6 +15,7 @@ import { retryInBackground, retryWhile } from '../../../../store/retry.ts'
 import { atWallTime } from '../../../../store/wall-timer.ts'
 import { dutySetter, oldestAmong } from '../code/duties.ts'
 import { resumeIncompatibleRuns } from '../code/incompatible-runs.ts'
+import { isOlder } from '../code/older-workers.ts'
 import { workerKeyOf } from '../code/workers.ts'
 import { outOfQueue, updateOf } from '../state/changes.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
@@ -27,12 +29,14 @@ import { enter } from '../state/transitions.ts'
 import { takeOwedNotices } from '../undos/notices.ts'
 import { moveToQueues } from '../execute/late-defaults.ts'
 import type { RunContext } from '../execute/run-record.ts'
+import { SharedOutcomes } from './shared-outcomes.ts'
 
 const runsAtOnce = 256
 const retryDelayMs = 500
 
 export class RunUpkeep {
   readonly #context: RunContext
+  readonly #sharedOutcomes: SharedOutcomes
   /** Set while this member is the oldest worker. */
   #asOldest: { readonly stopper: SignalSource; onCodeChanged(): void } | undefined
   readonly #setHandledWorks = dutySetter((module, signal) => void handleFailuresOf(this.#context, module, signal))
@@ -43,6 +47,7 @@ export class RunUpkeep {
 
   constructor(context: RunContext) {
     this.#context = context
+    this.#sharedOutcomes = new SharedOutcomes(context, () => this.#asOldest !== undefined)
   }
 
   /** Call this at startup too: a lease may have ended while no member was alive. */
@@ -50,6 +55,9 @@ export class RunUpkeep {
     const { member, workers } = this.#context
     this.#reviewHandlers()
     this.#setDividedWorks([...(workers.known(member.address)?.modules ?? [])].filter((each) => this.#isDivided(each)))
+    // Fallback for level 7: a worker of 0.5.0 does not know this duty.
+    const able = workers.all().filter((worker) => !isOlder(worker, '0.6.0'))
+    this.#sharedOutcomes.setDuty(oldestAmong(able) === member.address)
     if (oldestAmong(workers.all()) !== member.address) return this.#resign()
     if (this.#asOldest === undefined) this.#becomeOldest()
     this.#asOldest?.onCodeChanged()
@@ -59,6 +67,7 @@ export class RunUpkeep {
   close(): void {
     this.#setHandledWorks([])
     this.#setDividedWorks([])
+    this.#sharedOutcomes.setDuty(false)
     this.#resign()
   }
 
@@ -94,7 +103,8 @@ export class RunUpkeep {
     const onCodeChanged = resumeIncompatibleRuns(member, workers, signal)
     takeOwedNotices(member, signal, ({ key, row }) => reports.onNotice(key, row))
     let lastSetAside: RunPage['after']
-    void removeExpiredRuns(member, signal, async () => {
+    const beforeSweep = (): Promise<void> => this.#sharedOutcomes.deliverAll(signal)
+    void removeExpiredRuns(member, signal, beforeSweep, async () => {
       lastSetAside = await restoreSetAside(member.engine, lastSetAside)
       await offer.bundles.collect()
     })

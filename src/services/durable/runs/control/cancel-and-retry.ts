@@ -82,6 +82,8 @@ export async function cancelRun(
     const run = await existingRun(engine, key)
     if (runId !== undefined && runId !== runIdOf(run.row)) return false
     const { state } = run.row
+    // A child that a search has found may just have passed its work to a shared child, which is not a descendant.
+    if ('successor' in state && state.successor.isShared === true && runId !== undefined) return false
     if ('successor' in state)
       return await cancelRun(parts, state.successor.key, isForced, guard).catch(recoverWith(false, 'run-unknown'))
     // Children are cancelled after their parent, which would otherwise treat that as a failure and continue.

@@ -13,6 +13,7 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { request, type WriteGuard } from '../../../../store/request.ts'
 import { holdKey } from '../../../contents/interface.ts'
+import { outcomeKeyOf } from '../../journal/entries.ts'
 import { keyBelow } from '../../replay/step-requests.ts'
 import type { KeptRun, OwedUndo, RunDeletion, RunDeletionOptions, RunFilter } from '../../types.ts'
 import { isInRange, pagesOfRuns } from '../read/listing.ts'
@@ -40,7 +41,8 @@ import {
   unlessUnreadable,
 } from '../state/rows.ts'
 import { keyOfMovedJournal } from '../undos/moves.ts'
-import { removeRun } from '../state/removal.ts'
+import { removeAwaitedRun, removeRun } from '../state/removal.ts'
+import { sharedCallKeyOf, stillAwaitedAmong } from '../state/shared-calls.ts'
 
 const attemptsMax = 4
 const childrenAtOnce = 128
@@ -161,9 +163,10 @@ export class Deletion {
         if (ancestors.length > 0) this.#reportIndependent(left)
         return
       }
-      const isComplete = await this.#remove(left)
-      // A full etcd refuses these writes. The file collector then releases the values.
-      for (const release of releases.flat())
+      const awaited = await stillAwaitedAmong(this.#engine, left)
+      const isComplete = await this.#remove(left, awaited)
+      // The file collector releases the values that a parent still needs, and those for which a full etcd refuses the write.
+      for (const release of left.flatMap((run, index) => (awaited.has(run) ? [] : (releases[index] ?? []))))
         await this.#engine.transact(release).catch(recoverWith(undefined, 'disk-full'))
       const remaining = isComplete ? [] : await this.#read(left.map(({ key }) => key))
       if (ancestors.length > 0)
@@ -188,9 +191,10 @@ export class Deletion {
   }
 
   /** Returns false if some runs have changed, and are left. */
-  async #remove(runs: readonly StoredRun[]): Promise<boolean> {
+  async #remove(runs: readonly StoredRun[], awaited: ReadonlySet<StoredRun>): Promise<boolean> {
     const removals = runs.map(async (run) => {
-      const isRemoved = await removeRun(this.#engine, run, together(this.#waiverOf(run), removalOfKeptOutcome(run)))
+      const remove = awaited.has(run) ? removeAwaitedRun : removeRun
+      const isRemoved = await remove(this.#engine, run, together(this.#waiverOf(run), removalOfKeptOutcome(run)))
       this.#kept.delete(run.key)
       if (!isRemoved) return false
       this.#deleted++
@@ -299,7 +303,7 @@ function childPrefixOf(parent: string): string {
   return `${encodeURI(parent.toWellFormed())}/`
 }
 
-/** The transactions that release a deleted run's large values, which a new run with its key would keep alive. */
+/** The transactions that release a deleted run's large values, which a new run with its key would keep alive, and its shared calls. */
 async function releasesOf(
   engine: Engine,
   { key, row }: StoredRun,
@@ -315,7 +319,12 @@ async function releasesOf(
     for (const hold of await entriesBelow(engine, holdKey(value.digest, rowNameOf(key, inboxPrefix))))
       holds.add(hold.key)
   }
-  return chunksOf([...holds], operationsPerTransactionMax / 2).map((keys) => ({
+  const calls = journal.flatMap((entry) =>
+    entry.kind === 'child' && entry.type === 'call' && entry.isKeyChosen === true
+      ? sharedCallKeyOf({ key, row }, outcomeKeyOf(entry))
+      : [],
+  )
+  return chunksOf([...new Set([...holds, ...calls])], operationsPerTransactionMax / 2).map((keys) => ({
     runs: [{ key, ifVersion: 0 }],
     then: keys.map((hold) => ({ kind: 'delete', key: hold })),
   }))

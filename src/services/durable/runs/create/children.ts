@@ -2,18 +2,21 @@
  * The changes between a run and the runs that it starts.
  *
  * A child is created in the transaction that records it in its parent's journal, and its outcome enters the parent's
- * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process.
+ * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process. Only a shared child's
+ * outcome takes another way (`../state/shared-calls.ts`).
  */
-import { isCardumenError, restated } from '../../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
+import { asRead } from '../../../../kernel/engine-rows.ts'
+import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/rows.ts'
-import { idOf } from '../../journal/entries.ts'
+import { childKeyIn, idOf, outcomeKeyOf } from '../../journal/entries.ts'
 import { JournalView } from '../../journal/view.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from './starts.ts'
@@ -58,14 +61,16 @@ import {
   readRun,
   runIdOf,
   type RunRow,
+  type RunSpec,
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
 import { lineageBelow } from '../state/lineage.ts'
-import { isSameCall } from '../state/same-call.ts'
+import { isSameCall, isSameFunction } from '../state/same-call.ts'
 import { sealOf } from '../state/seals.ts'
 import { isChildOf, movedParentOf } from '../state/moved-runs.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
+import { awaitingOf, removalOfCall, sharedCallKeyOf, sharedCallsFeature } from '../state/shared-calls.ts'
 import { enter } from '../state/transitions.ts'
 
 type ChildEntry = Extract<Entry, { kind: 'child' }>
@@ -74,10 +79,15 @@ type ChildEntry = Extract<Entry, { kind: 'child' }>
 interface ExistingChild {
   /** The existing run was started by the same parent. */
   readonly isOwn: boolean
-  readonly isSameCall: boolean
+  /** It is of the same function, and has the same arguments unless the step uses an existing run. */
+  readonly fits: boolean
+  /** The step uses an existing run, and this one has no parent whose cancellation or undo could reach it. */
+  readonly isShared: boolean
   readonly end: EndedState | undefined
   /** The parent was retried with `force` after that end. */
   readonly isForced?: boolean
+  /** The step is repeated by a retry of the parent, and a retry of the shared child would need no `force`. */
+  readonly isRetried?: boolean
 }
 
 /** `report`: the parent's call gets this outcome. `stop`: the start is refused, and no step can receive the error. */
@@ -88,17 +98,20 @@ type ChildDecision =
 
 /** Decides what to do when a run already has the child's key. Workers and tests share this decision. */
 export function decideChild(parent: string, entry: ChildEntry, existing: ExistingChild): ChildDecision {
-  const { end } = existing
+  const { end, isShared } = existing
   const awaits = entry.type === 'call'
-  // A run reports to only one parent, so other parents can share it only if they need not wait for its outcome.
-  const isShared = entry.isKeyChosen === true && (!awaits || end?.kind === 'done')
-  if (!(existing.isOwn || isShared) || !existing.isSameCall) {
+  // Any other child reports to only one step of one parent, so others can use it only if they need not wait for its outcome.
+  const needsNoWait = entry.isKeyChosen === true && (!awaits || end?.kind === 'done')
+  const isOwn = existing.isOwn && entry.callNumber === undefined
+  if (!(isShared || isOwn || needsNoWait) || !existing.fits) {
     const error = childKeyTaken(parent, entry)
     if (!awaits) return { kind: 'stop', error }
     return { kind: 'report', end: enter.ended('abort', entry.atMs, { kind: 'failed', value: encode(error) }) }
   }
   if (!awaits) return { kind: 'leave' }
   if (end === undefined) return { kind: 'await' }
+  if (isShared)
+    return end.kind === 'failed' && existing.isRetried === true ? { kind: 'retry' } : { kind: 'report', end }
   if (existing.isForced === true && end.retryObstacle?.reason === 'stale') return { kind: 'retry' }
   return end.kind === 'done' || end.mayBeUndone === true ? { kind: 'report', end } : { kind: 'retry' }
 }
@@ -133,69 +146,139 @@ export function reportOf(
   }
 }
 
+/** What a parent learns of a shared child's end. It has no part in that child's undos. */
+export function asShared({ hasOpenUndos: _hasOpenUndos, keepsResults: _keepsResults, ...end }: EndedState): EndedState {
+  return end
+}
+
+type ChildStores = RunStores & { readonly starts: Starts; readonly closed: Signal }
+
+interface Parent extends StoredRun {
+  readonly isSealed: boolean
+  /** See `ExistingChild.isRetried`. */
+  retries(entry: ChildEntry, child: StoredRun): Promise<boolean>
+}
+
+/** A `child` entry, and the run that it would create. */
+interface WantedChild {
+  readonly entry: ChildEntry
+  readonly spec: RunSpec
+  readonly usesExisting: boolean
+}
+
 /**
- * The change to commit with a `child` entry. The child may already exist if the parent is being retried, or reuses the
- * key of a removed run. A failed child is then retried too, unless it has cleaned up.
+ * The change to commit with a `child` entry. The child may already exist if it is shared, or if the parent is being retried
+ * or reuses the key of a removed run. A failed child is then retried too, unless it has cleaned up.
  * @param asNew - skips reading the child. The change then fails if the child exists.
  * @throws CardumenError `option-invalid` or `run-exists` if another run has the key and no step awaits the outcome.
  */
 export async function startOfChild(
-  stores: RunStores & { readonly starts: Starts; readonly closed: Signal },
-  parent: StoredRun & { readonly isSealed: boolean },
+  stores: ChildStores,
+  parent: Parent,
   entry: ChildEntry,
   asNew?: { readonly claim: ClaimRun | undefined },
 ): Promise<RunChange> {
   const { key, functionName, value, type, atMs, settings, deadlineMs = Infinity, isKeyChosen = false } = entry
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
-  const { pin, carried, isOfHandler } = parent.row
-  const retention = retentionOfChild(parent.row, entry)
+  const { carried, isOfHandler } = parent.row
+  const retention = retentionOfChild(parent.row, { ...entry, type: 'start' })
   const input = await stores.contents.store(value, rowNameOf(key))
-  const link = {
-    key: parent.key,
-    awaits: type === 'call',
-    id: runIdOf(parent.row),
-    ...(isKeyChosen && { isKeyChosen }),
-  }
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
   const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
-  const { template, check } = await stores.starts.declared(given, false, isKeyChosen ? 'own' : 'provisional')
-  const { retentionMs, retentionByOutcome } = retentionOfChild(parent.row, { type, retention: template })
+  const { template, check, onConflict } = await stores.starts.declared(
+    given,
+    false,
+    isKeyChosen ? 'own' : 'provisional',
+  )
+  const usesExisting = isKeyChosen && (entry.onConflict ?? onConflict) === 'use-existing'
+  const kept = retentionOfChild(parent.row, { type: usesExisting ? 'start' : type, retention: template })
+  const { retentionMs, retentionByOutcome } = kept
+  const startId = usesExisting ? stores.starts.planner.drawKey() : undefined
   const spec = {
-    ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs),
-    parent: link,
-    lineage: lineageBelow(parent),
+    ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs, startId),
+    ...(!usesExisting && { parent: linkOf(parent, entry), lineage: lineageBelow(parent) }),
     ...(isOfHandler && { isOfHandler }),
   }
-  const claim: Claim = { key }
+  const wanted = { entry, spec, usesExisting }
   const child = asNew === undefined ? await readRun(stores.engine, key) : undefined
-  if (child === undefined || (await isReplaced(stores.engine, child.row, parent, entry))) {
-    if (child !== undefined) await vacate(stores, child, claim, atMs)
-    const first = firstRow(withInstance(spec, claim))
-    // Newer code may no longer have the function that a pinned parent calls.
-    const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
-    if (parent.isSealed) return together(check, startBelowSeal(key, row))
-    const claimed = link.awaits && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
-    return together(check, startOf(key, claimed ?? row))
-  }
-  const isOwn = child.row.startId === undefined && (child.row.parent === undefined || isChildOf(child.row, parent))
-  const isForced = hasEnded(child.row.state) && child.row.state.atMs <= (parent.row.forcedAtMs ?? -Infinity)
-  const decision = decideChild(parent.key, entry, {
-    isOwn,
-    isSameCall: await isSameCall(stores.contents, child.row, await underNameOf(stores.engine, child.row, spec)),
-    end: endOf(child.row),
-    isForced,
-  })
+  if (child !== undefined && !(await isReplaced(stores.engine, child.row, parent, entry)))
+    return together(check, await useOfExisting(stores, parent, wanted, child))
+  const claim: Claim = { key, startId }
+  if (child !== undefined) await vacate(stores, child, claim, atMs)
+  const first = firstRow(withInstance(spec, claim))
+  const { pin } = parent.row
+  // Newer code may no longer have the function that a pinned parent calls.
+  const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
+  if (parent.isSealed && !usesExisting) return together(check, startBelowSeal(key, row))
+  const claimed = type === 'call' && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
+  const start = together(check, startOf(key, claimed ?? row))
+  if (type !== 'call') return start
+  if (usesExisting) return together(start, await sharedCallOf(stores, parent, entry, { key, row }))
+  return child === undefined ? start : together(start, withoutSharedCall(parent, entry))
+}
+
+function linkOf(parent: StoredRun, { type, isKeyChosen }: ChildEntry): RunSpec['parent'] {
+  return { key: parent.key, awaits: type === 'call', id: runIdOf(parent.row), ...(isKeyChosen && { isKeyChosen }) }
+}
+
+async function useOfExisting(
+  stores: ChildStores,
+  parent: Parent,
+  { entry, spec, usesExisting }: WantedChild,
+  child: StoredRun,
+): Promise<RunChange> {
+  const { type, atMs } = entry
+  const { row } = child
+  const end = endOf(row)
+  const isShared = usesExisting && row.parent === undefined
+  const isOwn = row.startId === undefined && (row.parent === undefined || isChildOf(row, parent))
+  const isForced = hasEnded(row.state) && row.state.atMs <= (parent.row.forcedAtMs ?? -Infinity)
+  const call = await underNameOf(stores.engine, row, spec)
+  const fits = usesExisting ? isSameFunction(row, call) : await isSameCall(stores.contents, row, call)
+  const isRetried = isShared && type === 'call' && row.state.kind === 'failed' && (await parent.retries(entry, child))
+  const decision = decideChild(parent.key, entry, { isOwn, fits, isShared, end, isForced, isRetried })
   if (decision.kind === 'stop') throw decision.error
   if (decision.kind === 'leave') return noChange
-  if (decision.kind === 'report')
-    return await outcomeFor(stores, parent, key, decision.end, isOwn ? child.row : undefined)
-  if (decision.kind === 'retry') {
-    const row = { ...child.row, parent: link, deadlineAtMs: spec.deadlineAtMs }
-    return retryOf({ ...child, row }, atMs, { skipsUnasked: false, ...(isForced && { isForced }) })
+  if (decision.kind === 'report') {
+    const reported = usesExisting ? asShared(decision.end) : decision.end
+    const source = isOwn || (isShared && fits) ? row : undefined
+    const outcome = await outcomeFor(stores, parent, outcomeKeyOf(entry), reported, source)
+    return together(outcome, withoutSharedCall(parent, entry))
   }
-  if (child.row.parent?.awaits === true) return unchanged(child)
+  if (isShared) {
+    const condition = decision.kind === 'retry' ? retryOf(child, atMs) : whileUnended(child)
+    return together(condition, await sharedCallOf(stores, parent, entry, child))
+  }
+  const link = linkOf(parent, entry)
+  if (decision.kind === 'retry') {
+    const retried = { ...row, parent: link, deadlineAtMs: spec.deadlineAtMs }
+    return retryOf({ ...child, row: retried }, atMs, { skipsUnasked: false, ...(isForced && { isForced }) })
+  }
+  if (row.parent?.awaits === true) return unchanged(child)
   // Rewriting the row fences an owner, so the child must be claimed again.
   return updateOf(child, { parent: link, state: enter.ready('requeue', atMs) })
+}
+
+/** Fails if the run has ended since it was read. It does not conflict with the commits of the run's steps. */
+function whileUnended(run: StoredRun): RunChange {
+  const { state } = run.row
+  return state.kind === 'running' ? changeOfRun({ key: run.key, ifOwner: state.owner }) : unchanged(run)
+}
+
+async function sharedCallOf(
+  { engine, starts }: ChildStores,
+  parent: StoredRun,
+  entry: ChildEntry,
+  child: Pick<StoredRun, 'key' | 'row'>,
+): Promise<RunChange> {
+  // One commit may have several calls, and must not write a key twice.
+  if (!starts.hasSharedCalls) await engine.transact({ then: [inUseMark(sharedCallsFeature)] })
+  return awaitingOf(parent, outcomeKeyOf(entry), child)
+}
+
+/** An earlier call that the run has abandoned, as by `step.continueAs`, must not give its outcome to this one. */
+function withoutSharedCall(parent: StoredRun, entry: ChildEntry): RunChange {
+  return entry.isKeyChosen === true ? removalOfCall(sharedCallKeyOf(parent, outcomeKeyOf(entry))) : noChange
 }
 
 function startBelowSeal(key: string, row: RunRow): RunChange {
@@ -272,7 +355,9 @@ export async function unreadUndoneChildren(engine: Engine, key: string): Promise
   const outcomes = await partsBelow(engine, key, inboxPrefix + outcomeIdOf(''))
     .then((parts) => inboxAmong(key, parts))
     .catch(unlessUnreadable)
-  return (outcomes ?? []).flatMap((item) => (item.kind === 'child' && item.hasUndone === true ? item.key : []))
+  return (outcomes ?? []).flatMap((item) =>
+    item.kind === 'child' && item.hasUndone === true ? childKeyIn(item.key) : [],
+  )
 }
 
 /** A forced end of the parent that is under way must read the inbox again, and so must a move of an ended parent. */
@@ -343,19 +428,57 @@ export async function* childrenToRetry(engine: Engine, parent: StoredRun): Async
   }
 }
 
-/** A child with nothing to clean up ends at once, because its parent is waiting and its queue may be paused. */
+/**
+ * A child with nothing to clean up ends at once, because its parent is waiting and its queue may be paused.
+ * @param key - the `outcomeKeyOf` the call.
+ */
 export async function cancellationOfChild(
   stores: RunStores,
-  parent: Pick<StoredRun, 'key' | 'row'>,
+  parent: StoredRun,
   key: string,
   nowMs: number,
 ): Promise<RunChange> {
   const child = await readRun(stores.engine, key).catch(unlessUnreadable)
-  if (child === undefined || !isChildOf(child.row, parent) || hasEnded(child.row.state)) return noChange
+  if (child === undefined || !isChildOf(child.row, parent)) return await endOfSharedCall(stores, parent, key, nowMs)
+  if (hasEnded(child.row.state)) return noChange
   if (child.row.state.kind === 'running' || !isUntouched(child.row) || child.row.earlierUndos !== undefined)
     return deliveryOf(child, cancelItem, nowMs)
   const state = enter.ended('abort', nowMs, outcomeOfCancellation(key, 'cancelled'))
   return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
+}
+
+/** A shared child goes on. To its parent it looks like a child that was cancelled, and that another call would continue. */
+async function endOfSharedCall(
+  stores: RunStores,
+  parent: StoredRun,
+  outcomeKey: string,
+  nowMs: number,
+): Promise<RunChange> {
+  const key = sharedCallKeyOf(parent, outcomeKey)
+  const call = await stores.engine.get(key)
+  if (call === undefined) return noChange
+  const message = `The call of the run ${JSON.stringify(childKeyIn(outcomeKey))} was cancelled. That run is shared, and goes on.`
+  const value = encode(new CardumenError('cancelled', message, { executed: 'unknown' }))
+  const outcome = await outcomeFor(
+    stores,
+    parent,
+    outcomeKey,
+    enter.ended('abort', nowMs, { kind: 'cancelled', value }),
+  )
+  return together({ conditions: [asRead(key, call)], then: [] }, removalOfCall(key), outcome)
+}
+
+/** The change that gives one call the outcome of its shared child. @param child - unset if it has been removed. */
+export async function sharedOutcomeFor(
+  stores: RunStores,
+  parent: StoredRun,
+  outcomeKey: string,
+  end: EndedState,
+  child: RunRow | undefined,
+): Promise<RunChange> {
+  const shared = asShared(end)
+  const note = await noteOfEndedChild(stores.engine, parent, outcomeKey, shared)
+  return together(await outcomeFor(stores, parent, outcomeKey, shared, child), note)
 }
 
 export async function outcomeFor(
@@ -383,6 +506,7 @@ async function outcomeItemOf(
     if (isCardumenError(error)) bytes = encode(restated(error, { message: `${error.message} (It ${owingText(owed)})` }))
   }
   const value = await stores.contents.store(bytes, rowNameOf(parent, inboxPrefix + id))
-  const hasUndone = end.kind !== 'done' && child !== undefined && (await mayHaveUndone(stores.engine, key, child))
+  const hasUndone =
+    end.kind !== 'done' && child !== undefined && (await mayHaveUndone(stores.engine, childKeyIn(key), child))
   return { ...reportOf(key, end), ...(hasUndone && { hasUndone }), value }
 }

@@ -15,7 +15,6 @@ import { toUtf8 } from '../../../../base/text.ts'
 import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { retentionMsDefault, retentionTimesOf, shortestRetentionMs } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
-import { encodeRow } from '../../../../store/rows.ts'
 import type { Values } from '../../../contents/client.ts'
 import { heldConditions, holdKey, isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import { type Replaceable, replaceables, type StartOptions } from '../../types.ts'
@@ -23,7 +22,7 @@ import { moveOfRun } from '../undos/moves.ts'
 import { isOverdue } from '../state/cancelling.ts'
 import { firstRow, noChange, type RunChange, writeOf } from '../state/changes.ts'
 import { cancelPart, readableJournal } from '../state/parts.ts'
-import { removeRun, type ReplacedRow } from '../state/removal.ts'
+import { keptOutcome, removeRun } from '../state/removal.ts'
 import {
   type EndedState,
   hasEnded,
@@ -51,7 +50,8 @@ export interface Claim {
   /** Lets a retried start recognise its own run, even after the run has expired. Undefined if the key is generated. */
   readonly startId?: string | undefined
   readonly replace?: readonly Replaceable[] | undefined
-  readonly onConflict?: StartOptions['onConflict']
+  /** `as-declared`: the caller only names the work, so its stored declaration decides. 0.5.0 takes that for `fail`. */
+  readonly onConflict?: StartOptions['onConflict'] | 'as-declared'
   /** Default: now. */
   readonly startedAtMs?: number
   /** Set by `vacate`, so that later attempts of the start know that an earlier run had the key. */
@@ -175,11 +175,6 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
       ...releasesOf(key, isSameValue(row.input, spec.input) ? [] : [row.input]),
     ],
   }
-}
-
-export function keptOutcome({ key, row }: StoredRun, state: EndedState, replacedAtMs: number): Operation {
-  const value = encodeRow({ state, replacedAtMs } satisfies ReplacedRow)
-  return { kind: 'put', key: replacedKeyOf(key, runIdOf(row)), value }
 }
 
 /** Releases the run's large values. They are held by the key of its row, so the next run would keep them alive. */

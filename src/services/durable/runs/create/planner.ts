@@ -3,7 +3,7 @@ import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkOneOf, warnOnce } from '../../../../base/options.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
-import { resolveRun } from '../../../../platform/run-defaults.ts'
+import { conflictChoices, resolveRun } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { type Retention, retentionMsDefault } from '../../../../platform/run-retention.ts'
 import type { TraceContext } from '../../../../platform/tracer.ts'
@@ -108,7 +108,7 @@ export class Planner {
   planOf(target: RemoteTarget, args: readonly unknown[], isScheduled = false): PlannedStart {
     const { url, functionName } = target
     const options: StartOptions & RunCallOptions = target.options
-    const { onConflict, signal, timeoutMs } = options
+    const { onConflict = target.defaults?.run?.onConflict, signal, timeoutMs } = options
     const input = encodeAs(`${functionName}: args`, args)
     const takesKey = !isScheduled && (options.key ?? options.debounce ?? options.throttle) === undefined
     const checked = this.#checked?.target === target ? this.#checked : this.#check(target, input, takesKey)
@@ -130,7 +130,7 @@ export class Planner {
       followsArguments: target.defaults?.run?.fromArguments !== undefined,
       startId: isKeyDrawn ? undefined : this.#drawStartId(),
       replace,
-      onConflict,
+      onConflict: onConflict ?? (settings.given === undefined ? undefined : 'as-declared'),
       deadlineMs,
       retentionMs: retention.retentionMs,
       retentionByOutcome: retention.retentionByOutcome,
@@ -144,7 +144,7 @@ export class Planner {
   #check(target: RemoteTarget, input: Uint8Array, takesKey: boolean): CheckedOptions {
     checkOptionNames(target)
     const options: StartOptions & RunCallOptions = target.options
-    if (options.onConflict !== undefined) checkOneOf('onConflict', options.onConflict, ['fail', 'use-existing'])
+    if (options.onConflict !== undefined) checkOneOf('onConflict', options.onConflict, conflictChoices)
     const isOnlyNamed = target.defaults === undefined && workNameOf(target.url) !== undefined
     const resolved = resolveRun(
       options,

@@ -9,7 +9,7 @@ import { CardumenError, isCardumenError, restated } from '../../../../base/cardu
 import type { Signal } from '../../../../base/signal.ts'
 import { isTemporaryFor } from '../../../../base/temporary-errors.ts'
 import { delayMsOf, type JobSettings } from '../../../../platform/job-options.ts'
-import { type RunDeclaration, resolveStored } from '../../../../platform/run-defaults.ts'
+import { type OnConflict, type RunDeclaration, resolveStored } from '../../../../platform/run-defaults.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
@@ -36,6 +36,7 @@ import {
 } from './key-reuse.ts'
 import { readRun, runIdOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { isSameCall, isSameFunction, type StoredCall } from '../state/same-call.ts'
+import { sharedCallsFeature } from '../state/shared-calls.ts'
 import { type Call, type PlannedStart, Planner } from './planner.ts'
 
 /**
@@ -78,6 +79,8 @@ export interface Declared {
   readonly followsArguments?: boolean
   /** The stored defaults do not fit the options or arguments, so the run will fail at its first claim. */
   readonly refusal?: CardumenError
+  /** What the stored defaults say. */
+  readonly onConflict?: OnConflict | undefined
 }
 
 export interface Keyed {
@@ -111,6 +114,8 @@ export interface StartParts {
 export class Starts {
   /** Whether any module of this system has ever moved. */
   hasMoves = false
+  /** Whether a run of this system has ever awaited a shared child. */
+  hasSharedCalls = false
   readonly planner: Planner
   readonly declarations: KnownDeclarations
   readonly #parts: StartParts
@@ -123,6 +128,7 @@ export class Starts {
     this.planner = new Planner(parts.member)
     this.declarations = new KnownDeclarations(parts.member, parts.workers, parts.versions.order)
     parts.member.onceInUse(movesFeature, () => (this.hasMoves = true))
+    parts.member.onceInUse(sharedCallsFeature, () => (this.hasSharedCalls = true))
   }
 
   /** @throws CardumenError `module-failed`, or an error from opening the queue or from the engine. */
@@ -176,6 +182,7 @@ export class Starts {
     const defaults: RunDeclaration | undefined = functions.get(template.functionName)
     if (defaults === undefined) return { template, check }
     if (keying === 'provisional' && defaults.fromArguments?.key !== undefined) return { template, check }
+    const { onConflict } = defaults
     let key: string | undefined
     try {
       const found = resolveStored(template, defaults, { input: template.input, takesKey: keying === 'open' })
@@ -184,16 +191,16 @@ export class Starts {
       const { job } = resolved
       if (job !== undefined && template.job === undefined) {
         // Below another root, the path would name another queue.
-        if (root !== this.#parts.root) return { template, check, key }
+        if (root !== this.#parts.root) return { template, check, key, onConflict }
         const queue = await (isPreview ? this.#parts.existingQueueIdOf?.(job.queue) : this.#lookUp(job.queue))
         resolved = { ...resolved, job: queue === undefined ? undefined : { ...job, queue } }
       }
-      return { template: resolved, check, key, followsArguments: defaults.fromArguments !== undefined }
+      return { template: resolved, check, key, onConflict, followsArguments: defaults.fromArguments !== undefined }
     } catch (error) {
       if (!isCardumenError(error) || isTemporaryFor('request', error)) throw error
       // A worker may have the right to a queue that this process lacks.
-      if (error.code !== 'option-invalid') return { template, check, key }
-      if (!hasCaller) return { template, check, key, refusal: error }
+      if (error.code !== 'option-invalid') return { template, check, key, onConflict }
+      if (!hasCaller) return { template, check, key, onConflict, refusal: error }
       if (!wasCached) throw error
       this.declarations.distrust([condition])
       return await this.declared(template, hasCaller, keying)
@@ -331,10 +338,17 @@ export class Starts {
     const isOfFunction = isSameFunction(existing, wanted)
     if (isOfFunction && claim.onConflict === 'use-existing') return
     if (await isSameCall(contents, existing, wanted)) return
+    if (isOfFunction && (await this.usesExisting(call, claim))) return
     const other = isOfFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
     throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
       hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun, and onConflict: "use-existing" returns a run of the same function.',
     })
+  }
+
+  /** Whether the start yields to a run of its function with other arguments. No commit checks this, so it asks the engine. */
+  async usesExisting({ module, functionName }: Omit<StoredCall, 'input'>, { onConflict }: Claim): Promise<boolean> {
+    if (onConflict !== 'as-declared') return onConflict === 'use-existing'
+    return (await this.declarations.preview(module)).functions.get(functionName)?.onConflict === 'use-existing'
   }
 
   /** Finds the queue that a step has named by its path. */

@@ -9,6 +9,7 @@ import type { PartWrite } from '../../../../platform/run-store.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { isOfFunction } from '../../journal/entries.ts'
+import { outcomeKeyOf } from '../../journal/entries.ts'
 import { concernsUndo } from '../../journal/undo-ledger.ts'
 import { awakeMsMax } from '../../replay/activities.ts'
 import { delayedState, interruptedState } from '../state/changes.ts'
@@ -74,7 +75,7 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     // A child's start must be committed before an entry that cancels the child or reuses its key.
     const followsChild =
       'isKeyChosen' in entry
-        ? part.some((each) => arrivalOf(each) === arrivalOf(entry))
+        ? part.some((each) => (each.kind === 'child' ? each.key === entry.key : arrivalOf(each) === arrivalOf(entry)))
         : cancelsChildren(entry) && part.some(({ kind }) => kind === 'child')
     if (sizeBytes >= commitBytesMax || operations + sizeBytes / pageBytesMax >= commitOperationsMax || followsChild) {
       part = []
@@ -84,16 +85,15 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     }
     part.push(entry)
     sizeBytes += bytesOf(entry)
-    if (entry.kind === 'child')
-      operations += operationsPerChild + mostTagsOf(entry.settings) + Number('deadlineMs' in entry)
+    if (entry.kind === 'child') operations += operationsPerChild + mostTagsOf(entry) + Number('deadlineMs' in entry)
     else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
   }
   return parts
 }
 
-/** The defaults of a work that is only named may bring any number. */
-function mostTagsOf({ given, tags = [] }: JobSettings = {}): number {
-  return given === undefined ? tags.length : tagsMax
+/** The defaults of a work that is only named may bring any number, and so may an existing run that is retried. */
+function mostTagsOf({ settings = {}, onConflict }: Extract<Entry, { kind: 'child' }>): number {
+  return settings.given === undefined && onConflict !== 'use-existing' ? (settings.tags?.length ?? 0) : tagsMax
 }
 
 export function cancelsChildren(entry: Entry): boolean {
@@ -156,7 +156,7 @@ function withLatest(members: readonly string[], latest: string | undefined): rea
 
 /** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */
 export function arrivalOf(entry: StoredEntry): string | undefined {
-  if (entry.kind === 'child') return outcomeIdOf(entry.key)
+  if (entry.kind === 'child') return outcomeIdOf(outcomeKeyOf(entry))
   return entry.kind === 'done' || entry.kind === 'failed' ? entry.arrival : undefined
 }
 

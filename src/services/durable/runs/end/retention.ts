@@ -13,7 +13,8 @@ import { Scanner } from '../../../../store/scanner.ts'
 import { changeOfRun } from '../state/changes.ts'
 import { foundPages, replacedPrefix, type StoredRun } from '../state/rows.ts'
 import { readableOrSetAside } from '../state/set-aside.ts'
-import { forgetTrigger, removeRun, type ReplacedRow } from '../state/removal.ts'
+import { forgetTrigger, removeAwaitedRun, removeRun, type ReplacedRow } from '../state/removal.ts'
+import { stillAwaitedAmong } from '../state/shared-calls.ts'
 
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
@@ -25,20 +26,27 @@ const beforeAnyExpiryMs = -1
 
 type Sweeper = Pick<Member, 'engine' | 'clock'>
 
-/** Sweeps until the signal aborts. A failed removal is left to the next sweep. Does not keep the process alive. */
+/**
+ * Sweeps until the signal aborts. A failed removal is left to the next sweep. Does not keep the process alive.
+ * @param beforeSweep - takes the outcomes that are still needed. Nothing is removed unless it succeeds.
+ */
 export async function removeExpiredRuns(
   member: Sweeper,
   signal: Signal,
+  beforeSweep: () => Promise<void>,
   afterSweep: () => Promise<void>,
 ): Promise<void> {
   const { engine, clock } = member
-  while (!signal.aborted) {
-    await sweep(member, clock.wallMs() - sweepEveryMs, signal).catch(
-      reportAs(engine, 'remove expired runs', engineOutage),
-    )
-    await sweepReplaced(member, clock.wallMs() - replacedKeptMs).catch(
+  const sweepAsOf = async (nowMs: number): Promise<void> => {
+    await beforeSweep()
+    if (signal.aborted) return
+    await sweep(member, nowMs - sweepEveryMs, signal).catch(reportAs(engine, 'remove expired runs', engineOutage))
+    await sweepReplaced(member, nowMs - replacedKeptMs).catch(
       reportAs(engine, 'remove the outcomes of replaced runs', engineOutage),
     )
+  }
+  while (!signal.aborted) {
+    await sweepAsOf(clock.wallMs()).catch(reportAs(engine, 'prepare the removal of expired runs', anyOutage))
     await afterSweep().catch(reportAs(engine, 'tidy up after removed runs', anyOutage))
     await sleep(clock, sweepEveryMs, signal, { background: true }).catch(() => undefined)
   }
@@ -105,7 +113,8 @@ async function sweepReplaced(member: Sweeper, untilMs: number): Promise<void> {
  * has changed since it was read stays.
  */
 export async function purgeRuns(engine: Engine, runs: readonly StoredRun[]): Promise<number> {
-  const removals = await Promise.all(runs.map((run) => removeRun(engine, run)))
+  const awaited = await stillAwaitedAmong(engine, runs)
+  const removals = await Promise.all(runs.map((run) => (awaited.has(run) ? removeAwaitedRun : removeRun)(engine, run)))
   await freeLeftParts(engine)
   return removals.filter(Boolean).length
 }

@@ -45,7 +45,8 @@ async function resolveLate(record: RunRecord, defaults: RunDeclaration): Promise
       `The run ${JSON.stringify(key)} may have begun before it could take its key from its arguments, so it keeps this key. Check whether another run of ${row.functionName} does the same work.`,
     )
   const { settings, declaredKey, isMoving } = await resolutionOf(context, record, defaults, lacksKey && !mayHaveBegun)
-  if (declaredKey !== key) return await passToKey(record, declaredKey, settings)
+  if (declaredKey !== key)
+    return await passToKey(record, { key: declaredKey, onConflict: defaults.onConflict }, settings)
   const fields = resolvedFields({ key, row }, settings, mayHaveBegun)
   if (!isMoving) return await record.update(fields)
   const sinceMs = 'sinceMs' in row.state ? row.state.sinceMs : row.startedAtMs

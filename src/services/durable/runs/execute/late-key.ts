@@ -17,6 +17,8 @@ import { enter } from '../state/transitions.ts'
 import { storeMessage } from '../wait/messages.ts'
 import type { RunRecord } from './run-record.ts'
 
+type DeclaredKey = Pick<Claim, 'key' | 'onConflict'>
+
 /** Whether the run has its key only because its start gave none. */
 export function hasProvisionalKey({ key, row }: Pick<StoredRun, 'key' | 'row'>): boolean {
   if (row.parent !== undefined) return row.parent.isKeyChosen !== true
@@ -28,7 +30,8 @@ export function hasProvisionalKey({ key, row }: Pick<StoredRun, 'key' | 'row'>):
  * @param settings - the fields that the defaults decide.
  * @throws CardumenError `run-exists`; `option-invalid` if a parent awaits the run, since its journal has the other key.
  */
-export async function passToKey(record: RunRecord, key: string, settings: Partial<RunSpec>): Promise<void> {
+export async function passToKey(record: RunRecord, declared: DeclaredKey, settings: Partial<RunSpec>): Promise<void> {
+  const { key } = declared
   const { parent, functionName } = record.row
   // This run keeps its arguments however it ends, so a deletion by tag must find it.
   if (settings.tags !== undefined) await record.update({ tags: settings.tags })
@@ -37,12 +40,14 @@ export async function passToKey(record: RunRecord, key: string, settings: Partia
       'option-invalid',
       `${functionName} takes its key from its arguments, which step.call cannot know of a work that is only named. Import the work's definition, or give the key with step.with({ key }).`,
     )
-  const { start, runId } = await record.context.retry(() => successorOf(record, key, settings))
+  const { start, runId } = await record.context.retry(() => successorOf(record, declared, settings))
   if (record.inbox.size > 0 && start !== noChange) return await record.update({}, start)
   await passMessages(record, key)
   const message = `The run continues as ${JSON.stringify(key)}, the key that its arguments give.`
   const value = encode(new CardumenError('cancelled', message))
-  const state = enter.ended('end', record.nowMs, { kind: 'cancelled', value, successor: { key, runId } })
+  const isShared = parent !== undefined && declared.onConflict === 'use-existing'
+  const successor = { key, runId, ...(isShared && { isShared }) }
+  const state = enter.ended('end', record.nowMs, { kind: 'cancelled', value, successor })
   const noNews = changeOfRun({ key: record.key, ifParts: [{ name: bellPart, version: 0 }] })
   await record.update({ state }, together(start, noNews))
   if (record.row.state.kind === 'running') await record.refreshInbox()
@@ -50,13 +55,14 @@ export async function passToKey(record: RunRecord, key: string, settings: Partia
 
 async function successorOf(
   { key: formerKey, row, context, nowMs }: RunRecord,
-  key: string,
+  { key, onConflict }: DeclaredKey,
   settings: Partial<RunSpec>,
 ): Promise<{ readonly start: RunChange; readonly runId: string }> {
   const { engine, contents, starts } = context
-  const parent = row.parent && ({ ...row.parent, isKeyChosen: true } as const)
+  const parent =
+    onConflict === 'use-existing' ? undefined : row.parent && ({ ...row.parent, isKeyChosen: true } as const)
   const startId = parent === undefined ? formerKey : undefined
-  const claim: Claim = { key, startId }
+  const claim: Claim = { key, startId, onConflict }
   for (;;) {
     const existing = await readRun(engine, key)
     if (existing === undefined) break
@@ -69,13 +75,14 @@ async function successorOf(
   }
   const input = await contents.store(await contents.load(row.input), rowNameOf(key))
   // The run has not begun, so only these fields differ from those of a start.
-  const { state: _state, ...started } = row
+  const { state: _state, lineage, ...started } = row
   const fresh = {
     ...started,
     versions: [],
     instance: undefined,
     given: undefined,
     place: undefined,
+    ...(parent && lineage && { lineage }),
   }
   const spec = withInstance({ ...fresh, ...settings, input, parent, startId }, claim)
   return { start: startOf(key, firstRow(spec)), runId: runIdOf(spec) }

@@ -35,6 +35,7 @@ import { type Code, recorderOf } from '../code/code.ts'
 import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
 import type { ReleaseOrder } from '../code/release-order.ts'
 import type { KnownWorkers } from '../code/workers.ts'
+import { retriesSharedChild } from '../control/shared-retry.ts'
 import type { Starts } from '../create/starts.ts'
 import {
   asCutOff,
@@ -536,7 +537,9 @@ export class RunRecord {
       children.length > 0
         ? await readSeal(this.context.engine, { ...run, row: this.#row }, this.nowMs, claim !== undefined)
         : undefined
-    const parent = { ...run, isSealed: seal?.isSealed === true }
+    const retries = (call: Extract<Entry, { kind: 'child' }>, child: StoredRun): Promise<boolean> =>
+      retriesSharedChild(this.context.engine, { ...run, row: this.#row }, call, child)
+    const parent = { ...run, isSealed: seal?.isSealed === true, retries }
     const changes = children.map((entry) => startOfChild(this.context, parent, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)
       changes.push(reportToParent(this.context, run.key, row, row.state, claim))

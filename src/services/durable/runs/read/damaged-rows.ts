@@ -11,7 +11,8 @@ import { Scanner } from '../../../../store/scanner.ts'
 import type { Values } from '../../../contents/client.ts'
 import { freeLeftParts } from '../end/retention.ts'
 import { changeOfRun, noChange, partUnchanged, type RunChange, together } from '../state/changes.ts'
-import { outcomeFor } from '../create/children.ts'
+import { childKeyIn } from '../../journal/entries.ts'
+import { asShared, outcomeFor } from '../create/children.ts'
 import { recountOf } from '../wait/messages.ts'
 import { inboxItemOf, inboxPrefix, journalPageOf, readPart, rowOfPart } from '../state/parts.ts'
 import {
@@ -151,9 +152,11 @@ async function repairOf(
   if (name === 'sent/') return await recountOf(engine, run)
   const outcomePrefix = inboxPrefix + outcomeIdOf('')
   if (!name.startsWith(outcomePrefix)) return undefined
-  const child = await readRun(engine, name.slice(outcomePrefix.length)).catch(unlessUnreadable)
+  const outcomeKey = name.slice(outcomePrefix.length)
+  const child = await readRun(engine, childKeyIn(outcomeKey)).catch(unlessUnreadable)
   if (child === undefined || !hasEnded(child.row.state)) return undefined
-  return await outcomeFor({ engine, contents }, run, child.key, child.row.state, child.row)
+  const end = child.row.parent === undefined ? asShared(child.row.state) : child.row.state
+  return await outcomeFor({ engine, contents }, run, outcomeKey, end, child.row)
 }
 
 /** A child's key begins with its parent's. */

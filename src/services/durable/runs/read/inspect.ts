@@ -49,7 +49,7 @@ export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './timeline.ts'
 export { readDeclaration } from '../code/declarations.ts'
 export { Versions } from '../code/versions.ts'
-export { decideChild, reportOf, retentionOfChild } from '../create/children.ts'
+export { asShared, decideChild, reportOf, retentionOfChild } from '../create/children.ts'
 export { handlerInputOf, handlerKeyOf } from '../end/failure-handlers.ts'
 export { onlyTagOf } from './strict-filter.ts'
 export { isOver } from '../create/key-reuse.ts'

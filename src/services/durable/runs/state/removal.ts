@@ -2,15 +2,32 @@
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
-import type { Engine } from '../../../../platform/engine.ts'
-import { decodeRow } from '../../../../store/rows.ts'
+import type { Engine, Operation } from '../../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { changeOfRun, noChange, type RunChange, together, unchanged } from './changes.ts'
-import type { EndedState, StoredRun } from './rows.ts'
+import { type EndedState, hasEnded, replacedKeyOf, runIdOf, type StoredRun } from './rows.ts'
 
 /** The outcome of a run whose key another has taken, for callers that still wait. */
 export interface ReplacedRow {
   readonly state: EndedState
   readonly replacedAtMs: number
+}
+
+export function keptOutcome({ key, row }: StoredRun, state: EndedState, replacedAtMs: number): Operation {
+  const value = encodeRow({ state, replacedAtMs } satisfies ReplacedRow)
+  return { kind: 'put', key: replacedKeyOf(key, runIdOf(row)), value }
+}
+
+/** Like `removeRun`, for a shared child whose parents have yet to get its outcome. On a full disk they lose it. */
+export async function removeAwaitedRun(engine: Engine, run: StoredRun, also: RunChange = noChange): Promise<boolean> {
+  const { state } = run.row
+  const then = hasEnded(state) ? [keptOutcome(run, state, state.atMs)] : []
+  try {
+    return await removeRun(engine, run, together(also, { conditions: [], then }))
+  } catch (error) {
+    if (!isCardumenError(error, 'disk-full')) throw error
+    return await removeRun(engine, run, also)
+  }
 }
 
 /** Removes an ended run, and commits `also` with that. Resolves to false if the run has changed since it was read. */

@@ -58,7 +58,7 @@ export interface EndedState {
   readonly hasOpenUndos?: true
   readonly keepsResults?: true
   /** The run has not begun, and continues as this one (`../execute/late-key.ts`). */
-  readonly successor?: { readonly key: string; readonly runId: string }
+  readonly successor?: { readonly key: string; readonly runId: string; readonly isShared?: true }
 }
 
 export type StoredState =

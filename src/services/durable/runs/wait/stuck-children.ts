@@ -23,6 +23,7 @@ import type { RunSummary } from '../../types.ts'
 
 const pagesPerRead = 64
 const childrenPerRead = 128
+const cycleProblem = 'It waits for itself, through the runs that it has called. Cancel one of them.'
 
 /** The fields that decide whether a run is stuck. */
 export type Situation = Pick<RunRow, 'state' | 'module' | 'job' | 'pin'>
@@ -38,7 +39,13 @@ export function holdupBy(stuckChild: string, cause: string): Holdup {
   }
 }
 
-export async function holdupOf(engine: Engine, run: StoredRun, problemOf: ProblemOf): Promise<Holdup | undefined> {
+/** @param above - the keys of the runs that await this one. Shared children can form a cycle. */
+export async function holdupOf(
+  engine: Engine,
+  run: StoredRun,
+  problemOf: ProblemOf,
+  above: readonly string[] = [],
+): Promise<Holdup | undefined> {
   const { state } = run.row
   if (state.kind !== 'waiting' || state.children === 0) return undefined
   const keys = (await awaitedKeysOf(engine, run, state.children).catch(unlessUnreadable)) ?? []
@@ -53,9 +60,11 @@ export async function holdupOf(engine: Engine, run: StoredRun, problemOf: Proble
         if (entry === undefined && (await engine.runs.read([run.key]))[0]?.version !== run.version) return undefined
         return holdupBy(key, ((entry && flawOf(() => runOf(entry))) ?? missingRow(rowNameOf(key))).message)
       }
-      if (hasEnded(child.row.state) || !isChildOf(child.row, run)) continue
-      const cause = await problemOf(child.row)
-      const holdup = cause === undefined ? await holdupOf(engine, child, problemOf) : holdupBy(key, cause)
+      const isShared = child.row.parent === undefined
+      if (hasEnded(child.row.state) || !(isShared || isChildOf(child.row, run))) continue
+      const cause = above.includes(key) ? cycleProblem : await problemOf(child.row)
+      const holdup =
+        cause === undefined ? await holdupOf(engine, child, problemOf, [...above, run.key]) : holdupBy(key, cause)
       if (holdup !== undefined) return holdup
     }
   }

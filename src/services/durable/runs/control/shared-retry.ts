@@ -1,0 +1,25 @@
+/** Decides whether the retry of a parent reaches a shared child (`../state/shared-calls.ts`) that has failed. */
+import type { Engine } from '../../../../platform/engine.ts'
+import type { Entry } from '../../../../platform/journal.ts'
+import { isRetriedCall } from '../../journal/records.ts'
+import { exclusions } from '../../types.ts'
+import { readableJournal } from '../state/parts.ts'
+import type { StoredRun } from '../state/rows.ts'
+import { judgeFamily } from './kept-by-retry.ts'
+import { exclusionOf } from './unchanged.ts'
+
+/**
+ * Other runs depend on the child, so this is as careful as a bulk retry of it, and the parent's `force` does not count.
+ * @param parent - as it is stored, without the call.
+ */
+export async function retriesSharedChild(
+  engine: Engine,
+  parent: StoredRun,
+  call: Extract<Entry, { kind: 'child' }>,
+  child: StoredRun,
+): Promise<boolean> {
+  if (!isRetriedCall(await readableJournal(engine, parent), call)) return false
+  if ((await exclusionOf(engine, child, exclusions)) !== undefined) return false
+  const { refusal, cancellingKeys = [] } = await judgeFamily(engine, child, 'thrown')
+  return refusal === undefined && cancellingKeys.length === 0
+}
