@@ -6,7 +6,7 @@ export const cancellationMutants: readonly TestedMutant[] = [
     name: 'cancel-many-in-given-order',
     breaks: 'A parent takes the cancellation of its child for a failure, and continues.',
     file: 'src/services/durable/runs/control/cancellation.ts',
-    find: 'parentsFirst(selected)',
+    find: 'parentsFirst(selected, sharedCalls)',
     replace: '[selected]',
     test: { file: 'src/services/durable/runs/control/cancellation.test.ts' },
   },

@@ -22,6 +22,14 @@ export const keyMutants: readonly TestedMutant[] = [
     test: { ...test, title: 'the order of fields' },
   },
   {
+    name: 'shared-child-cancelled-before-its-parents',
+    breaks: 'Parents that are cancelled together with their shared child fail instead.',
+    file: `${runs}/control/cancellation.ts`,
+    find: 'parentsFirst(selected, sharedCalls)',
+    replace: 'parentsFirst(selected, new Map())',
+    test: { ...test, title: 'parents that are cancelled together' },
+  },
+  {
     name: 'shared-child-descends-from-first-parent',
     breaks: 'Cancelling the parent that has started a shared child fails the others.',
     file: `${runs}/create/children.ts`,

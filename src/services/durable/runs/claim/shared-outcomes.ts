@@ -35,6 +35,7 @@ import {
   type StoredRun,
 } from '../state/rows.ts'
 import {
+  callIn,
   callsPrefixIn,
   removalOfCall,
   type SharedCall,
@@ -211,11 +212,4 @@ export class SharedOutcomes {
     }
     return undefined
   }
-}
-
-/** Empty for a damaged row. Cancelling its parent removes it. */
-function callIn(entry: Entry): SharedCall[] {
-  const call = attempt(() => decodeRow(entry) as Partial<SharedCall> | null)
-  const texts = [call?.parent?.key, call?.child?.key, call?.outcomeKey]
-  return texts.every((text) => typeof text === 'string') ? [call as SharedCall] : []
 }

@@ -27,6 +27,7 @@ import {
   type StoredRun,
 } from '../state/rows.ts'
 import { sealedChainsPrefix, sealOf, sealOfChains } from '../state/seals.ts'
+import { callsOf, type SharedCall } from '../state/shared-calls.ts'
 import { cancelRun } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
 import { onlyTagOf } from '../read/strict-filter.ts'
@@ -131,7 +132,12 @@ class Cancellation {
   }
 
   async cancel(selected: readonly Target[]): Promise<RunCancellation> {
-    for (const targets of parentsFirst(selected).flatMap((wave) => chunksOf(wave, runsAtOnce))) {
+    const independent = selected.length > 1 ? selected.filter(({ parent }) => parent === undefined) : []
+    const sharedCalls = await callsOf(
+      this.#parts.member.engine,
+      independent.map(({ key }) => key),
+    )
+    for (const targets of parentsFirst(selected, sharedCalls).flatMap((wave) => chunksOf(wave, runsAtOnce))) {
       if (this.#descendants !== undefined) await this.#seal(targets)
       await this.#cancelAll(targets)
     }
@@ -226,12 +232,18 @@ function targetOf({ key, row }: StoredRun): Target {
 }
 
 /** A parent would take the earlier cancellation of its child for a failure, and continue. */
-function parentsFirst(targets: readonly Target[]): (readonly Target[])[] {
+function parentsFirst(
+  targets: readonly Target[],
+  sharedCalls: ReadonlyMap<string, readonly SharedCall[]>,
+): (readonly Target[])[] {
   const waves: (readonly Target[])[] = []
   for (let left = targets; left.length > 0; ) {
     const keys = new Set(left.map(({ key }) => key))
-    const mustWait = ({ parent }: Target): boolean => parent?.awaits === true && keys.has(parent.key)
-    // Reused keys can form a cycle.
+    const mustWait = ({ key, parent }: Target): boolean =>
+      parent === undefined
+        ? (sharedCalls.get(key) ?? []).some((call) => keys.has(call.parent.key))
+        : parent.awaits && keys.has(parent.key)
+    // Reused keys and shared children can form a cycle.
     if (left.every(mustWait)) return [...waves, left]
     waves.push(left.filter((target) => !mustWait(target)))
     left = left.filter(mustWait)

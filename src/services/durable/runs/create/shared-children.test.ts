@@ -267,6 +267,23 @@ it('a cancelled parent awaits the same child again when it is retried', () =>
     assert.deepEqual(await system.runs.delete('one'), { deleted: 1, kept: [{ key, reason: 'shared' }] })
   }))
 
+it('parents that are cancelled together with their shared child do not take that for a failure', slow, () =>
+  play(1, {}, async ({ world, system }) => {
+    const chain = defineWork('chain', {
+      child: (): void => undefined,
+      parent: (): Promise<void> => step.with({ ...existing, key, delayMs: 60_000 }).call('child', chain.child),
+    })
+    await system.serve(chain)
+    // So many are cancelled in several rounds.
+    const parents = Array.from({ length: 200 }, (_, index) => `parent-${index}`)
+    await Promise.all(parents.map((each) => system.open(chain).parent.with({ key: each }).start()))
+    await until(world, async () => (await callCount(system)) === parents.length)
+    await system.runs.cancel([key, ...parents])
+    for (const each of parents) await assert.rejects(system.runs.get(each).result(), { code: 'cancelled' })
+    for (const each of parents) assert.equal(await stateOf(system, each), 'cancelled', each)
+  }),
+)
+
 it('a child is shared only if each step says so, and only with its own function', () =>
   play(1, { isDeclared: false }, async (stage) => {
     const { world, system, files } = stage

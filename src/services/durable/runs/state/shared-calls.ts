@@ -10,8 +10,10 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { toHex } from '../../../../base/bytes.ts'
 import { toUtf8 } from '../../../../base/text.ts'
-import type { Engine } from '../../../../platform/engine.ts'
-import { encodeRow } from '../../../../store/rows.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { entriesBelow } from '../../../../kernel/engine-rows.ts'
+import type { Engine, Entry } from '../../../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../../../store/rows.ts'
 import { childKeyIn } from '../../journal/entries.ts'
 import type { RunChange } from './changes.ts'
 import { firstKeyOf } from './moved-runs.ts'
@@ -20,6 +22,7 @@ import { runIdOf, type StoredRun } from './rows.ts'
 export const sharedCallPrefix = 'durable/shared-call/'
 export const sharedCallsFeature = 'shared-calls'
 const hashBytes = 16
+const separateReadsMax = 16
 
 type Run = Pick<StoredRun, 'key' | 'row'>
 
@@ -56,12 +59,33 @@ export function removalOfCall(key: string): RunChange {
 
 /** The ended runs whose outcome a parent has yet to get. It costs one read if no run awaits a shared child. */
 export async function stillAwaitedAmong(engine: Engine, runs: readonly StoredRun[]): Promise<ReadonlySet<StoredRun>> {
-  const hasRows = async (prefix: string): Promise<boolean> =>
-    (await engine.list(prefix, { entriesMax: 1 })).entries.length > 0
   const independent = runs.filter(({ row }) => row.parent === undefined)
-  if (independent.length === 0 || !(await hasRows(sharedCallPrefix))) return new Set()
-  const areAwaited = await Promise.all(independent.map(({ key }) => hasRows(callsPrefixOf(key))))
+  if (independent.length === 0 || !(await hasRows(engine, sharedCallPrefix))) return new Set()
+  const areAwaited = await Promise.all(independent.map(({ key }) => isAwaited(engine, key)))
   return new Set(independent.filter((_, index) => areAwaited[index]))
+}
+
+export function isAwaited(engine: Engine, child: string): Promise<boolean> {
+  return hasRows(engine, callsPrefixOf(child))
+}
+
+/** The calls that await these runs, by the child's key. It may have those of other children too. */
+export async function callsOf(engine: Engine, children: readonly string[]): Promise<ReadonlyMap<string, SharedCall[]>> {
+  // Reading all rows is cheaper than a read for each child, unless the children are few.
+  const prefixes = children.length > separateReadsMax ? [sharedCallPrefix] : children.map(callsPrefixOf)
+  const entries = await Promise.all(prefixes.map((prefix) => entriesBelow(engine, prefix)))
+  return Map.groupBy(entries.flat().flatMap(callIn), ({ child }) => child.key)
+}
+
+/** Empty for a damaged row. Cancelling its parent removes it. */
+export function callIn(entry: Entry): SharedCall[] {
+  const call = attempt(() => decodeRow(entry) as Partial<SharedCall> | null)
+  const texts = [call?.parent?.key, call?.child?.key, call?.outcomeKey]
+  return texts.every((text) => typeof text === 'string') ? [call as SharedCall] : []
+}
+
+async function hasRows(engine: Engine, prefix: string): Promise<boolean> {
+  return (await engine.list(prefix, { entriesMax: 1 })).entries.length > 0
 }
 
 function callsPrefixOf(child: string): string {
