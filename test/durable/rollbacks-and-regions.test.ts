@@ -131,6 +131,37 @@ describe('regions', () => {
     assert.deepEqual(new Set(await Array.fromAsync(web.runs.list(), ({ queue }) => queue)), new Set(['/eu']))
   })
 
+  for (const releaseOfUs of ['1', '2'])
+    play(`a failure handler stays in its region, beside one with release ${releaseOfUs}`, async ({ world, web }) => {
+      const failing = { ...functions, job: (): void => assert.fail() }
+      const serve = (member: string, release: string, queue: string): Promise<ServedWork> =>
+        world.on(member, (system) => {
+          const defaults = { queue, functions: { job: { onFailure: 'other' } } } as const
+          system.internals.versions.release = release
+          return system.serve(defineWork('jobs', failing, { defaults }), { queues: [queue] })
+        })
+      await serve('m1', '1', '/eu')
+      const us = await serve('m2', '1', '/us')
+      await world.sleep(settleMs)
+      await serve('m3', releaseOfUs, '/us')
+      await world.on('m2', () => us.close())
+      await world.sleep(settleMs)
+      for (const queue of ['/eu', '/us']) {
+        await assert.rejects(web.open(named).job.with({ queue, tags: [queue] })())
+        const handlers = web.runs.list({ functionName: 'other', tag: queue })
+        assert.deepEqual(await Array.fromAsync(handlers, (each) => each.queue), [queue])
+      }
+    })
+
+  play('a start by name warns if instances disagree on onConflict', async ({ web, start }) => {
+    const notices: string[] = []
+    web.internals.member.notices.add((text) => notices.push(text))
+    await start('m1', '1', { onConflict: 'use-existing' })
+    await start('m2', '1')
+    await web.open(named).job.with({ key: 'job' })()
+    assert.match(notices.join(), /different defaults for job \(onConflict\)/)
+  })
+
   play('a start by name warns once, and only of options that it leaves open', async ({ web, start }) => {
     const notices: string[] = []
     web.internals.member.notices.add((text) => notices.push(text))
@@ -159,6 +190,20 @@ describe('patterns', () => {
     assert.partialDeepStrictEqual(await web.schedules.get('/s').describe(), { pattern: daily, isPaused: true })
     await web.schedules.get('/s').remove()
     assert.deepEqual((await web.internals.member.engine.list('schedule/')).entries, [])
+  })
+
+  play('a worker names both patterns when a rollback changes one, and is silent otherwise', async (stage) => {
+    const { world, start } = stage
+    const notices: string[] = []
+    world.system('m1').internals.member.notices.add((text) => notices.push(text))
+    const old = await start('m1', '1')
+    for (const path of ['/s', '/same']) await old.schedule(path, daily)
+    const canary = await start('m2', '2')
+    await canary.schedule('/s', monthly)
+    await canary.schedule('/same', daily)
+    await canary.close()
+    assert.equal(notices.length, 1)
+    assert.match(notices.join(), /schedule \/s .*release 1.*"0 3 \* \* \*".*release 2.*"0 3 1 \* \*"/)
   })
 
   play('a rollback does not undo the choice of a customer', async ({ world, web, start }) => {

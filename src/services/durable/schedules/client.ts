@@ -1,5 +1,4 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
-import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfNumber } from '../../../base/options.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
@@ -24,12 +23,12 @@ import {
   schedulesFeature,
 } from './interface.ts'
 import { plainPattern } from './pattern.ts'
-import { patternInWords } from './pattern-words.ts'
 import { ownDeclarer, type ReleaseParts, standbyPrefix, storeDeclaration } from './releases.ts'
 import {
   calendarOfRow,
   declaredOf,
-  hasSameInstants,
+  inWordsOf,
+  isAnotherCall,
   lastRunOf,
   newerPattern,
   nextFrom,
@@ -37,11 +36,9 @@ import {
   removeIfDamaged,
   replacementOf,
   runsLeftOf,
-  type ScheduleDeclaration,
   schedulePrefix,
   type ScheduleRow,
   templateAt,
-  timingOf,
 } from './rows.ts'
 
 const optionNames = ['timeZone', 'missed', 'overlap', 'endAtMs', 'runsMax', 'args', 'signal', 'timeoutMs']
@@ -358,21 +355,6 @@ function checkedInterval(interval: ScheduleInterval, timeZone: string): CheckedT
   warnOfNumber('every', every)
   if (timeZone !== 'UTC') throw invalidOption('timeZone', timeZone, 'left out, or given with a cron pattern')
   return { timing: every, written: intervalInWords(every), calendar: intervalCalendar(every) }
-}
-
-/** Whether they differ in more than their options, which change with the defaults of each release. */
-function isAnotherCall(row: ScheduleRow, declaration: ScheduleDeclaration): boolean {
-  const [stored, { functionName, input }] = [row.template, declaration.template]
-  return !hasSameInstants(row, declaration) || stored.functionName !== functionName || !equalBytes(stored.input, input)
-}
-
-function inWordsOf(row: ScheduleRow): string {
-  const timing = timingOf(row)
-  const { timeZone, runs, endAtMs } = row
-  const parts = [typeof timing === 'number' ? intervalInWords(timing) : `${patternInWords(timing)} (${timeZone})`]
-  if (runs !== undefined) parts.push(runs.max === 1 ? 'once' : `${runs.max} times`)
-  if (endAtMs !== undefined) parts.push(`until ${instantText(endAtMs)}`)
-  return parts.join(', ')
 }
 
 /** The name is for people; the id tells schedules of one name in different directories apart. */

@@ -39,11 +39,14 @@ import {
   declarationIn,
   type Declarer,
   hasSameInstants,
+  inWordsOf,
+  isAnotherCall,
   readSchedule,
   redeclared,
   replacementOf,
   type ScheduleDeclaration,
   type ScheduleRow,
+  timingOf,
 } from './rows.ts'
 
 export const standbyPrefix = 'schedule/standby/'
@@ -154,9 +157,28 @@ async function followRelease(parts: ReleaseParts, id: string, releasesOf: Releas
     if (read === releasesOf && (await dueAmong(standbys, row, releasesReader(parts))) !== due) continue
     const next = redeclared(row, due.declaration, await calendarOfRow(due.declaration, parts.Cron), clock.wallMs())
     const left = [...standbys.filter((each) => each !== due), replaced(parts, row, await read(row.template.module))]
-    if ((await engine.transact(together(replacementOf(stored, next), standbyChange(id, entry, left)))).succeeded)
-      return true
+    const change = together(replacementOf(stored, next), standbyChange(id, entry, left))
+    if (!(await engine.transact(change)).succeeded) continue
+    tellOfChange(parts, row, next)
+    return true
   }
+}
+
+/** No program has asked for this change, and it may undo the choice of a customer that a canary has stored. */
+function tellOfChange({ member }: ReleaseParts, before: ScheduleRow, after: ScheduleRow): void {
+  if (!isAnotherCall(before, after) && inWordsOf(before) === inWordsOf(after)) return
+  const call =
+    hasSameInstants(before, after) && isAnotherCall(before, after) ? ', with another function or other arguments' : ''
+  member.notices.tell(
+    `The schedule ${after.path} now follows ${declarationText(after)}. It no longer follows ${declarationText(before)}${call}. To keep that one, declare it again.`,
+  )
+}
+
+function declarationText(row: ScheduleRow): string {
+  const { declarer = {}, writtenPattern = timingOf(row) } = row
+  const source = declarer.release === undefined ? `the version ${declarer.version}` : `the release ${declarer.release}`
+  const pattern = typeof timingOf(row) === 'number' ? '' : `${JSON.stringify(writtenPattern)}, `
+  return `${source} (${pattern}${inWordsOf(row)})`
 }
 
 async function dueAmong(

@@ -21,8 +21,16 @@ import {
   scoped,
   type Starts,
 } from '../runs/client.ts'
-import { type Calendar, calendarOf, type CronClass, instantText, intervalCalendar } from './calendar.ts'
+import {
+  type Calendar,
+  calendarOf,
+  type CronClass,
+  instantText,
+  intervalCalendar,
+  intervalInWords,
+} from './calendar.ts'
 import type { MissedInstants, Overlap, Planned } from './interface.ts'
+import { patternInWords } from './pattern-words.ts'
 
 export const schedulePrefix = 'schedule/row/'
 /** An earlier release cannot parse this, so it never fires a schedule whose interval or end it would ignore. */
@@ -102,6 +110,21 @@ export function hasSameInstants(
   right: typeof left,
 ): boolean {
   return timingOf(left) === timingOf(right) && left.timeZone === right.timeZone
+}
+
+/** Whether they differ in more than their options, which change with the defaults of each release. */
+export function isAnotherCall(row: ScheduleRow, declaration: ScheduleDeclaration): boolean {
+  const [stored, { functionName, input }] = [row.template, declaration.template]
+  return !hasSameInstants(row, declaration) || stored.functionName !== functionName || !equalBytes(stored.input, input)
+}
+
+export function inWordsOf(row: ScheduleRow): string {
+  const timing = timingOf(row)
+  const { timeZone, runs, endAtMs } = row
+  const parts = [typeof timing === 'number' ? intervalInWords(timing) : `${patternInWords(timing)} (${timeZone})`]
+  if (runs !== undefined) parts.push(runs.max === 1 ? 'once' : `${runs.max} times`)
+  if (endAtMs !== undefined) parts.push(`until ${instantText(endAtMs)}`)
+  return parts.join(', ')
 }
 
 /** The row under a new declaration. It keeps its pause and its counts, and its next instant unless the pattern has changed. */

@@ -10,7 +10,7 @@ import type { LiveCandidate } from './workers.ts'
 
 /** Every worker follows the rows of all others. */
 const defaultsBytesMax = 16_384
-const startOptions = [...runDefaultNames, 'fromArguments'] as const
+const startOptions = [...runDefaultNames, 'fromArguments', 'onConflict'] as const
 
 type Functions = readonly (readonly [name: string, defaults: RunDeclaration])[]
 

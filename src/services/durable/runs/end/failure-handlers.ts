@@ -17,7 +17,8 @@ import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, type StoredValue } from '../../../contents/interface.ts'
 import { keyBelow, prefixBelow } from '../../replay/step-requests.ts'
 import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
-import type { RunTemplate, Starts } from '../create/starts.ts'
+import type { Declaration } from '../code/declarations.ts'
+import type { Declared, RunTemplate, Starts } from '../create/starts.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/changes.ts'
 import { lineageBelow } from '../state/lineage.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
@@ -71,11 +72,13 @@ export function handlerInputOf(error: StoredValue, run: WorkRun): Uint8Array {
 /**
  * If the commit fails, give its conditions to `declarations.distrust`.
  * @param failed - has the failed state, and the version that the commit replaces.
+ * @param own - the declaration of the worker that stores the failure, if it serves the work.
  */
 export async function startOfHandler(
   { contents, starts }: HandlerParts,
   failed: StoredRun,
   functionName: string,
+  own?: Declaration,
 ): Promise<RunChange> {
   const { row, version } = failed
   const { module, carried, traceContext } = row
@@ -95,10 +98,29 @@ export async function startOfHandler(
   const parent = { key: run.key, awaits: false, id: runIdOf(row) }
   const key = handlerKeyOf(run.key, generationOf(row), `${parent.id} ${version}`)
   const call = { module, functionName, input, deadlineMs: Infinity, retentionMs: retentionMsDefault }
-  const { template, check } = await starts.declared({ ...call, carried, traceContext, given: [] })
+  const { template, check } = await declaredFor(starts, { ...call, carried, traceContext, given: [] }, own)
   const spec = starts.specOf(withTagsOf(row, template), await contents.store(input, rowNameOf(key)))
   const first = firstRow({ ...spec, parent, lineage: lineageBelow(failed), isOfHandler: true, isHandler: true })
   return together(check, startOf(key, first))
+}
+
+/** A handler has the defaults of the current release. Like a schedule, it stays in its region where instances disagree. */
+async function declaredFor(starts: Starts, given: RunTemplate, own: Declaration | undefined): Promise<Declared> {
+  if (own === undefined) return await starts.declared(given)
+  const known = await starts.declarations.of(given.module)
+  const byOwn = (): Promise<Declared> =>
+    starts.declaredBy(
+      { ...known, functions: new Map(own.functions), root: own.root, disputes: new Map() },
+      given,
+      false,
+    )
+  if (known.disputes?.has(given.functionName) === true) return await byOwn()
+  const current = await starts.declaredBy(known, given, false)
+  const queueOf = ({ template }: Declared): string => template.job?.queue ?? ''
+  const { separateQueues = [] } = known
+  if (!separateQueues.includes(queueOf(current))) return current
+  const regional = await byOwn()
+  return queueOf(regional) !== queueOf(current) && separateQueues.includes(queueOf(regional)) ? regional : current
 }
 
 /** A handler has a copy of the run's arguments, and may outlive the run. So a deletion by tag must find it too. */

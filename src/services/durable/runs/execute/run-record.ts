@@ -31,7 +31,7 @@ import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts
 import type { RunMeter } from '../../../members/run-meter.ts'
 import { concernsUndo } from '../../journal/undo-ledger.ts'
 import type { CodeOffer } from '../code/code-offer.ts'
-import { type Code, recorderOf } from '../code/code.ts'
+import { type Code, type LocalWork, recorderOf } from '../code/code.ts'
 import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
 import type { ReleaseOrder } from '../code/release-order.ts'
 import type { KnownWorkers } from '../code/workers.ts'
@@ -445,9 +445,12 @@ export class RunRecord {
 
   /** A run that has only repeated undos has not failed again. */
   #failureHandler(): string | undefined {
-    const { module, functionName, endedAs } = this.#row
-    const work = this.code?.kind === 'work' ? this.code : this.context.offer.workOf(module, queueOf(this.#row))
-    return endedAs === undefined ? work?.defaultsOf(functionName)?.onFailure : undefined
+    const { functionName, endedAs } = this.#row
+    return endedAs === undefined ? this.#work?.defaultsOf(functionName)?.onFailure : undefined
+  }
+
+  get #work(): LocalWork | undefined {
+    return this.code?.kind === 'work' ? this.code : this.context.offer.workOf(this.#row.module, queueOf(this.#row))
   }
 
   #changeTo(row: RunRow, parts: readonly PartWrite[]): RunChange {
@@ -543,7 +546,7 @@ export class RunRecord {
     const changes = children.map((entry) => startOfChild(this.context, parent, entry, asNew))
     if (hasEnded(row.state) && row.parent !== undefined)
       changes.push(reportToParent(this.context, run.key, row, row.state, claim))
-    if (handler !== undefined) changes.push(startOfHandler(this.context, run, handler))
+    if (handler !== undefined) changes.push(startOfHandler(this.context, run, handler, this.#work?.declaration))
     return together(own, seal?.check ?? noChange, ...(await Promise.all(changes)))
   }
 
