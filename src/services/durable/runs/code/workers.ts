@@ -141,6 +141,12 @@ export function servingFor<Serving extends Pick<WorkerLimits, 'queues'>>(
   return named ?? servings.findLast(({ queues }) => queues === undefined) ?? servings.at(-1)
 }
 
+/** The levels of the live workers, for a reader that has only the engine. It leaves out the rows that it cannot read. */
+export async function levelsOfWorkers(engine: Engine): Promise<Pick<KnownWorker, 'level'>[]> {
+  const entries = await entriesBelow(engine, workerPrefix)
+  return entries.flatMap((entry) => attempt(() => ({ level: levelOf(decodeRow(entry) as WorkerRow) })) ?? [])
+}
+
 export class KnownWorkers {
   readonly changed: Listeners<void>
   /** Undefined for a thin client. */
