@@ -261,6 +261,7 @@ export interface Offer extends Scope {
   readonly others: readonly (Scope & { readonly slots: number; readonly workers?: readonly string[] })[]
   /** Stored in `RunEntry.claim`, with whether the run's function is one of `marked`. */
   readonly label: string
+  /** Empty since 0.6.0. A claim that 0.5.0 has marked must still be read as such. */
   readonly marked: readonly string[]
 }
 
