@@ -35,9 +35,10 @@ const script = (name: string, ...options: readonly string[]): Stage => ({
 const onNewerEtcd = 'build/newer-etcd/usr/bin'
 const faultTable = 'test/hosts/fault-table.test.ts'
 
-/** The only files that the gate does not run. All but the first install other software, to try what the gate tests with that. */
+/** The only files that the gate does not run. Each plants bugs to check other tests, or installs other software to try the package with. */
 export const outsideGate: Readonly<Record<string, string>> = {
-  'test/engines/postgres-run-bugs.test.ts': 'It plants bugs to check other tests, like the part "planted-bugs".',
+  'test/campaign/planted-bugs.test.ts': 'Bugs in a member, for the checkers of campaigns.',
+  'test/engines/postgres-run-bugs.test.ts': 'Bugs in the SQL, for the model of run stores.',
   'test/builds/separate-disks.test.ts': 'autotools and CMake; the gate builds with make.',
   'test/package/agent-providers.test.ts': "Each model provider's package; the gate runs the agent with a stand-in.",
   'test/package/apps.test.ts': 'Next.js, Vite, NestJS and Hono; the gate runs the tutorials, and NestJS with queues.',

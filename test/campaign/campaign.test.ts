@@ -1,29 +1,12 @@
-/** `npm run campaign`: a short campaign finds no violation, and finds the bugs that are planted for it. */
+/** `npm run campaign`: a short campaign finds no violation. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { fileURLToPath } from 'node:url'
-import { readHistory } from '../../src/simulator/checkers/history.ts'
-import { checkLinearizable } from '../../src/simulator/checkers/linearizable.ts'
-import { kv } from '../../src/simulator/checkers/models/kv.ts'
 import { isThorough, slow } from '../support/effort.ts'
 import { slowWithFaults } from '../hosts/bed/needs.ts'
 import { needsPooler } from '../support/postgres.ts'
-import { temporaryFolder } from '../support/temporary-folder.ts'
 import { workloads } from './clients.ts'
+import { campaign } from './command.ts'
 import { hostFaultKinds as faultKinds, roundsOf } from './schedule.ts'
-
-const script = fileURLToPath(new URL('./main.ts', import.meta.url))
-
-function campaign(list: readonly string[], signal: AbortSignal): Promise<{ code: unknown; output: string }> {
-  return new Promise((resolve) => {
-    execFile(process.execPath, [script, ...list], { signal }, (error, stdout, stderr) =>
-      resolve({ code: error === null ? 0 : error.code, output: stderr + stdout }),
-    )
-  })
-}
 
 describe('a campaign', () => {
   it('draws its faults from the seed, and every kind before any comes twice', () => {
@@ -58,21 +41,4 @@ describe('a campaign', () => {
       assert.match(output, /faults: [1-9][\s\S]*violations: 0\n$/)
       test.diagnostic(output.slice(output.indexOf('operations:')))
     })
-
-  const overHosts = { ...slowWithFaults(), timeout: 600_000 }
-  it('finds a planted bug with each checker, and saves the histories', overHosts, async ({ signal }) => {
-    using out = temporaryFolder()
-    const { code, output } = await campaign(['--hosts', '--plant', '--seed', '2', '--out', out.path], signal)
-    assert.equal(code, 1, output)
-    assert.deepEqual(
-      [...new Set(output.match(/(?<=^VIOLATED: ).+(?= \()/gm))],
-      [
-        ...['registers', 'directory', 'order of watches', 'writes in watches', 'calls', 'one owner', 'fencing'],
-        ...['starts', 'steps', 'one holder', 'tokens', 'bank', 'jobs', 'instants', 'messages'],
-      ],
-      output,
-    )
-    const saved = readFileSync(join(out.path, '2', 'registers.jsonl'), 'utf8')
-    assert.equal(checkLinearizable(readHistory(saved, kv), kv).holds, false)
-  })
 })

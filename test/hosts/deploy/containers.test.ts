@@ -7,6 +7,7 @@ import { skipsNestedPermissions } from '../../../src/engines/etcd/known-faults.t
 import { DockerfileParser, type JSONInstruction } from 'dockerfile-ast'
 import type { EtcdConfig } from '../../../src/node/hosts/etcd-config.ts'
 import { EtcdNode, slowWithEtcd } from '../../engines/fixtures/etcd.ts'
+import { sample } from '../../support/effort.ts'
 import { needsPostgres, password, TestPostgres } from '../../support/postgres.ts'
 import { etcdLocation, Machine, Machines } from '../enrolment/fixtures/machines.ts'
 import { argsOf, composeServices, deployed, podOf, Serving, untilPasses } from './fixtures/deployment.ts'
@@ -168,7 +169,7 @@ describe('the commands for etcd', slowWithEtcd, () => {
     }
     const pods = [0, 1, 2].map((index) => machines.add(`shop-${index}`))
     const serving = await Array.fromAsync(pods, start)
-    for (const [index, pod] of [...pods.entries()].toReversed()) {
+    for (const [index, pod] of sample([...pods.entries()]).toReversed()) {
       await pod.output(argsOf(lifecycle.preStop.exec.command))
       await serving[index]?.stop()
       serving[index] = await start(pod)
