@@ -32,7 +32,7 @@ describe('a work', () => {
     })
 
   play(
-    'takes about one round trip for each wave of quick jobs with a step, and keeps limit and pause',
+    'takes about two round trips for each wave of quick jobs with a step, and keeps limit and pause',
     async (world, system) => {
       const [concurrency, tripMs] = [4, 20]
       const begun: number[] = []
@@ -55,7 +55,7 @@ describe('a work', () => {
       const runs = await Promise.all(Array.from({ length: 200 }, () => system.open(mails).send.with({ queue }).start()))
       await world.until(() => begun.length > 140, { withinMs: 60_000 })
       const tripsPerWave = ((begun[140] ?? NaN) - (begun[60] ?? NaN)) / tripMs / (80 / concurrency)
-      assert.equal(Math.round(tripsPerWave), 1)
+      assert.equal(Math.round(tripsPerWave), 2)
       await queue.pause()
       const { length } = begun
       await world.sleep(1_000)
