@@ -49,7 +49,7 @@ const defaultLimits = {
   /** Node cannot time out a test that blocks its thread. No test sets itself a longer timeout than this. */
   blockedMs: 1_800_000,
   /** From the last test to the exit of the process. */
-  exitMs: 60_000,
+  exitMs: 120_000,
   /** From that exit to the end of the processes that it has started. A mount takes 5 s to give up on its system. */
   graceMs: 30_000,
 }

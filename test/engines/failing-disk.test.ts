@@ -27,7 +27,7 @@ describe('a disk', { skip: missingStrace() }, () => {
     using member = new MemberOnFailingDisk(home.path, 'fsync,fdatasync:error=EIO:when=60+')
     const { acknowledged, code } = await member.seen
     assert.equal(code, 'engine-failed')
-    assert.equal(await member.ended, 'engine-failed')
+    assert.equal(await member.ended(), 'engine-failed')
     assert.equal(await within(ended, 'the end of the other member'), 'engine-failed')
 
     await using next = await openSqliteEngine({ folder })
@@ -45,7 +45,7 @@ describe('a disk', { skip: missingStrace() }, () => {
       using member = new MemberOnFailingDisk(home.path, 'pwrite64:error=EIO:when=400+')
       const { acknowledged, code } = await member.seen
       assert.equal(code, 'engine-failed')
-      assert.equal(await member.ended, 'engine-failed')
+      assert.equal(await member.ended(), 'engine-failed')
       await using next = await openSqliteEngine({ folder: joinPath(home.path, 'main') })
       assert.ok((await next.list('kept/')).entries.length >= acknowledged)
     },
@@ -68,7 +68,7 @@ describe('a disk', { skip: missingStrace() }, () => {
 
 class MemberOnFailingDisk implements Disposable {
   readonly seen: Promise<Seen>
-  readonly ended: Promise<string>
+  readonly #messages: AsyncIterator<unknown[]>
   readonly #child: ChildProcess
 
   /** @param injections - as strace takes them; a member must have joined before the first call that fails. */
@@ -88,11 +88,17 @@ class MemberOnFailingDisk implements Disposable {
       ...injected,
     ]
     this.#child = fork(program, [home], { execPath: 'strace', execArgv: [...strace, process.execPath] })
-    const messages = on(this.#child, 'message')
-    const next = async <Message>(): Promise<Message> => ((await messages.next()).value as [Message])[0]
-    this.seen = within(next<Seen>(), 'the first write that fails')
-    this.ended = this.seen.then(() => within(next<string>(), 'the end of the member'))
-    this.ended.catch(() => undefined)
+    this.#messages = on(this.#child, 'message')
+    this.seen = within(this.#next<Seen>(), 'the first write that fails')
+  }
+
+  /** Call it after `seen`. */
+  ended(): Promise<string> {
+    return within(this.#next<string>(), 'the end of the member')
+  }
+
+  async #next<Message>(): Promise<Message> {
+    return ((await this.#messages.next()).value as [Message])[0]
   }
 
   [Symbol.dispose](): void {
