@@ -59,7 +59,8 @@ const sharingTrees: Readonly<Record<string, readonly string[]>> = {
     ...['cli', 'console', 'engines', 'gateway', 'http', 'node'].map((name) => `src/${name}/`),
     ...['src/cardumen.', 'test/builds/', 'test/memory/', 'test/network/'],
   ],
-  'thread primitives': ['data', 'pools', 'registers', 'scheduling', 'sending', 'user-space', 'waiting'].map(
+  // Not `waiting`, whose tests count and fill the process's table of waits.
+  'thread primitives': ['data', 'pools', 'registers', 'scheduling', 'sending', 'user-space'].map(
     (name) => `src/threads/${name}/`,
   ),
   deadlocks: ['src/threads/deadlock/'],
