@@ -89,8 +89,11 @@ describe('a call in SQL', needsPostgres, () => {
     await site.system.open(desk).echo.with({ transaction }).start(1)
     await transaction.query('commit')
     const laterMs = Date.now() + 3_600_000
-    const alone = { internals: site.system.internals, members: () => [] } as unknown as Cardumen.System
+    const beside = (member: object) =>
+      ({ internals: site.system.internals, members: () => [member] }) as unknown as Cardumen.System
+    const alone = beside({ role: 'command' })
     assert.deepEqual(await waitingWriteProblems(site.system, laterMs), [])
+    assert.deepEqual(await waitingWriteProblems(beside({ role: 'program', tags: { command: 'console' } }), laterMs), [])
     assert.deepEqual(await waitingWriteProblems(alone, laterMs, true), [])
     assert.equal((await waitingWriteProblems(alone, laterMs)).length, 1)
     await site.sql(startAndSend)

@@ -1,5 +1,6 @@
 /** The problems of runs, queues, schedules, objects, subscriptions, kept services and files, with the facts that they are judged by. */
 import { attempt } from '../../base/thrown.ts'
+import { isCommand } from '../../kernel/member-role.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
 import { sqlPartitionPrefix } from '../../platform/staging.ts'
 import { workNameOf } from '../../platform/work-targets.ts'
@@ -28,7 +29,6 @@ import type { System } from '../../services/system.ts'
 import type { RowTable } from '../../store/row-formats.ts'
 import { writeOf } from '../../store/absorber.ts'
 import { refusedWrites, stagedAtMsOf } from '../../store/staged-rows.ts'
-import { membersOf } from '../shown-members.ts'
 import { counted, duration } from '../units.ts'
 import { type Problem, problem } from './system-problem.ts'
 import { aboutProgram } from './program-problems.ts'
@@ -225,7 +225,7 @@ export async function refusalProblems(system: System): Promise<Problem[]> {
 export async function waitingWriteProblems(system: System, nowMs: number, isDueOnly = false): Promise<Problem[]> {
   const { engine } = system.internals.member
   const { staging } = engine
-  const lacksMember = !isDueOnly && membersOf(system).length === 0
+  const lacksMember = !isDueOnly && system.members().every(isCommand)
   const rows = (await staging?.read({ except: [] })) ?? []
   const first = rows.find(({ partition }) => lacksMember || partition.startsWith(sqlPartitionPrefix))
   if (first === undefined) return []
