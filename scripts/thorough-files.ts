@@ -25,6 +25,7 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'src/threads/deadlock': ['policies', 'report-threads', 'shared-resources'],
   'src/threads/pools': ['edited-module', 'organisations', 'pool', 'pool-misuse', 'pool-parties', 'pool-process'],
   'src/threads/running': ['failures', 'terminations'],
+  'test/advice': ['doctor', 'recipes'],
   'test/cli': [
     'call-and-trace',
     'capabilities',
