@@ -71,9 +71,10 @@ function judgeRun(trial: Trial, path: Path, { ledger, endings }: Played, ending:
   ledger.expect(false, 'as the reference', `${summary}, but ${nearest?.join('; ')}`)
 }
 
-/** Leaves out what is undefined, such as the result of a sleep, and the keys of children. */
+/** Leaves out what is undefined, such as the result of a sleep, and the keys of children. Those have a slash, or end with a digest. */
 function plain(value: unknown): unknown {
-  return JSON.parse(JSON.stringify(value ?? null).replaceAll(/"order\/[^"]*"/g, '"started"'))
+  const isKey = (each: unknown): boolean => typeof each === 'string' && /\/|#[\da-f]{64}$/.test(each)
+  return JSON.parse(JSON.stringify(value ?? null, (_, each: unknown) => (isKey(each) ? 'started' : each)))
 }
 
 export function reportOf({ program, incidents, ...options }: Trial, path: Path, { ledger }: Played): string {
