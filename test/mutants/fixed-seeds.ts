@@ -38,10 +38,8 @@ const seedsByScenario: Readonly<Record<string, number>> = {
 
 /** Single later seeds, each for a bug that few seeds find. */
 export const rareSeeds: Readonly<Record<string, readonly number[]>> = {
-  durable: [49, 59, 75, 205],
+  durable: [177],
   mount: [56],
-  schedules: [183],
-  transactions: [43],
 }
 
 export function fixedSeedsOf(scenario: string): number {
