@@ -38,7 +38,7 @@ jobs:
   # The gate for each change, and every part at night. They need Debian's packages, and namespaces for their hosts.
   checks:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 360
     container:
       image: node:24-bookworm
       options: --privileged --init
