@@ -42,8 +42,10 @@ export class RunBed {
     await this.engine.put(workerKey, bytes(''))
   }
 
+  /** The engines close in turn, since SQLite empties its log only for a connection that it knows to be the last. */
   async reopen(): Promise<void> {
-    await Promise.all([this.engine.close(), this.other.close()])
+    await this.engine.close()
+    await this.other.close()
     await this.open(this.engines)
   }
 
