@@ -139,7 +139,8 @@ describe('the runner of test files', { concurrency: 3 }, () => {
   it('ends a file that never finishes loading, and a test that blocks its thread', async () => {
     const block = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'
     assert.match((await run({ a: block }, { testMs: 300 })).failures['a'] ?? '', /No test has begun/)
-    const blocking = `it('blocks', async (test) => { await test.test('first'); await new Promise((go) => setTimeout(go, 50)); ${block} })`
+    // Neither test ever waits, yet the runner hears that they have begun.
+    const blocking = `describe('suite', () => { ${passing}; it('blocks', () => { ${block} }) })`
     assert.match((await run({ a: blocking }, { blockedMs: 300 })).failures['a'] ?? '', /No test has ended/)
   })
 

@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeEach, describe, it } from 'node:test'
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { describe, it } from 'node:test'
 import { chunksOf } from '../../src/base/chunks.ts'
 import type { RunRequest } from '../../src/engines/engine-thread.ts'
 import { noLifeHandle } from '../../src/engines/life-file.ts'
@@ -128,8 +127,6 @@ function namesOf(count: number): string[] {
 }
 
 describe('the cost of the run store on SQLite', onlyIf(existsSync(countersPath), 'where Linux counts reads'), () => {
-  // These tests never wait. Without a turn, the runner would hear of none until all had ended, and take the file for stuck.
-  beforeEach(() => nextTurn())
   const many = 3_000
   const later = { state: 'waiting', dueMs: Date.now() + hourMs } as const
   const twoOfEach = (file: StateFile, factsOf: (name: string) => Partial<RunFacts>): void => {
