@@ -9,12 +9,15 @@ import {
   type PoolerLocation,
   type PostgresAddress,
 } from '../../engines/postgres/connection/postgres-address.ts'
+import { isRenewable } from '../../engines/postgres/connection/postgres-credentials.ts'
 import { addressForPooler } from '../../engines/postgres/pooler/pooled-database.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { hasSocketFiles, openSocketFolder } from '../../os/socket-folder.ts'
 
 /** The socket of a member's pooler. Its confined programs can connect to that, but can neither find nor start one. */
 const poolerVariable = 'CARDUMEN_POOLER_SOCKET'
+/** The `loginId` of the member's URL if the host has stored it, which a confined program cannot read. */
+const storedLoginVariable = 'CARDUMEN_POOLER_LOGIN'
 
 /** `cardumen join URL` creates this file. */
 export function pooledMarkPath(stateFolder: string): string {
@@ -51,7 +54,10 @@ export async function poolerLocationOf(
 
 /** Tells a confined program of its member's pooler. Empty without one, to override a value from another host. */
 export async function poolerVariablesOf(address: PostgresAddress): Promise<Record<string, string>> {
-  return { [poolerVariable]: address.pooler === undefined ? '' : await socketOf(address.pooler, address) }
+  return {
+    [poolerVariable]: address.pooler === undefined ? '' : await socketOf(address.pooler, address),
+    [storedLoginVariable]: isRenewable(address) ? (address.loginId ?? '') : '',
+  }
 }
 
 /** Undefined if the program joins another system than its member, or with another login. */
@@ -60,9 +66,8 @@ async function inheritedPoolerOf({ url, password }: Login): Promise<PoolerLocati
   if (!path) return undefined
   const { poolerPathIn } = await import('../../engines/postgres/pooler/pooler-process.ts')
   const address = addressForPooler(parsePostgresAddress(url, process.env, password))
-  // It cannot read whether the host has stored its login.
-  const isOwn = [true, false].some((isRenewed) => poolerPathIn(dirname(path), address, isRenewed) === path)
-  return isOwn ? { kind: 'inherited', path } : undefined
+  const isStored = address.loginId !== undefined && address.loginId === process.env[storedLoginVariable]
+  return poolerPathIn(dirname(path), address, isStored) === path ? { kind: 'inherited', path } : undefined
 }
 
 async function socketOf(location: PoolerLocation, address: PostgresAddress): Promise<string> {

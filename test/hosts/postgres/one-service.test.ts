@@ -181,7 +181,9 @@ describe('a host as one service', needsPostgres, () => {
         `import { join } from 'cardumen'
         await using system = await join({ tags: { confined: String('permission' in process) } })
         while (!(await system.files.text('/confined'))) await system.sleep(100)
-        await join({ password: 'wrong' }).then((other) => other.close(), (error) => console.log(error.message))`,
+        const engine = Object.assign(new URL(process.env.CARDUMEN_ENGINE), { password: 'wrong' }).href
+        for (const login of [{ password: 'wrong' }, { engine }])
+          await join(login).then((other) => other.close(), (error) => console.log(error.message))`,
       )
       await system.files.put('/confined', '')
       const env = { ...caller.where.env, CARDUMEN_ENGINE: engine.replace('//app:', '//tester:') }
@@ -194,7 +196,7 @@ describe('a host as one service', needsPostgres, () => {
       const count = await connections()
       process.kill((await poolers())[0] ?? assert.fail(), 'SIGKILL')
       await system.files.put('/confined', 'yes')
-      for (const { stdout, stderr } of await ends) assert.match(stdout, /password/, stderr)
+      for (const { stdout, stderr } of await ends) assert.match(stdout, /password.*\n.*password/, stderr)
       assert.ok(count <= 6, `${count} connections`)
     })
 
