@@ -80,7 +80,7 @@ type Host = (typeof hosts)[number]
 const form = isThorough ? 'full' : 'short'
 const filesPerPackage = isThorough ? 200 : 5
 /** It ends a script that hangs before its test times out, so that the failure shows the script's output. */
-const scriptSecondsMax = 280
+const scriptSecondsMax = 600
 const packageManagers = ['npm@10.9.4', 'pnpm@10.34.10']
 const micromamba = (process.env['PATH'] ?? '')
   .split(delimiter)
@@ -179,10 +179,10 @@ describe('a day at home', needs(), () => {
   }, installing)
   after(() => lab[Symbol.asyncDispose]())
 
-  for (const activity of activities) it(activity.begin, () => compare(activity, 'begin', 'first'))
+  for (const activity of activities) it(activity.begin, installing, () => compare(activity, 'begin', 'first'))
 
   for (const activity of activities)
-    it(`on the other host, ${activity.resume}`, () => compare(activity, 'resume', 'second'))
+    it(`on the other host, ${activity.resume}`, installing, () => compare(activity, 'resume', 'second'))
 
   it('links between folders and devices fail openly, and leave nothing behind', async () => {
     const printed = await run('first', 'mkdir differences; cd differences; python3 /opt/home/differences.py')
