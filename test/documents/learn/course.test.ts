@@ -35,7 +35,8 @@ const quotedRows: Readonly<Record<string, readonly RegExp[]>> = {
 async function assertEnds(args: readonly string[], brokenClaim: string | undefined): Promise<string> {
   const { code, stdout, stderr } = await sandbox.run(args, { env: { LC_ALL: 'C' } })
   assert.equal(code, brokenClaim === undefined ? 0 : 1, stdout + stderr)
-  if (brokenClaim !== undefined) assert.match(stdout, new RegExp(`(?:violated: |breaks ")${brokenClaim}[:"]`))
+  if (brokenClaim !== undefined)
+    assert.match(stdout, new RegExp(`(?:violated: |breaks ")${brokenClaim}[:"]`), stdout + stderr)
   return stdout
 }
 
@@ -59,14 +60,14 @@ for (const page of [...lessons.filter((path) => !path.endsWith('.es.md')), 'docs
 
     for (const [, name = '', claim, diff = ''] of text.matchAll(/^```diff (\S+) (\S+)\n([^]*?)^```$/gm))
       it(`the edit of ${name} breaks ${claim}`, async () => {
-        const file = `${name.replace(/^textbook-/, '')}.ts`
+        const stem = name.replace(/^textbook-/, '')
         const [before = '', edited = ''] = [/(?<=^-).*\n/gm, /(?<=^\+).*\n/gm].map((side) => diff.match(side)?.join(''))
-        const source = read(`src/lab/textbook/${file}`)
-        assert.ok(source.includes(before), `${file} does not have the line ${before}`)
+        const source = read(`src/lab/textbook/${stem}.ts`)
+        assert.ok(source.includes(before), `${stem}.ts does not have the line ${before}`)
         writeFileSync(join(sandbox.folder, `${name}.mts`), source.replace(before, edited))
         writeFileSync(
           join(sandbox.folder, `${name}.mjs`),
-          `import * as paired from '${pathToFileURL(join(root, 'src/lab/textbook/paired', file)).href}'
+          `import * as paired from '${pathToFileURL(join(root, `src/lab/textbook/paired/${stem}-in-lab.ts`)).href}'
           import * as edited from './${name}.mts'
           export default { ...Object.values(paired)[0], ...Object.values(edited)[0] }`,
         )
