@@ -493,11 +493,8 @@ export interface Execution {
   recorded(): void
   claimed(origin: RunOrigin): void
   unpark(origin: RunOrigin): void
-  /**
-   * Resolves when the bodies that `recorded`, `claimed` and `unpark` have released have begun, or after a short time if the
-   * thread is blocked. Returns undefined if none of these was called since the last call.
-   */
-  catchUp(): Promise<unknown> | undefined
+  /** Resolves when the function's thread has acted on all that it was told, or after a short time if it is blocked. */
+  catchUp(): Promise<void>
   deliver(arrival: Arrival): void
   /** Rejects the pending steps, and lets the function clean up when they have ended. */
   cancel(reason: CancelReason): void

@@ -84,7 +84,6 @@ export class JobExecution implements Execution, PoolRun {
   #onceSteps: Set<string> | undefined
   #problem: string | undefined
   #bodies: PromiseWithResolvers<readonly RunningBody[]> | undefined
-  #hasReleasedSteps = false
   #onCaughtUp: (() => void) | undefined
   #isCancelled = false
   #isEnded = false
@@ -131,28 +130,22 @@ export class JobExecution implements Execution, PoolRun {
   }
 
   recorded(): void {
-    this.#release({ kind: 'recorded' })
+    this.#tell({ kind: 'recorded' })
   }
 
   claimed(origin: RunOrigin): void {
-    this.#release({ kind: 'claimed', origin })
+    this.#tell({ kind: 'claimed', origin })
   }
 
   unpark(origin: RunOrigin): void {
-    this.#release({ kind: 'unpark', origin })
+    this.#tell({ kind: 'unpark', origin })
   }
 
-  #release(message: ToReplayer): void {
-    this.#hasReleasedSteps = true
-    this.#tell(message)
-  }
-
-  catchUp(): Promise<unknown> | undefined {
-    if (!this.#hasReleasedSteps || this.#isEnded) return undefined
-    this.#hasReleasedSteps = false
+  async catchUp(): Promise<void> {
+    if (!this.hasBegun || this.#isEnded) return
     const caughtUp = new Promise<void>((resolve) => (this.#onCaughtUp = resolve))
     this.#tell({ kind: 'catch up' })
-    return settlesWithin(this.#clock, catchUpMsMax, caughtUp)
+    await settlesWithin(this.#clock, catchUpMsMax, caughtUp)
   }
 
   deliver(arrival: Arrival): void {

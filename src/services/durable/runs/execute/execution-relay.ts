@@ -138,14 +138,20 @@ export class Relay implements ExecutionEvents {
   }
 
   /**
-   * A caller that cancels or pauses takes the deletion of the notification as a promise that nothing more begins. So a
-   * function that has not begun hears of the inbox before the deletion, and a step that was released begins before it.
+   * A caller that cancels or pauses takes the deletion of the notification as a promise that nothing more begins. So
+   * the function's thread hears of a cancellation before the deletion, and a job that has not begun also hears of a pause.
    */
   async #refreshInbox(execution: Execution): Promise<void> {
-    const caughtUp = execution.catchUp()
-    if (caughtUp !== undefined) await caughtUp
+    const record = this.#record
     if (!execution.hasBegun) await this.#checkBeforeBeginning(execution)
-    this.#passOn(await this.#record.refreshInbox(execution.hasBegun), execution)
+    if (!record.isCancelAsked) {
+      const isDeleted = await record.deleteNotification({ hasBegun: execution.hasBegun, unlessCancelled: true })
+      this.#passOn(await record.readInbox(), execution)
+      if (isDeleted) return
+    }
+    await execution.catchUp()
+    await record.deleteNotification({ hasBegun: execution.hasBegun })
+    this.#passOn(await record.readInbox(), execution)
   }
 
   async #heedDeadlinesAbove(execution: Execution): Promise<void> {

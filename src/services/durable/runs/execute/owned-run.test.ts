@@ -8,7 +8,7 @@ import { memberScenario } from '../../../../simulator/members/member-scenario.ts
 import type { World } from '../../../../simulator/members/world.ts'
 import type { ModuleSurroundings } from '../../../../simulator/running/virtual-worker.ts'
 import type { System } from '../../../system.ts'
-import type { DurableModule } from '../../run-types.ts'
+import type { DurableModule, RunHandle } from '../../run-types.ts'
 import { partsBelow } from '../state/run-parts.ts'
 
 async function workModule({ durableStep, clock, computer }: ModuleSurroundings, log: string[]) {
@@ -36,6 +36,29 @@ async function workModule({ durableStep, clock, computer }: ModuleSurroundings, 
       await sleep(clock, 0.1, undefined)
       log.push('busy')
       await Promise.all([compute(100), shipped])
+    },
+    async ponder(this: void) {
+      const [step, compute] = [durableStep(), computer()]
+      await step('think', async () => {
+        log.push('busy')
+        await compute(100)
+        log.push('free')
+      })
+    },
+    /** No commit precedes its last step. */
+    async remind(this: void) {
+      const step = durableStep()
+      await step('note', () => 0)
+      log.push('busy')
+      await sleep(clock, 100, undefined)
+      await step('remind', () => log.push('reminded'))
+    },
+    /** The other step keeps it on its thread, so no claim precedes the next attempt. */
+    async insist(this: void) {
+      const step = durableStep()
+      const refuse = (): never => assert.fail(`${log.push('busy')} attempts`)
+      const waited = step('wait', () => sleep(clock, 500, undefined))
+      await Promise.all([step('ask', refuse, { attempts: 3, backoff: { initialMs: 150 } }), waited])
     },
     async parent(this: void, queue: string) {
       const step = durableStep()
@@ -99,14 +122,19 @@ describe('a cancelled run', () => {
       assert.deepEqual(log, [])
     })
 
-  for (const isFirstStep of [true, false])
-    play(`begins no released ${isFirstStep ? 'first' : 'later'} step after cancel() has resolved`, async (stage) => {
-      const { world, work, log } = stage
-      // The thread must come free between the deletion of the notification and the read of the inbox.
+  const lateSteps: Record<string, (work: Stage['work']) => Promise<RunHandle<void>>> = {
+    'released first step': (work) => work.ship.start(true),
+    'released later step': (work) => work.ship.start(false),
+    'step that follows a timer': (work) => work.remind.start(),
+    'further attempt': (work) => work.insist.start(),
+  }
+  for (const [name, start] of Object.entries(lateSteps))
+    play(`begins no ${name} after cancel() has resolved`, async ({ world, work, log }) => {
+      // The step must come due between the deletion of the notification and the read of the inbox.
       world.inject({ kind: 'engine-slow', delay: { kind: 'constant', ms: 10 }, atMs: 0 })
-      for (let delayMs = 0; delayMs < 100; delayMs += 4) {
+      for (let delayMs = 0; delayMs < 200; delayMs += 4) {
         log.length = 0
-        const run = await work.ship.start(isFirstStep)
+        const run = await start(work)
         while (!log.includes('busy')) await world.sleep(1)
         await world.sleep(delayMs)
         await run.cancel()
@@ -115,6 +143,14 @@ describe('a cancelled run', () => {
         assert.deepEqual(log, before, `after ${delayMs} ms`)
       }
     })
+
+  // A real thread that comes free may begin a step that is due before it reads its messages.
+  play('keeps cancel() waiting until its busy thread has heard', async ({ world, work, log }) => {
+    const run = await work.ponder.start()
+    while (!log.includes('busy')) await world.sleep(1)
+    await run.cancel()
+    assert.deepEqual(log, ['busy', 'free'])
+  })
 
   play(
     'cleans up if its first step was cut off, which has left no record',

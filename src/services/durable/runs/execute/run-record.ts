@@ -63,6 +63,7 @@ import type { RunStores } from '../create/key-reuse.ts'
 import { receiptsBefore } from '../wait/inbox-messages.ts'
 import {
   bellPart,
+  cancelPart,
   generationPartOf,
   holderKeyOf,
   inboxAmong,
@@ -287,22 +288,28 @@ export class RunRecord {
     return arrivals
   }
 
+  /** Deletes the notification before it reads, so an item that comes later notifies this member again. */
+  async refreshInbox(): Promise<readonly Arrival[]> {
+    await this.deleteNotification()
+    return await this.readInbox()
+  }
+
   /**
-   * Deletes the notification before it reads, so an item that comes later notifies this member again.
-   * @param hasBegun - voids a withdrawal, which is only meant for a job that has not begun.
+   * Read the inbox afterwards. `hasBegun` voids a withdrawal, which is only meant for a job that has not begun. With
+   * `unlessCancelled`, a request to cancel keeps the notification, and this resolves to false.
    */
-  async refreshInbox(hasBegun = false): Promise<readonly Arrival[]> {
+  async deleteNotification({ hasBegun = false, unlessCancelled = false } = {}): Promise<boolean> {
     const parts =
       hasBegun && this.#row.job !== undefined ? [{ name: bellPart }, { name: withdrawalPart }] : [{ name: bellPart }]
+    const ifParts = unlessCancelled ? [{ name: cancelPart, version: 0 }] : []
     this.isInboxStale = false
     const key = notificationPrefixOf(this.context.member.address) + this.key
     try {
-      await this.#commit({ ...this.#changeOfParts(parts), then: [{ kind: 'delete', key }] })
+      return await this.#commit({ ...changeOfRun({ key: this.key, ifParts, parts }), then: [{ kind: 'delete', key }] })
     } catch (error) {
       this.isInboxStale = true
       throw error
     }
-    return await this.readInbox()
   }
 
   /** Call this before the first step begins. */
