@@ -298,8 +298,12 @@ export function hasLostTooOften(row: RunRow): boolean {
 
 type AfterLoss = Pick<RunRow, 'state' | 'losses' | 'memberLosses'>
 
+export function lossText(losses: number): string {
+  return `The run lost its thread or member ${losses === 1 ? 'once' : `${losses} times in a row`}`
+}
+
 function lossMessage(losses: number, reason: string): string {
-  return `The run lost its thread or member ${losses} times in a row without finishing a step. The last time: ${reason}`
+  return `${lossText(losses)} without finishing a step. The last time: ${reason}`
 }
 
 /**
