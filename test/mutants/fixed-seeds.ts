@@ -22,7 +22,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
   names: 8,
   neighbours: 16,
   objects: 22,
-  pool: 5,
+  pool: 8,
   queues: 32,
   'record-log': 20,
   revoking: 12,
@@ -38,7 +38,7 @@ const seedsByScenario: Readonly<Record<string, number>> = {
 
 /** Single later seeds, each for a bug that few seeds find. */
 export const rareSeeds: Readonly<Record<string, readonly number[]>> = {
-  durable: [177],
+  durable: [131],
   mount: [56],
 }
 
