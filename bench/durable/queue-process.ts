@@ -75,7 +75,7 @@ const methods: QueueMethods = {
   },
   async storedBytes() {
     let sizeBytes = 0
-    for (let after: { key: string } | undefined = { key: '' }; after !== undefined; ) {
+    for (let after: { key: string } | undefined = { key: '' }; after !== undefined;) {
       const runs: Awaited<ReturnType<typeof engine.runs.find>> = await engine.runs.find(
         {},
         { by: 'key', after, runsMax: 1_000 },

@@ -118,7 +118,7 @@ async function measurePuts(inFlight: number, durationMs: number, keys: Keys): Pr
   const start = performance.now()
   const end = start + durationMs
   const loop = async (): Promise<void> => {
-    for (let before = performance.now(); before < end; ) {
+    for (let before = performance.now(); before < end;) {
       await putNext(keys)
       const after = performance.now()
       waitsUs.push((after - before) * 1000)

@@ -44,7 +44,7 @@ export async function measureWriters({ effort, progress, diskFolder }: Context):
   )
   const start = async (module: URL): Promise<Writers> => {
     const writers = await open(remotes, module, await mkdtemp(join(diskFolder, 'writers-')))
-    for (let puts = 0; puts < FULL_LOG_PUTS; )
+    for (let puts = 0; puts < FULL_LOG_PUTS;)
       puts += total(await write(writers, IN_FLIGHT, disk, effort.warmUpMs), 'puts')
     return writers
   }

@@ -43,7 +43,7 @@ function run(shared: Shared, { kind, name, own, durationMs }: Order): Omit<Count
   if (kind === 'turns') {
     const turn = taken(turns, name)
     // The first thread decides how many turns there are, before its last one; the other does as many.
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       if (own === 0 && performance.now() - from > durationMs) Atomics.store(words, word.turns, rounds + 1)
       turn(shared, own)
       rounds++

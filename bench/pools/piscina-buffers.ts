@@ -12,7 +12,7 @@ export const adapter: BufferPoolAdapter = {
     const pool = new Piscina({ filename, minThreads: POOL_SIZE, maxThreads: POOL_SIZE, atomics: 'sync' })
     return {
       shared: (buffer) => pool.run(buffer, { name: 'lengthOf' }),
-      moved: (buffer) => pool.run(buffer, { name: 'moveBack', transferList: [buffer] }),
+      moved: (buffer) => pool.run(buffer, { name: 'moveBack', transferList: [buffer] as never }),
       copied: (buffer) => pool.run(buffer, { name: 'lengthOf' }),
       close: () => pool.destroy(),
     }

@@ -12,7 +12,8 @@ export const adapter: BufferPoolAdapter = {
     const pool = new Tinypool({ filename, minThreads: POOL_SIZE, maxThreads: POOL_SIZE, useAtomics: true })
     return {
       shared: (buffer) => pool.run(buffer, { name: 'lengthOf' }) as Promise<number>,
-      moved: (buffer) => pool.run(buffer, { name: 'moveBack', transferList: [buffer] }) as Promise<ArrayBuffer>,
+      moved: (buffer) =>
+        pool.run(buffer, { name: 'moveBack', transferList: [buffer] as never }) as Promise<ArrayBuffer>,
       copied: (buffer) => pool.run(buffer, { name: 'lengthOf' }) as Promise<number>,
       close: () => pool.destroy(),
     }

@@ -40,7 +40,7 @@ export async function answerSemaphore(asked: Semaphore, answered: Semaphore): Pr
 
 /** Never sleeps: register files have no notification. */
 export function answerRegisters(registers: RegisterFile, unit: number): never {
-  for (let last = 0; ; ) {
+  for (let last = 0; ;) {
     const question = registers.read(0)
     if (question === last) continue
     for (let register = 0; register < unit / REGISTER_BYTES; register++) registers.read(REGISTERS_BEFORE + register)

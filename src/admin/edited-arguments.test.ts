@@ -8,9 +8,9 @@ function afterEdit(stored: unknown, from: string, to: string): unknown {
   return editedArguments([stored], JSON.parse(argumentsText([stored]).replace(from, to)) as unknown[])[0]
 }
 
-test('an edit keeps every other part, whatever its type', () => {
+test('an edit keeps every other part, whatever its type', async () => {
   const anything = fc.anything({ withBigInt: true, withDate: true, withMap: true, withSet: true, withTypedArray: true })
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (other) => {
       const rest = { others: [other], password: 'swordfish' }
       assert.deepEqual(afterEdit({ city: 'Lyma', ...rest }, 'Lyma', 'Lima'), { city: 'Lima', ...rest })

@@ -7,8 +7,8 @@ import { fromBase64Url, toBase64Url } from './base64url.ts'
 const bytes = fc.uint8Array({ maxLength: 200, size: 'max' })
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
-it('bytes are written as Node writes them, and read back', () => {
-  fc.assert(
+it('bytes are written as Node writes them, and read back', async () => {
+  await fc.assert(
     fc.property(bytes, (given) => {
       assert.equal(toBase64Url(given), Buffer.from(given).toString('base64url'))
       assert.deepEqual(fromBase64Url(toBase64Url(given)), given)
@@ -16,9 +16,9 @@ it('bytes are written as Node writes them, and read back', () => {
   )
 })
 
-it('a text that is read is the only one of its bytes', () => {
+it('a text that is read is the only one of its bytes', async () => {
   const near = fc.string({ unit: fc.constantFrom(...Array.from(alphabet), '=', '+', '/', ' ', 'é'), maxLength: 12 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(near, fc.string()), (text) => {
       const read = fromBase64Url(text)
       if (read !== undefined) assert.equal(toBase64Url(read), text)

@@ -11,9 +11,9 @@ test('a full map evicts only its oldest entry, and none for a key that it has', 
   assert.deepEqual(Object.fromEntries(map.set('c', 4)), { b: 2, c: 4 })
 })
 
-test('a bounded map and evictOldest keep the same entries, whatever is set, deleted and cleared', () => {
+test('a bounded map and evictOldest keep the same entries, whatever is set, deleted and cleared', async () => {
   const step = fc.tuple(fc.nat(9), fc.nat(12))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(5), fc.array(step, { size: 'large' }), (sizeMax, steps) => {
       const [bounded, plain] = [new BoundedMap<number, number>(sizeMax), new Map<number, number>()]
       for (const [action, key] of steps) {

@@ -5,12 +5,12 @@ import { fc } from '../../test/support/seeded-properties.ts'
 import { fromHex, packBytes, toHex, unpackBytes } from './bytes.ts'
 
 describe('bytes', () => {
-  it('come back from their hexadecimal digits', () => {
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(fromHex(toHex(bytes)), bytes)))
+  it('come back from their hexadecimal digits', async () => {
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(fromHex(toHex(bytes)), bytes)))
   })
 
-  it('come back as they were packed, a character for each', () => {
-    fc.assert(
+  it('come back as they were packed, a character for each', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 10_000, size: 'max' }), (bytes) => {
         const packed = packBytes(bytes)
         assert.equal(packed.length, bytes.length)

@@ -26,13 +26,13 @@ describe('colours', () => {
   ] as const)
     it(what, () => assert.equal(withColours(escaped(given)), escaped(shown)))
 
-  it('leave the same safe text in every form, whatever was printed', () => {
+  it('leave the same safe text in every form, whatever was printed', async () => {
     const pieces = fc.oneof(
       fc.constantFrom(...'^ ^[ ^] ^\\ [ m ; : 0 1 38 5 2 H a $& \u0007 \u009B \u202E \r \n ://u: @'.split(' ')),
       fc.array(fc.nat(110), { maxLength: 6 }).map((codes) => `^[${codes.join(';')}m`),
       fc.nat(0xffff).map((unit) => String.fromCharCode(unit)),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pieces, { size: 'medium' }), (parts) => {
         const text = escaped(parts.join(''))
         const plain = withoutColours(text)

@@ -17,8 +17,8 @@ function counted(bytes: Uint8Array): { readonly bytes: Uint8Array; readonly read
 }
 
 describe('equal bytes', () => {
-  it('are those of the same length that are the same everywhere', () => {
-    fc.assert(
+  it('are those of the same length that are the same everywhere', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 40 }), (left, right) => {
         assert.equal(equalBytes(left, right), toHex(left) === toHex(right))
         assert.ok(equalBytes(left, left.slice()))

@@ -26,12 +26,14 @@ test('a number that is too large for any number is refused by name', () => {
   assert.throws(() => parseExactJson('[1e999]'), { name: 'SyntaxError', message: 'The number 1e999 is too large' })
 })
 
-test('every whole number comes back with the digits that it had', () => {
-  fc.assert(fc.property(fc.bigInt(), (whole) => assert.equal(BigInt(parseExactJson(String(whole)) as bigint), whole)))
+test('every whole number comes back with the digits that it had', async () => {
+  await fc.assert(
+    fc.property(fc.bigInt(), (whole) => assert.equal(BigInt(parseExactJson(String(whole)) as bigint), whole)),
+  )
 })
 
-test('any other JSON is read as usual', () => {
-  fc.assert(fc.property(fc.json(), (text) => assert.deepEqual(parseExactJson(text), JSON.parse(text))))
+test('any other JSON is read as usual', async () => {
+  await fc.assert(fc.property(fc.json(), (text) => assert.deepEqual(parseExactJson(text), JSON.parse(text))))
 })
 
 test('the longest whole number can be sent, and a longer one is refused with the limit', () => {

@@ -5,9 +5,9 @@ import { fc } from '../../test/support/seeded-properties.ts'
 import { GarbageFreeSet } from './garbage-free-set.ts'
 
 describe('a garbage-free set', () => {
-  it('iterates as a set does while items come and go', () => {
+  it('iterates as a set does while items come and go', async () => {
     const action = fc.oneof(fc.constantFrom('add' as const, 'next' as const), fc.nat(8))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { minLength: 40, maxLength: 60 }), (actions) => {
         const tested = new GarbageFreeSet<object>()
         const set = new Set<object>()

@@ -81,33 +81,33 @@ describe("a program's log", () => {
   const unit = fc.constantFrom(...'QZQZ密ñ😀 \t\n\\"\'`$%&+,;=}n2'.split(/(?:)/u))
   const value = fc.string({ unit, minLength: 6, maxLength: 30 })
 
-  it('shows no part of a variable, however it is quoted or escaped, and keeps what follows', () => {
+  it('shows no part of a variable, however it is quoted or escaped, and keeps what follows', async () => {
     const holds = fc.property(value, form, (secret, quoted) => {
       const line = shown(secret, `${quoted(secret)} accuracy=0.93`)
       assert.doesNotMatch(line, telling)
       assert.ok(line.endsWith(' accuracy=0.93'), line)
     })
-    fc.assert(holds, { numRuns: 2_000 })
+    await fc.assert(holds, { numRuns: 2_000 })
   })
 
-  it('shows no part of a variable that was cut', () => {
+  it('shows no part of a variable that was cut', async () => {
     const holds = fc.property(value, value, form, (start, lost, quoted) => {
       assert.doesNotMatch(shown(`QZQZQZ${start}${lost}`, quoted(`QZQZQZ${start}…`)), telling)
     })
-    fc.assert(holds, { numRuns: 500 })
+    await fc.assert(holds, { numRuns: 500 })
   })
 
-  it('keeps what follows a word or a quote that only begins like a variable', () => {
+  it('keeps what follows a word or a quote that only begins like a variable', async () => {
     const word = fc.string({ unit: fc.constantFrom('Q', 'Z', '-', '.', '密'), minLength: 1 })
     const holds = fc.property(value, word, form, (own, other, quoted) => {
       const line = shown(`resnet${own}!`, `${quoted(`resnet${other}`)} accuracy=0.93`)
       assert.doesNotMatch(line, telling)
       assert.ok(line.endsWith(' accuracy=0.93'), line)
     })
-    fc.assert(holds, { numRuns: 500 })
+    await fc.assert(holds, { numRuns: 500 })
   })
 
-  it('hides a variable whose lines a shell has joined', () => {
+  it('hides a variable whose lines a shell has joined', async () => {
     const key = '-----BEGIN KEY-----\nMIIE\nAQAB\n-----END KEY-----\n'
     assert.equal(shown(key, 'MODEL=-----BEGIN KEY----- MIIE AQAB -----END KEY----- ok=1'), 'MODEL=[hidden] ok=1')
     assert.equal(shown('{\n  "pin": 1234\n}', 'MODEL={ "pin": 1234 } ok=1'), 'MODEL=[hidden] ok=1')
@@ -116,7 +116,7 @@ describe("a program's log", () => {
       const secret = `Q${middle}Z`
       assert.equal(shown(secret, `MODEL=${secret.replaceAll(gap, filler)} ok=1`), 'MODEL=[hidden] ok=1')
     })
-    fc.assert(holds, { numRuns: 500 })
+    await fc.assert(holds, { numRuns: 500 })
   })
 
   it('hides a text that differs from the variable to the end of its word or quote', () => {

@@ -147,8 +147,8 @@ test('errors that hold each other end in a tree that ends', () => {
   assert.ok(errors > 1 && errors <= 32, `${errors}`)
 })
 
-test('nothing that can be thrown stops the one who packs it', () => {
-  fc.assert(
+test('nothing that can be thrown stops the one who packs it', async () => {
+  await fc.assert(
     fc.property(fc.anything({ withNullPrototype: true, withBigInt: true, withDate: true }), (thrown) => {
       assert.ok(sent(thrown) instanceof Error)
     }),

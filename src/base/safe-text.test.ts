@@ -33,10 +33,10 @@ describe('safe text', () => {
     assert.equal(safeText(text), 'a\\u001b[2J\\u009b\\u202e\n\tb\\rc')
   })
 
-  it('keeps the value of a line of JSON, and redacted JSON valid', () => {
+  it('keeps the value of a line of JSON, and redacted JSON valid', async () => {
     const pieces = fc.constantFrom(capability, '://', '?password=', ':', '@', '\\', '"', '\n', '\u0085', '\u2028', 'a')
     const texts = fc.array(pieces).map((each) => each.join(''))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(texts), (value) => {
         const json = JSON.stringify(value)
         assert.deepEqual(JSON.parse(visible(json)), value)

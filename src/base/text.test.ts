@@ -11,9 +11,9 @@ const part = fc.oneof(
   fc.uint8Array().map((bytes) => bytes.filter((byte) => byte !== 0xed)),
 )
 
-test('any range of bytes without surrogates is decoded as TextDecoder decodes it', () => {
+test('any range of bytes without surrogates is decoded as TextDecoder decodes it', async () => {
   const standard = new TextDecoder('utf-8', { ignoreBOM: true })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part), fc.nat(3), fc.nat(3), (parts, start, after) => {
       const bytes = concatBytes([toUtf8('ab'), ...parts, toUtf8('éüß')]).subarray(1)
       const end = bytes.length - after

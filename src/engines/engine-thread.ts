@@ -42,9 +42,7 @@ export type Request =
   | { readonly kind: 'close' }
 
 export type RequestedTask =
-  | { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number }
-  | LeaseTask
-  | RunTask
+  { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number } | LeaseTask | RunTask
 
 /** For a thread that writes the run store. */
 interface RunTask {

@@ -29,8 +29,8 @@ const transaction = fc.record(
   plain,
 )
 
-it('packed transactions arrive unchanged and in order, whatever their sizes', () => {
-  fc.assert(
+it('packed transactions arrive unchanged and in order, whatever their sizes', async () => {
+  await fc.assert(
     fc.property(fc.array(transaction), (transactions) => {
       const sent: PackedTransactions[] = []
       const packer = new TransactionPacker((packed) => sent.push(packed))

@@ -71,7 +71,7 @@ async function askThread(shared: SharedPassword, isEnough: (last: string | undef
   const before = Atomics.load(shared, at.version)
   Atomics.add(shared, at.questions, 1)
   Atomics.notify(shared, at.questions)
-  for (let version = before; ; ) {
+  for (let version = before; ;) {
     await Atomics.waitAsync(shared, at.version, version, answerMsMax).value
     version = Atomics.load(shared, at.version)
     const answer = read(shared)

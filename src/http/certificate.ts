@@ -44,7 +44,7 @@ export async function loadCertificate({ cert, key }: TlsOptions): Promise<Certif
   return {
     pair: await pairOf(sources),
     async watch(onRenewed, signal) {
-      for (let seen = used; await delay(lookEveryMs, true, { signal, ref: false }).catch(() => false); ) {
+      for (let seen = used; await delay(lookEveryMs, true, { signal, ref: false }).catch(() => false);) {
         const before = seen
         seen = await stampOfFiles()
         // Files that have just changed may be in the middle of a renewal.

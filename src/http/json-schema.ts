@@ -2,17 +2,7 @@
 
 export const typeKeyword = 'x-cardumen-type'
 export type MarkedType =
-  | 'bytes'
-  | 'buffer'
-  | 'url'
-  | 'regexp'
-  | 'bigint'
-  | 'date'
-  | 'map'
-  | 'set'
-  | 'capability'
-  | 'number'
-  | 'undefined'
+  'bytes' | 'buffer' | 'url' | 'regexp' | 'bigint' | 'date' | 'map' | 'set' | 'capability' | 'number' | 'undefined'
 
 /** The keywords that this folder reads. A subschema may also be a boolean, which has none of them. */
 export interface JsonSchema {

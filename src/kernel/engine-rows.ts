@@ -25,7 +25,7 @@ const claimPollMs = 30
 
 /** Yields all entries under a prefix, page by page, in the order of their keys. @param start - only greater keys. */
 export async function* pagesOf(engine: Pick<Engine, 'list'>, prefix: string, start?: string): AsyncGenerator<Listing> {
-  for (let after = start; ; ) {
+  for (let after = start; ;) {
     const page = await engine.list(prefix, { entriesMax: entriesPerPage, ...(after !== undefined && { after }) })
     yield page
     after = page.entries.at(-1)?.key
@@ -60,7 +60,7 @@ export async function* partsUnder(
   partOf: (key: string) => string,
   start = prefix,
 ): AsyncGenerator<string> {
-  for (let after = start; ; ) {
+  for (let after = start; ;) {
     const [first] = (await engine.list(prefix, { after, entriesMax: 1 })).entries
     if (first === undefined) return
     const part = partOf(first.key)

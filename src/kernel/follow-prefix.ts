@@ -50,7 +50,7 @@ export async function follow(member: FollowingMember, prefix: string, follower: 
   let failures = 0
   let from = await listAll(engine, prefix, follower)
   const loop = async (): Promise<void> => {
-    for (let isListed = true; !signal.aborted; ) {
+    for (let isListed = true; !signal.aborted;) {
       try {
         if (!isListed) from = await listAll(engine, prefix, follower)
         isListed = true

@@ -22,7 +22,7 @@ export async function outputsRead(outputs: readonly Socket[], exited: Promise<un
 /** Everything that an ended child wrote is in the pipes. It has been read once a whole turn brings no more data. */
 async function drained(outputs: readonly Socket[], chunksRead: () => number): Promise<void> {
   const isHeld = (output: Socket): boolean => output.isPaused() && !output.destroyed
-  for (let chunksBefore = -1; chunksBefore !== chunksRead() || outputs.some(isHeld); ) {
+  for (let chunksBefore = -1; chunksBefore !== chunksRead() || outputs.some(isHeld);) {
     for (const output of outputs) if (isHeld(output)) await once(output, 'resume')
     chunksBefore = chunksRead()
     // The first wait may only finish the current turn, in which a pipe that was just resumed is no longer polled.

@@ -131,7 +131,7 @@ export function signalTree(id: string, root: TreeRoot | undefined, name: NodeJS.
 
 function processesOf(id: string, root: TreeRoot | undefined, table = readTable(id)): readonly TableRow[] {
   const pids = new Set([root?.pid, ...table.filter(({ trees }) => trees?.includes(id)).map(({ pid }) => pid)])
-  for (let sizeBefore = 0; sizeBefore !== pids.size; ) {
+  for (let sizeBefore = 0; sizeBefore !== pids.size;) {
     sizeBefore = pids.size
     for (const { pid, trees, parentPid, session } of table)
       if (trees?.[0] !== '' && (pids.has(parentPid) || pids.has(session))) pids.add(pid)

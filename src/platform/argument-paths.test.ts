@@ -14,8 +14,8 @@ function keyOf(pattern: string, ...args: readonly unknown[]): string {
   return keyOfText(filledPattern('key', pattern, args, invalidOption))
 }
 
-it('different values never give one key', () => {
-  fc.assert(
+it('different values never give one key', async () => {
+  await fc.assert(
     fc.property(gaps, gaps, texts, (first, second, other) => {
       const pattern = `k{0}${first}{1}${second}{2}${other}`
       // Values that contain the pattern's own text, or its encoding, are the likeliest to collide.
@@ -29,8 +29,8 @@ it('different values never give one key', () => {
   )
 })
 
-it('a pattern with one path has its value as it is', () => {
-  fc.assert(
+it('a pattern with one path has its value as it is', async () => {
+  await fc.assert(
     fc.property(texts, texts, texts, (before, value, after) => {
       assert.equal(keyOf(`${before}{0.id}${after}`, { id: `x${value}` }), keyOfText(`${before}x${value}${after}`))
     }),

@@ -40,8 +40,8 @@ it('a plain text is its own key, and any other gets one that no plain text or st
     { numRuns: isThorough ? 1_000 : 300 },
   ))
 
-it('different texts get different keys', () => {
-  const all = [...new Set(fc.sample(texts, 2_000))]
+it('different texts get different keys', async () => {
+  const all = [...new Set(await fc.sample(texts, { numRuns: 2_000 }))]
   for (const keyOf of [keyOfText, (text: string) => triggerKeyOfText('key', text)])
     assert.equal(new Set(all.map(keyOf)).size, all.length)
 })

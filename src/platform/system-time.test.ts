@@ -26,11 +26,11 @@ function machineOf(skewMs: number, drift: number) {
   return { clocks, machine, time, pass, measure }
 }
 
-it("is within a round trip of the engine's time, and never runs backwards", () => {
+it("is within a round trip of the engine's time, and never runs backwards", async () => {
   const skews = fc.integer({ min: -hourMs, max: hourMs })
   const kind = fc.constantFrom('renewal', 'step', 'suspension')
   const events = fc.array(fc.record({ kind, ms: skews, thereMs: fc.nat(40), backMs: fc.nat(40) }), { maxLength: 30 })
-  fc.assert(
+  await fc.assert(
     fc.property(skews, fc.integer({ min: -400, max: 400 }), events, (skewMs, driftPpm, all) => {
       const { clocks, time, pass, measure } = machineOf(skewMs, driftPpm / 1e6)
       let lastMs = 0
@@ -73,9 +73,9 @@ it("slows down until it meets an engine's clock that was set back a little", () 
   assert.ok(Math.abs(time.nowMs() - clocks.engineMs) < 20)
 })
 
-it("follows and reports steps of the engine's clock both ways, on every thread", () => {
+it("follows and reports steps of the engine's clock both ways, on every thread", async () => {
   const sizes = fc.oneof(fc.integer({ min: -3_000, max: 3_000 }), fc.integer({ min: -hourMs, max: hourMs }))
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.array(sizes), (skewMs, steps) => {
       const { clocks, machine, time, pass, measure } = machineOf(skewMs, 0)
       const readers = [time]

@@ -111,7 +111,7 @@ export class WorkOff {
     const { table } = durableServer
     // A worker that was dead when this call began has lost its lease by then.
     const doubtEndsAtMs = clock.now() + member.leaseTtlMs + leaseMarginMs
-    for (let rechecks = 0; ; ) {
+    for (let rechecks = 0; ;) {
       const { takenCount } = table
       const [wasQuiet, beganMs] = [this.#isQuiet, clock.now()]
       const { dueAtMs, isInDoubt } = await retryInBackground(clock, this.#stopper.signal, () => this.#round())

@@ -182,7 +182,7 @@ export class Absorber {
     const rows = placed.map(({ row }) => row)
     const writes = placed.map(({ write }) => write)
     try {
-      for (let at = 0; at < rows.length; ) {
+      for (let at = 0; at < rows.length;) {
         const { write: first, refusal = first.kind === 'damaged' ? damage() : undefined } = placed[at] as Placed
         const applier: Applier | undefined = refusal ? { apply: () => Promise.reject(refusal) } : appliers[first.kind]
         if (applier === undefined) return 'left'

@@ -27,7 +27,7 @@ export class Scanner {
 
   /** For small rows. */
   async *pages(prefix: string): AsyncGenerator<readonly Entry[]> {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const { entries, more } = await this.#page(prefix, after, smallRowsPerPage)
       yield entries
       if (!more) return
@@ -46,7 +46,7 @@ export class Scanner {
       for await (const row of this.#search('keys', needles)) if (skippedAt(row.key) === undefined) yield row
       return
     }
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const { entries, more } = await this.#page('', after, anyRowsPerPage)
       yield* entries.filter(({ key }) => skippedAt(key) === undefined)
       if (!more) return
@@ -80,7 +80,7 @@ export class Scanner {
   }
 
   async *runs(): AsyncGenerator<RunEntry> {
-    for (let after: RunEntry | undefined; ; ) {
+    for (let after: RunEntry | undefined; ;) {
       await this.pause()
       const page = { by: 'key', after: after && { key: after.key }, runsMax: smallRowsPerPage } as const
       const runs = await this.#member.engine.runs.find({}, page)
@@ -91,7 +91,7 @@ export class Scanner {
   }
 
   async *runParts(): AsyncGenerator<RunPart & PartName> {
-    for (let after: PartName | undefined; ; ) {
+    for (let after: PartName | undefined; ;) {
       await this.pause()
       const parts = await this.#member.engine.runs.allParts(after, smallRowsPerPage)
       yield* parts

@@ -33,13 +33,13 @@ it('the budget counts only the files of the gate, and refuses one without a time
   assert.match(budgetComplaints(['a', 'd'], { cpu }).join(), /--slow d && npm run results -- record-times d$/)
 })
 
-it('a faster machine stores the same times', () => {
+it('a faster machine stores the same times', async () => {
   const recordedWith = (factor: number, seconds: number) => {
     const speed = speedOf([250, 9_000, 240].map((cpuMs) => cpuMs / factor))
     const measured = { speed, durationMs: (2_000 * seconds) / factor, cpuMs: (1_000 * seconds) / factor }
     return withResults({}, [resultOf('a', measured)], ['a'])
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(0.25, 0.5, 2, 4), fc.nat(500), (factor, seconds) => {
       assert.deepEqual(recordedWith(factor, seconds), recordedWith(1, seconds))
     }),

@@ -15,8 +15,8 @@ const tables = fc
 const sumOf = (paths: readonly string[], secondsOf: (path: string) => number) =>
   paths.reduce((sum, path) => sum + secondsOf(path), 0)
 
-it('each file is in one shard, whatever their order, and shards differ by at most the longest file', () => {
-  fc.assert(
+it('each file is in one shard, whatever their order, and shards differ by at most the longest file', async () => {
+  await fc.assert(
     fc.property(tables, fc.integer({ min: 1, max: 9 }), (slow, count) => {
       const paths = Object.keys(slow)
       const secondsOf = secondsAt('slow', { slow })
@@ -30,8 +30,8 @@ it('each file is in one shard, whatever their order, and shards differ by at mos
   )
 })
 
-it('each file is in one group, a long one is alone, and the longest group starts first', () => {
-  fc.assert(
+it('each file is in one group, a long one is alone, and the longest group starts first', async () => {
+  await fc.assert(
     fc.property(tables, (slow) => {
       const paths = Object.keys(slow)
       const secondsOf = secondsAt('thorough', { slow })

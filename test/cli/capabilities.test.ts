@@ -24,17 +24,17 @@ after(() => world[Symbol.asyncDispose]())
 describe('rights and masks as text', () => {
   const bits = fc.integer({ min: 0, max: 0xffff_ffff })
 
-  it('are read back as they are written', () => {
-    fc.assert(
+  it('are read back as they are written', async () => {
+    await fc.assert(
       fc.property(fc.array(bits, { maxLength: 4 }), (masks) => {
         assert.deepEqual(withMasks([], masks.length === 0 ? {} : parseMasks(masksText(masks))), masks)
       }),
     )
-    fc.assert(fc.property(bits, (each) => assert.equal(parseRights(plusJoined(each)), each)))
+    await fc.assert(fc.property(bits, (each) => assert.equal(parseRights(plusJoined(each)), each)))
   })
 
-  it('are refused with a code if they are malformed', () => {
-    fc.assert(
+  it('are refused with a code if they are malformed', async () => {
+    await fc.assert(
       fc.property(fc.string(), (text) => {
         try {
           assert(Object.values(parseMasks(text)).every((mask) => mask >= 0 && mask <= 0xffff_ffff))

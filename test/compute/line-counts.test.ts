@@ -60,7 +60,7 @@ function countIn(text: string): number {
   return text === 'remark' ? 0 : Number(/\[(\d+) lines were left out/.exec(text.slice(0, 50))?.[1] ?? 1)
 }
 
-it('each line of each rank is shown in its place or counted there, whatever is lost on the way', () => {
+it('each line of each rank is shown in its place or counted there, whatever is lost on the way', async () => {
   const round = fc.record({
     counts: fc.array(fc.constantFrom(0, 1, 3, 9, 150), { minLength: 3, maxLength: 3 }),
     event: fc.constantFrom('commit', 'second', 'lost poll', 'new step', 'dead owner'),
@@ -97,7 +97,7 @@ it('each line of each rank is shown in its place or counted there, whatever is l
       }
     }
   })
-  fc.assert(property, { numRuns: isThorough ? 500 : 20 })
+  await fc.assert(property, { numRuns: isThorough ? 500 : 20 })
 })
 
 it('a lost report is sent again', () => {

@@ -86,7 +86,7 @@ describe('a module on other hosts', () => {
     write(['c'], 'lib/rate.mjs', rateText(2))
     for (const run of Object.values(ways)) assert.equal(await run({}), '2 on c')
     write(['b'], 'lib/rate.mjs', rateText(2))
-    for (let seen: string[] = []; !seen.includes('2 on b'); )
+    for (let seen: string[] = []; !seen.includes('2 on b');)
       seen = await shop.rate.map(Array.from({ length: 20 }), { concurrency: 20 })
   })
 

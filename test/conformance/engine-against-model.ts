@@ -46,7 +46,7 @@ export function describeModel(makeEngines: MakeEngines): void {
       await using engines = await makeEngines()
       const openers = await Promise.all(Array.from({ length: openersCount }, () => engines.open()))
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), fc.nat(24), async (steps, resumeAt) => {
+        fc.property(fc.array(step, { minLength: 1, maxLength: 25 }), fc.nat(24), async (steps, resumeAt) => {
           const model = new EngineModel(await clear(openers))
           const start = revision((await openerAt(openers, 0).list('')).revision + 1)
           for (const { opener, transaction: one } of steps) {
@@ -76,7 +76,7 @@ export function describeModel(makeEngines: MakeEngines): void {
       await using engines = await makeEngines()
       const openers = await Promise.all(Array.from({ length: openersCount }, () => engines.open()))
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
+        fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
           const base = await clear(openers)
           const watches = openers.map((engine) => new WatchReader(engine.watch('', { from: revision(base + 1) })))
           const results = await Promise.all(
@@ -106,7 +106,7 @@ export function describeModel(makeEngines: MakeEngines): void {
 
 /** Sends random transactions without waiting between them, and compares results and changes with the model's. */
 export async function assertLikeModel(engine: Engine, numRuns: number): Promise<void> {
-  const property = fc.asyncProperty(fc.array(transaction, { minLength: 15, maxLength: 30 }), async (transactions) => {
+  const property = fc.property(fc.array(transaction, { minLength: 15, maxLength: 30 }), async (transactions) => {
     const base = await clear([engine])
     const model = new EngineModel(base)
     const results = await Promise.all(transactions.map((one) => engine.transact(one)))

@@ -77,7 +77,7 @@ export function describeReads(makeEngines: MakeEngines): void {
       const engine = await engines.open()
       const key = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 8 })
       await fc.assert(
-        fc.asyncProperty(fc.uniqueArray(key, { minLength: 2, maxLength: 8 }), async (keys) => {
+        fc.property(fc.uniqueArray(key, { minLength: 2, maxLength: 8 }), async (keys) => {
           const before = await keysUnder(engine, '')
           const clear = before.map((old) => ({ kind: 'delete', key: old }) as const)
           await engine.transact({ then: clear })
@@ -103,7 +103,7 @@ export function describeReads(makeEngines: MakeEngines): void {
       await engine.put('pagf', bytes('outside'))
       const seen: string[] = []
       const mores: boolean[] = []
-      for (let after: string | undefined; ; ) {
+      for (let after: string | undefined; ;) {
         const page = await engine.list('page/', after === undefined ? { entriesMax: 4 } : { after, entriesMax: 4 })
         seen.push(...page.entries.map((entry) => entry.key))
         mores.push(page.more)

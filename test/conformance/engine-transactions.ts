@@ -263,7 +263,7 @@ function put(key: string, value = 'x'): Operation {
 }
 
 async function incrementOften(engine: Engine, key: string, times: number): Promise<void> {
-  for (let done = 0; done < times; ) {
+  for (let done = 0; done < times;) {
     const entry = await engine.get(key)
     assert(entry !== undefined)
     const next = String(Number(fromUtf8(entry.value)) + 1)

@@ -148,7 +148,7 @@ for (const [name, withFixture] of [
           let written = 0
           const chunk = (): Uint8Array => new Uint8Array(50_000).fill(++written % 251)
           const writeUntilFull = async (): Promise<void> => {
-            for (let isFull = false; !isFull; ) {
+            for (let isFull = false; !isFull;) {
               isFull = !pair.dialled.write([chunk()])
               await new Promise(setImmediate)
               isFull &&= pair.dialled.bufferedBytes > 200_000

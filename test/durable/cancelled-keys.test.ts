@@ -45,7 +45,7 @@ describe('a run that is being cancelled', () => {
     const action = fc.constantFrom('any', 'ended', 'failed', 'message', 'send')
     const orders = fc.array(fc.tuple(action, fc.boolean(), fc.constantFrom(0, 5, 300, 1_000)), { minLength: 12 })
     return fc.assert(
-      fc.asyncProperty(orders, (order) =>
+      fc.property(orders, (order) =>
         play(work, async (system) => {
           const { publish } = system.open(work)
           const run = await publish.with({ key }).start(-1, 1_000)
@@ -112,7 +112,7 @@ describe('children', () => {
     const pages = fc.array(fc.constantFrom(0, 1, 200, 900), { minLength: 2, maxLength: 3 })
     const sites = fc.array(pages, { minLength: 2, maxLength: 3 })
     return fc.assert(
-      fc.asyncProperty(sites, (delays) => {
+      fc.property(sites, (delays) => {
         let isDown = true
         let loads = 0
         const work = defineWork('crawler', {

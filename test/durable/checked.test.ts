@@ -61,7 +61,7 @@ const orders = fc.oneof(
 describe('a checked function', () => {
   it('gets the outputs of its schemas or is refused, on every route', () =>
     fc.assert(
-      fc.asyncProperty(orders, (generated) =>
+      fc.property(orders, (generated) =>
         simulated(async (system) => {
           const order: unknown = structuredClone(generated)
           const bodies: unknown[] = []

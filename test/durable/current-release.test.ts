@@ -50,7 +50,7 @@ const events = fc.array(fc.tuple(fc.constantFrom('m1', 'm2', 'm3'), fc.integer({
 
 it('workers of several releases come and go', slow, () =>
   fc.assert(
-    fc.asyncProperty(events, (toggles) =>
+    fc.property(events, (toggles) =>
       play(async (world, web) => {
         const live = new Map<string, { release: number; served: ServedWork }>()
         const schedule = await web.schedule(

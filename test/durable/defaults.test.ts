@@ -15,7 +15,7 @@ import { assertSameRun, type Call, calls, fullCall, type Route, routes, simulate
 const nothing = (): void => undefined
 
 function forCalls(check: (call: Call) => Promise<void>, count = 2): Promise<void> {
-  return fc.assert(fc.asyncProperty(calls, check), {
+  return fc.assert(fc.property(calls, check), {
     examples: [[fullCall]],
     numRuns: isThorough ? 6 * count : count,
     endOnFailure: true,

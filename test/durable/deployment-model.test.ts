@@ -256,7 +256,7 @@ const request = fc.option(
 
 it('jobs, limits and schedules follow the model of deployments', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.oneof(hashes, numbers),
       fc.array(settings, { minLength: 4, maxLength: 4 }),
       fc.array(event, { minLength: 8, maxLength: 14 }),

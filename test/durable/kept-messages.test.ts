@@ -96,7 +96,7 @@ describe('every accepted event is stored once, under one step key', () => {
     options: fc.constantFrom<StartOptions>({}, { deadlineMs: 300 }, { queue: '/queues/q' }),
     rounds: fc.array(round, { minLength: 3, maxLength: 6 }),
   })
-  const property = fc.asyncProperty(plans, ({ key, way, options, rounds }) =>
+  const property = fc.property(plans, ({ key, way, options, rounds }) =>
     playOnHosts(
       async (world) => {
         warehouse = freshWarehouse()

@@ -74,7 +74,7 @@ describe('the runs of one key', () => {
   it('share no step key, child or offset, unless default options meet a key that is forgotten', slow, async (t) => {
     t.mock.method(console, 'log', () => undefined)
     const seen = { reused: 0 }
-    const property = fc.asyncProperty(fc.array(command, { minLength: 3, maxLength: 6 }), (commands) =>
+    const property = fc.property(fc.array(command, { minLength: 3, maxLength: 6 }), (commands) =>
       inWorld(async (world, system, engine) => {
         await world.on('m1', (other) => other.serve(work))
         const { main, leaf } = system.open(work)
@@ -300,7 +300,8 @@ describe('the short key of a child', () => {
         { message: { name: 'item' } },
       ),
     })
-    for (const [index, { root, names, options }] of fc.sample(trial, isThorough ? 12 : 6).entries()) {
+    const drawn = await fc.sample(trial, { numRuns: isThorough ? 12 : 6 })
+    for (const [index, { root, names, options }] of drawn.entries()) {
       const run = await system
         .open(family)
         .nest.with({ ...options, key: root + index })

@@ -35,7 +35,8 @@ type Bed = Awaited<ReturnType<typeof oneThread>>
 /** Lets `harm` happen beside a `once` step and a plain call, neither of which may notice. */
 async function besideOthers(harm: (bed: Bed) => Promise<unknown>): Promise<void> {
   await using bed = await oneThread()
-  const results = Promise.all([(await bed.jobs.pay.start(bed.folder)).result(), bed.jobs.healthy(bed.folder, 'call')])
+  const payment = await bed.jobs.pay.start(bed.folder)
+  const results = Promise.all([payment.result(), bed.jobs.healthy(bed.folder, 'call')])
   await Promise.all([bed.begun('pay'), bed.begun('call')])
   await harm(bed)
   bed.open('go')

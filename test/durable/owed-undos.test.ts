@@ -363,7 +363,7 @@ it('a step that forks share is undone once, and only if none of its runs succeed
     end: fc.constantFrom(...Object.values(actions)),
     delayMs: fc.constantFrom(0, 1, 1_000),
   })
-  const property = fc.asyncProperty(fc.array(plan, { minLength: 2, maxLength: 4 }), async (plans) => {
+  const property = fc.property(fc.array(plan, { minLength: 2, maxLength: 4 }), async (plans) => {
     await play(order, async ({ system, run, settle, owing }) => {
       const runs = [run]
       for (const { source } of plans.slice(1)) {

@@ -104,7 +104,7 @@ describe('a call in SQL', needsPostgres, () => {
 
   it('delivers its arguments as SQL had them, or fails because JavaScript would change them', async () => {
     const outcomes = new Set<boolean>()
-    const property = fc.asyncProperty(drawnJson, async ({ text, isExact }) => {
+    const property = fc.property(drawnJson, async ({ text, isExact }) => {
       const key = `json-${tickets++}`
       const started = site.sql(`select cardumen.start('desk', 'echo', $1, $2)`, [`[${text}]`, { key }])
       outcomes.add(isExact)

@@ -91,7 +91,7 @@ describe('a start that is committed and still staged', needsPostgres, () => {
         minLength: 1,
         maxLength: 5,
       })
-      const property = fc.asyncProperty(starts, async (drawn) => {
+      const property = fc.property(starts, async (drawn) => {
         const [meant, other] = [`u${users++}`, `u${users++}`]
         const expected = new Map<string, string>()
         for (const [index, { isThin, isMeant }] of [...drawn, { isThin: false, isMeant: true }].entries()) {

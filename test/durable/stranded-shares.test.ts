@@ -96,9 +96,11 @@ it('opening a system moves the stranded rows of its runs, even damaged ones, and
   assert.partialDeepStrictEqual(await engine.runs.allParts(undefined, 9), [{ key: 'job', name: 'shared/steps', value }])
 })
 
-it('a part of any name has a row name of its own, and no other row is taken for a part', () => {
+it('a part of any name has a row name of its own, and no other row is taken for a part', async () => {
   const unit = fc.constantFrom('/', '"', '\\', '\n', 'x', 'run', 'part', 'journal', 'shared', 'steps', 'bundle')
   const text = fc.string({ unit, maxLength: 4 })
-  fc.assert(fc.property(text, text, (key, part) => assert.deepEqual(parseRowName(rowNameOf(key, part)), { key, part })))
+  await fc.assert(
+    fc.property(text, text, (key, part) => assert.deepEqual(parseRowName(rowNameOf(key, part)), { key, part })),
+  )
   for (const row of ['durable/bundle/"m"/"v"/', 'durable/trigger/"m"/"f"/k']) assert.equal(parseRowName(row), undefined)
 })

@@ -47,7 +47,7 @@ async function firstOf(run: RunHandle): Promise<RunStatus | undefined> {
 describe('a watcher', () => {
   it('has what a description says whenever the run stands still, and ends with the run', () =>
     fc.assert(
-      fc.asyncProperty(fc.array(fc.constantFrom(...moves), { maxLength: 5 }), fc.boolean(), (plan, fails) =>
+      fc.property(fc.array(fc.constantFrom(...moves), { maxLength: 5 }), fc.boolean(), (plan, fails) =>
         simulated(async (system) => {
           const run = await system.open(imports).run.with({ delayMs: 10_000, attempts: 2 }).start(plan, fails)
           const seen: RunStatus[] = []

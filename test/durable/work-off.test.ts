@@ -248,7 +248,7 @@ describe('workers that are called only when the last one has said so', () => {
 
   it('have the results and the effects of a permanent worker', () =>
     fc.assert(
-      fc.asyncProperty(application, forMs, async (given, ms) => {
+      fc.property(application, forMs, async (given, ms) => {
         assert.deepEqual(await withShortWorkers(given, ms, []), await withPermanentWorker(given))
       }),
       { numRuns, endOnFailure: true },
@@ -256,7 +256,7 @@ describe('workers that are called only when the last one has said so', () => {
 
   it('have its results, and each effect at least once, if some are killed', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         application,
         forMs,
         fc.array(fc.nat(800), { minLength: 2, maxLength: 2 }),

@@ -84,7 +84,7 @@ describe('PostgreSQL', { ...needsPostgres, concurrency: 6 }, () => {
     await engine.put('k/a', bytes('second'))
     await until(() => leases.every((lease) => lease.isLive()))
     await engine.put('k/b', bytes('last'))
-    for (let key; key !== 'k/b'; ) [key] = await watch.takeKeys(1)
+    for (let key; key !== 'k/b';) [key] = await watch.takeKeys(1)
     assert.deepEqual([await textOf(other, 'k/a'), (await other.list('held/')).entries.length], ['second', 2])
   })
 

@@ -66,7 +66,7 @@ describe('the plans of the run store', needsPostgres, () => {
   const laterMs = Date.now() + hourMs
   const ownGroup = (index: number): Partial<RunFacts> => ({ group: `group-${index}` })
   const drain = async (bed: PostgresRunBed): Promise<void> => {
-    for (let count = 1; count > 0; ) count = (await bed.claim({ runsMax: 128, others })).length
+    for (let count = 1; count > 0;) count = (await bed.claim({ runsMax: 128, others })).length
   }
   const crowds: Readonly<Record<string, readonly [QueueLimits, string, (bed: PostgresRunBed) => Promise<void>]>> = {
     'ready, delayed, pinned and finished jobs': [

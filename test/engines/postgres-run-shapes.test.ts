@@ -91,7 +91,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
       await bed.fill(1_600, (index) => ({ group: `group-${index % 64}` }))
       await using _snapshot = await holdSnapshot(server)
       const drainBy = (runsMax: number) => async (count: number) => {
-        for (let left = count; left > 0; ) {
+        for (let left = count; left > 0;) {
           const { runs } = await bed.store.claim(bed.offer({ runsMax }))
           if (runs.length > 0) await bed.write(...runs.map((run) => changeOf(run, done)))
           left -= runs.length
@@ -151,12 +151,12 @@ describe('a job on PostgreSQL', needsPostgres, () => {
         return runs.length
       }
       const runJobs = async (count: number): Promise<void> => {
-        for (let left = count; left > 0; )
+        for (let left = count; left > 0;)
           for (const { module } of scopes.flatMap((scope) => [scope, scope]))
             left -= await work({ module, others: scopes.filter((scope) => scope.module !== module) })
       }
       const blocksAfter = async (earlierJobs: number): Promise<number> => {
-        for (let left = earlierJobs; left > 0; ) left -= await work({ module: 'video', runsMax: 20 })
+        for (let left = earlierJobs; left > 0;) left -= await work({ module: 'video', runsMax: 20 })
         // The first claim that passes them begins a roster.
         await runJobs(8)
         return await blocksPerJob(runJobs, 24)

@@ -75,11 +75,7 @@ class Log implements Disposable {
 
 /** A number is a consumer that asks for its next batch. */
 type Step =
-  | 'ring'
-  | 'turn'
-  | number
-  | { readonly old: string }
-  | { readonly keys: readonly string[]; readonly size: number }
+  'ring' | 'turn' | number | { readonly old: string } | { readonly keys: readonly string[]; readonly size: number }
 
 const numbered = (prefix: string, length: number): string[] => Array.from({ length }, (_, n) => `${prefix}${n}/`)
 
@@ -234,6 +230,6 @@ describe('watches that wait together', () => {
         )
       }
     }
-    await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 20 }), fc.nat(150), play), { numRuns: 50 })
+    await fc.assert(fc.property(fc.array(step, { minLength: 20 }), fc.nat(150), play), { numRuns: 50 })
   })
 })

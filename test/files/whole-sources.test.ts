@@ -108,7 +108,7 @@ describe('a source is read whole or refused', () => {
       (stream) => stream.read(),
       (stream) => stream.destroy(),
     )
-    const property = fc.asyncProperty(fc.array(fc.string()), intrusions, fc.nat(20), async (pieces, intrude, turns) => {
+    const property = fc.property(fc.array(fc.string()), intrusions, fc.nat(20), async (pieces, intrude, turns) => {
       const stream = streamOf(pieces)
       const stored = put(stream).catch(() => undefined)
       for (let turn = 0; turn < turns; turn++) await new Promise(setImmediate)

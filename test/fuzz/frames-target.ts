@@ -78,7 +78,7 @@ function read(chunks: readonly Uint8Array[]): Reading {
 function chunksOf(stream: Uint8Array, seed: number): readonly Uint8Array[] {
   const random = seededRandom(seed)
   const chunks: Uint8Array[] = []
-  for (let at = 0; at < stream.length; ) {
+  for (let at = 0; at < stream.length;) {
     const size = 1 + random.below(random.below(3) === 0 ? 16 : 5_000)
     chunks.push(stream.slice(at, at + size))
     at += size

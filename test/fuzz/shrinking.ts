@@ -17,7 +17,7 @@ type Question = (candidate: Uint8Array) => Promise<boolean>
 async function cut(input: Uint8Array, stillFails: Question): Promise<Uint8Array> {
   let smallest = input
   for (let size = Math.ceil(input.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < smallest.length; ) {
+    for (let at = 0; at < smallest.length;) {
       const candidate = new Uint8Array([...smallest.subarray(0, at), ...smallest.subarray(at + size)])
       if (await stillFails(candidate)) smallest = candidate
       else at += size

@@ -73,7 +73,7 @@ const open = (proxy: Capability) => two.theirs.open(Desk, proxy)
 it('an object has the rights that all three have left, in a call and when it is handed back', async () => {
   const allowed = 0b1011_0111
   const { hand, desk } = await partnerWith({ objects: allowed })
-  const property = fc.asyncProperty(fc.integer({ min: 1 }), fc.nat(255), fc.nat(255), async (object, handed, kept) => {
+  const property = fc.property(fc.integer({ min: 1 }), fc.nat(255), fc.nat(255), async (object, handed, kept) => {
     const proxy = (await hand(served.capabilityFor(object, handed))).restrict({ rights: kept })
     const rights = allowed & handed & kept
     assert.equal(proxy.rights, rights)

@@ -259,7 +259,7 @@ describe('a service over HTTP', withCurl, () => {
     const response = await open(`${url}flood`)
     const floodEnded = once(events, 'flood-ended')
     // Each call gives the stream several turns, so a stream that nothing holds back runs to its end.
-    for (let countBefore = -1; countBefore !== floodedCount; ) {
+    for (let countBefore = -1; countBefore !== floodedCount;) {
       countBefore = floodedCount
       for (let round = 0; round < 50; round++) await text(await open(`${url}reset`))
     }

@@ -159,7 +159,7 @@ describe('the OpenAPI document and the wire', () => {
     const contracts = shapes(3).chain(({ source, schema, values }) =>
       fc.array(values, { minLength: 4, maxLength: 4 }).map((results) => ({ schema, results, toString: () => source })),
     )
-    const property = fc.asyncProperty(contracts, async ({ schema, results }) => {
+    const property = fc.property(contracts, async ({ schema, results }) => {
       await using served = await serving(z.int(), schema, (at) => results[at as number])
       for (const [at, result] of results.entries()) {
         const status = schema.safeParse(result).success ? /^200 / : /^502 /

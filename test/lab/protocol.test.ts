@@ -64,7 +64,7 @@ describe('a protocol', () => {
     await assert.rejects(ways.simulate({ runs: 3 } as never), /no option "runs"/)
   })
 
-  it('accepts any value in any field, or refuses it as invalid', () => {
+  it('accepts any value in any field, or refuses it as invalid', async () => {
     const fields = fc.constantFrom(...Object.keys(variantOf(machine).algorithm), 'settings')
     const property = fc.property(fields, fc.anything(), (field, value) => {
       try {
@@ -73,7 +73,7 @@ describe('a protocol', () => {
         if (!isCardumenError(error, 'option-invalid')) throw error
       }
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 })
 
@@ -128,14 +128,14 @@ describe('a counterexample', () => {
   })
 })
 
-it('the name of a variant gives its settings and its bug back', () => {
+it('the name of a variant gives its settings and its bug back', async () => {
   const values = fc.oneof(fc.integer(), fc.boolean(), fc.stringMatching(/^[^,]*$/))
   const property = fc.property(values, fc.constantFrom(undefined, 'no-tie-break'), (value, bug) => {
     const algorithm = { ...machine, settings: { mode: ['usual', value] } }
     const variant = variantOf(algorithm, { settings: { mode: value }, bug })
     assert.deepEqual(variantOf(algorithm, parseVariantName(variant.name)), variant)
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
 it('no other entry point loads the lab, nor does the start of a command', slow, () => {

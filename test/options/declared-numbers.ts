@@ -10,7 +10,7 @@ import {
   SymbolFlags,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 
 const root = join(import.meta.dirname, '../..')
 const containers = /^(Readonly)?Array$|^Promise(Like)?$|^(Async)?(Iterable|Generator|IterableIterator)$/
@@ -39,7 +39,8 @@ export function declaredNumbers(folder: string): Map<string, Set<string>> {
   writeFileSync(config, JSON.stringify({ compilerOptions, files: [probe] }))
   const api = new API({ cwd: folder })
   try {
-    const { checker } = api.updateSnapshot({ openProjects: [config] }).getProject(config) ?? assert.fail('no project')
+    const { checker } =
+      api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config) ?? assert.fail('no project')
     const walk = new Walk(checker)
     for (const entry of entries)
       walk.addModule(checker.getSymbolAtPosition(probe, source.indexOf(entry) + 1) ?? assert.fail(entry))

@@ -15,7 +15,7 @@ function untilAborted(signal = step.signal): Promise<never> {
 describe('step.now', () => {
   it('advances by each sleep, mocked body and mocked child, and reads the same in every replay', async () => {
     const waits = fc.array(fc.tuple(fc.constantFrom('sleep', 'body', 'child'), fc.nat(hourMs)), { maxLength: 5 })
-    const property = fc.asyncProperty(waits, async (planned) => {
+    const property = fc.property(waits, async (planned) => {
       const readings = planned.map(() => new Set<number>())
       const steps = Object.fromEntries(planned.map(([, ms], index) => [index, lasting(ms)]))
       const waitAll = async () => {

@@ -154,7 +154,7 @@ for (const wait of waits)
       // Only the worker knows that a declared function has begun no step.
       isDeclared: losesWorker(wait) ? fc.constant(false) : fc.boolean(),
     })
-    await fc.assert(fc.asyncProperty(cases.filter(isPlayable), play), { numRuns: isThorough ? 30 : 2 })
+    await fc.assert(fc.property(cases.filter(isPlayable), play), { numRuns: isThorough ? 30 : 2 })
   })
 
 it('a job that 0.5.0 has marked by its guess is not called either', async () => {

@@ -12,7 +12,9 @@ import { trials } from './trials.ts'
 import { judge, reportOf, shrink } from './verdict.ts'
 
 const seed = fc.readConfigureGlobal().seed
-const drawn = fc.sample(trials, { numRuns: Number(process.env['SEEDS'] ?? (isThorough ? 120 : 2)), unbiased: true })
+const drawn = await fc.sample(fc.noBias(trials), {
+  numRuns: Number(process.env['SEEDS'] ?? (isThorough ? 120 : 2)),
+})
 
 for (const path of paths)
   it(`generated workflows keep the rules ${path}`, async () => {

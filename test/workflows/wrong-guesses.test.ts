@@ -17,7 +17,7 @@ const count = Number(process.env['SEEDS'] ?? (isThorough ? 30 : 1))
  */
 const queueSeeds = 7
 const guesses = Object.entries(wrongGuesses)
-const drawn = fc.sample(trials, { numRuns: count * guesses.length, unbiased: true })
+const drawn = await fc.sample(fc.noBias(trials), { numRuns: count * guesses.length })
 
 for (const [index, [what, force]] of guesses.entries())
   describe(`if ${what}`, () => {

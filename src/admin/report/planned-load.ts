@@ -1,8 +1,7 @@
 /** The load and the utilisation that an operator plans for, as typed. The page uses this too. */
 
 export type PlannedLoad =
-  | { readonly kind: 'factor'; readonly factor: number }
-  | { readonly kind: 'rate'; readonly perSecond: number }
+  { readonly kind: 'factor'; readonly factor: number } | { readonly kind: 'rate'; readonly perSecond: number }
 
 export interface Plan {
   readonly load: PlannedLoad

@@ -21,10 +21,10 @@ const objectPrototypes = [
 ] as object[]
 const arrayPrototypes = [Array.prototype, List.prototype, runInNewContext('Array.prototype')] as object[]
 
-test('data has the same bytes under every prototype that adds nothing', () => {
+test('data has the same bytes under every prototype that adds nothing', async () => {
   const data = fc.json().filter((text) => !/__proto__|constructor/.test(text))
   const neighbours = fc.constantFrom<unknown>(1, Buffer.from('a'), new Date(0), new Set([1]))
-  fc.assert(
+  await fc.assert(
     fc.property(data, neighbours, fc.nat(), (text, neighbour, first) => {
       let choice = first
       const instances: unknown = JSON.parse(text, (_, part: unknown) => {

@@ -24,14 +24,14 @@ for (const [where, shape] of Object.entries(shapes))
     }
   })
 
-test('a mark is found after any value', () => {
+test('a mark is found after any value', async () => {
   const values = fc.anything({ key: fc.constantFrom('a', 'ñ'), withBigInt: true, withDate: true, withSet: true })
   const property = fc.property(values, (value) => {
     const bytes = encode([value, Buffer.of(1), Buffer.from(large)])
     assert.ok((decode(bytes) as unknown[]).slice(1).every((each) => Buffer.isBuffer(each)))
     assert.deepEqual(unmarked(bytes), encode([value, Uint8Array.of(1), large]))
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
 test('the stored forms stay, and a Buffer needs nothing but MessagePack', () => {

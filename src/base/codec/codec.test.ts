@@ -80,12 +80,12 @@ const sendable = fc.letrec((tie) => ({
   ),
 })).any
 
-test('every sendable value arrives equal', () => {
-  fc.assert(fc.property(sendable, (value) => assert.deepStrictEqual(decode(encode(value)), value)))
+test('every sendable value arrives equal', async () => {
+  await fc.assert(fc.property(sendable, (value) => assert.deepStrictEqual(decode(encode(value)), value)))
 })
 
-test('text that was cut inside an emoji arrives unchanged, in any position', () => {
-  fc.assert(
+test('text that was cut inside an emoji arrives unchanged, in any position', async () => {
+  await fc.assert(
     fc.property(cutText, cutText, (text, other) => {
       const value = [text, { [text]: 1, [other]: [text] }, new Map([[text, other]]), new Set([text, other])]
       assert.deepStrictEqual(decode(encode(value)), value)
@@ -102,10 +102,10 @@ test('an error whose texts were cut inside an emoji arrives with them', () => {
   }
 })
 
-test('bytes that are not UTF-8 read as the decoder of the platform reads them, but for lone surrogates', () => {
+test('bytes that are not UTF-8 read as the decoder of the platform reads them, but for lone surrogates', async () => {
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   const surrogate = /[\ud800-\udfff]/u
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const text = decode(Uint8Array.of(0xd9, bytes.length, ...bytes)) as string
       if (!surrogate.test(text)) assert.equal(text, decoder.decode(bytes))
@@ -129,16 +129,22 @@ test('objects, Maps, Sets and arrays arrive whole, however many entries they hav
   }
 })
 
-test('bytes of any kind are decoded or refused with a code, and what comes out can be sent again', notQuick, () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), decodesOrRefuses), { numRuns: isThorough ? 3_000 : 1_000 })
-  fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => decodesOrRefuses(Uint8Array.of(0xc1, 0x95, ...bytes))),
-    { numRuns: isThorough ? 3_000 : 1_000 },
-  )
-})
+test(
+  'bytes of any kind are decoded or refused with a code, and what comes out can be sent again',
+  notQuick,
+  async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), decodesOrRefuses), {
+      numRuns: isThorough ? 3_000 : 1_000,
+    })
+    await fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => decodesOrRefuses(Uint8Array.of(0xc1, 0x95, ...bytes))),
+      { numRuns: isThorough ? 3_000 : 1_000 },
+    )
+  },
+)
 
-test('a value with a byte changed or its end cut off is decoded or refused with a code', () => {
-  fc.assert(
+test('a value with a byte changed or its end cut off is decoded or refused with a code', async () => {
+  await fc.assert(
     fc.property(sendable, fc.nat(), fc.nat(255), (value, at, byte) => {
       const bytes = encode(value).slice()
       decodesOrRefuses(bytes.subarray(0, at % bytes.length))
@@ -186,9 +192,9 @@ for (const [what, text] of refusedBytes) {
   })
 }
 
-test('a value in the plain form is MessagePack that msgpackr reads alike', () => {
+test('a value in the plain form is MessagePack that msgpackr reads alike', async () => {
   const packr = new Packr({ useRecords: false, mapsAsObjects: true, useToJSON: false, moreTypes: false })
-  fc.assert(
+  await fc.assert(
     fc.property(sendable, (value) => {
       const bytes = encode(value)
       if (bytes[0] !== 0xc1) assert.deepStrictEqual(packr.unpack(bytes.slice()), value)

@@ -31,14 +31,14 @@ function reordered(value: unknown): unknown {
   )
 }
 
-it('the order of fields does not count, at any depth', () => {
-  fc.assert(fc.property(values, (value) => areSameArguments(encode([value]), encode([reordered(value)]))))
+it('the order of fields does not count, at any depth', async () => {
+  await fc.assert(fc.property(values, (value) => areSameArguments(encode([value]), encode([reordered(value)]))))
   const wide = Object.fromEntries(Array.from({ length: 300 }, (_, index) => [`f${index}`, index]))
   assert.ok(areSameArguments(encode([wide]), encode([reordered(wide)])))
 })
 
-it('the comparable form has the whole value, so different values stay different', () => {
-  fc.assert(fc.property(values, (value) => isDeepStrictEqual(decode(comparableForm(encode([value]))), [value])))
+it('the comparable form has the whole value, so different values stay different', async () => {
+  await fc.assert(fc.property(values, (value) => isDeepStrictEqual(decode(comparableForm(encode([value]))), [value])))
 })
 
 it('the order of a list, a Map and a Set counts', () => {
@@ -52,6 +52,6 @@ it('the order of a list, a Map and a Set counts', () => {
   for (const form of forms) assert.ok(!areSameArguments(encode(form(pairs[0] ?? [])), encode(form(pairs[1] ?? []))))
 })
 
-it('damaged bytes have a form too', () => {
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => void comparableForm(bytes)))
+it('damaged bytes have a form too', async () => {
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => void comparableForm(bytes)))
 })

@@ -83,13 +83,13 @@ describe('a Map or a Set', () => {
     })
   }
 
-  it('of numbers in any regular pattern arrives', () => {
+  it('of numbers in any regular pattern arrives', async () => {
     const number = fc.oneof(
       fc.integer(),
       fc.double({ noNaN: true, noDefaultInfinity: true }),
       fc.constantFrom(1, 2 ** 16, 2 ** 40, 1 / 8),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(number, number, fc.integer({ min: 1, max: 3_000 }), (first, step, size) => {
         const keys = Array.from({ length: size }, (_, index) => first + index * step)
         assert.equal(isFlood([...new Set(keys)]), false)

@@ -24,14 +24,14 @@ describe('the writer of small values', () => {
     assert.deepEqual(values.map(writeSmallValue), values.map(packed))
   })
 
-  it('agrees with msgpackr or gives up, for any value and however little room is left', () => {
+  it('agrees with msgpackr or gives up, for any value and however little room is left', async () => {
     const anything = fc.anything({
       stringUnit: anyCharacter,
       withTypedArray: true,
       withDate: true,
       withSparseArray: true,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.constant(0), fc.integer({ min: 4_020, max: 4_100 })), anything, (size, last) => {
         const value = [new Uint8Array(size), last]
         const bytes = writeSmallValue(value)

@@ -47,8 +47,8 @@ const frame = fc.record({
   ),
 })
 
-test('a stream gives the same frames however it is cut into chunks', notQuick, () => {
-  fc.assert(
+test('a stream gives the same frames however it is cut into chunks', notQuick, async () => {
+  await fc.assert(
     fc.property(
       fc.array(frame, { maxLength: 12 }),
       fc.array(fc.integer({ min: 1, max: 3_000 }), { minLength: 1, maxLength: 30 }),
@@ -81,8 +81,8 @@ test('a stream gives the same frames however it is cut into chunks', notQuick, (
   )
 })
 
-test('any bytes are frames or a refusal, and nothing is read after a refusal', () => {
-  fc.assert(
+test('any bytes are frames or a refusal, and nothing is read after a refusal', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 10 }), (chunks) => {
       const seen: Seen[] = []
       const reader = readerInto(seen)
@@ -128,9 +128,9 @@ test('the output of the writer is not changed by later frames', () => {
   assert.deepEqual(chunks, copies)
 })
 
-test('nothing of a chunk that is lent is kept', () => {
+test('nothing of a chunk that is lent is kept', async () => {
   const size = fc.oneof(fc.nat(200), fc.nat(12_000))
-  fc.assert(fc.property(fc.array(size, { minLength: 3 }), fc.integer({ min: 100, max: 65_536 }), checkLent))
+  await fc.assert(fc.property(fc.array(size, { minLength: 3 }), fc.integer({ min: 100, max: 65_536 }), checkLent))
 })
 
 function checkLent(sizes: readonly number[], chunkBytes: number): void {

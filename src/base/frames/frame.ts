@@ -74,7 +74,7 @@ export function afterExtensions(bytes: Uint8Array, start: number, end: number): 
 
 /** The bytes of the extension of this type, among extensions that `afterExtensions` has accepted. */
 export function extensionIn(extensions: Uint8Array, type: number): Uint8Array | undefined {
-  for (let at = 2; at < extensions.length; ) {
+  for (let at = 2; at < extensions.length;) {
     const end = at + extensionHeadBytes + readU16(extensions, at + 1)
     if (extensions[at] === type) return extensions.subarray(at + extensionHeadBytes, end)
     at = end

@@ -7,9 +7,9 @@ import { directiveWarnings, timeoutFor, variableWarnings } from './other-tools.t
 import { mayUseFolder } from './other-folder.ts'
 import { scriptTextWarnings } from './script-text.ts'
 
-it("the advice for each form of Slurm's --time gives the same time", () => {
+it("the advice for each form of Slurm's --time gives the same time", async () => {
   const part = fc.integer({ min: 1, max: 99 })
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, part, part, (days, hours, minutes, seconds) => {
       const [d, h, m] = [days * 86_400, hours * 3_600, minutes * 60]
       for (const [time, total] of [
@@ -35,9 +35,9 @@ it("the advice for each form of Slurm's --time gives the same time", () => {
   assert.deepEqual(['0', 'UNLIMITED'].map(timeoutFor), ['no option', 'no option'])
 })
 
-it('every variable of Slurm that a script reads gets one warning, unless something sets it', () => {
+it('every variable of Slurm that a script reads gets one warning, unless something sets it', async () => {
   const name = fc.stringMatching(/^SLURM_[A-Z]{1,8}(_[A-Z]{1,8}){0,2}$/)
-  fc.assert(
+  await fc.assert(
     fc.property(name, (each) => {
       for (const use of [`rm -r /tmp/$${each}`, `echo "${each}=\${${each}}"`, `os.environ['${each}']`]) {
         assert.equal(variableWarnings(use, {}).filter((text) => text.startsWith(`${each} is not set`)).length, 1, use)

@@ -139,7 +139,7 @@ async function fill(files: Files, job: Job, handle: FileHandle, start: number): 
   for await (const piece of files.stream(file.capability, { offset: start, signal })) {
     signal.throwIfAborted()
     hash.update(piece)
-    for (let at = 0; at < piece.length; )
+    for (let at = 0; at < piece.length;)
       at += (await handle.write(piece, at, piece.length - at, position + at)).bytesWritten
     position += piece.length
     job.onProgress(position)

@@ -6,7 +6,7 @@ export const pieceBytes = 1_024 * 1_024
 
 /** Yields the bytes from `start` up to `end`, or to the end of the file if that comes first. */
 export async function* piecesOf(handle: FileHandle, start: number, end: number): AsyncGenerator<Uint8Array> {
-  for (let position = start; position < end; ) {
+  for (let position = start; position < end;) {
     const buffer = Buffer.allocUnsafeSlow(Math.min(pieceBytes, end - position))
     const { bytesRead } = await handle.read(buffer, 0, buffer.length, position)
     if (bytesRead === 0) return

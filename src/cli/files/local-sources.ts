@@ -38,7 +38,7 @@ async function* sourcesAt(
 ): AsyncGenerator<Source<LocalFile>> {
   try {
     const isNamed = below === ''
-    const stats = await (isNamed || walk.follow === true ? stat : lstat)(path, { bigint: true })
+    const stats = await (isNamed || walk.follow === true ? stat(path, { bigint: true }) : lstat(path, { bigint: true }))
     if (stats.isFile()) yield { kind: 'file', path, below, sizeBytes: Number(stats.size), file: 'regular' }
     else if (stats.isDirectory()) {
       if (walk.recursive !== true) throw folderRefused(path)

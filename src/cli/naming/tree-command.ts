@@ -101,7 +101,7 @@ async function* below(
   rows: AsyncGenerator<Row>,
 ): AsyncGenerator<TreeLine> {
   const { system } = walk
-  for (let next = first; next.done !== true; ) {
+  for (let next = first; next.done !== true;) {
     const row = next.value
     const [capability] = row.capabilities ?? []
     const name = await shownNameOf(system.directory, position.path, row.name)

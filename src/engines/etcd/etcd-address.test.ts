@@ -38,16 +38,16 @@ describe('an address of etcd', () => {
     assert.throws(() => parseEtcdAddress({ address: 'etcd://root:secret@a/s' }), { message: /^(?!.*secret)/ })
   })
 
-  it('is either refused, or means the same when it is written out again', () => {
+  it('is either refused, or means the same when it is written out again', async () => {
     const text = fc.string({ unit: fc.constantFrom(...'a1.,:/[]-% \n'.split(''), '::1', '0x', 'xn--'), maxLength: 6 })
     const property = fc.property(text, (middle) => {
       const address = parsed(`etcd://${middle}/s`)
       if (address) assert.deepEqual(parsed(`etcd://${address.endpoints.join(',')}${address.prefix}`), address)
     })
-    fc.assert(property, { numRuns: 1_000 })
+    await fc.assert(property, { numRuns: 1_000 })
   })
 
-  it('never has keys in common with another prefix', () => {
+  it('never has keys in common with another prefix', async () => {
     const address = fc
       .array(fc.constantFrom('a', 'data', 'admin'), { minLength: 1, maxLength: 3 })
       .map((parts) => parsed(`etcd://a/${parts.join('/')}`))
@@ -55,6 +55,6 @@ describe('an address of etcd', () => {
       if (!outer || !inner || outer.prefix === inner.prefix) return
       for (const keys of [outer.dataPrefix, outer.adminPrefix]) assert(!inner.dataPrefix.startsWith(keys))
     })
-    fc.assert(property, { numRuns: 500 })
+    await fc.assert(property, { numRuns: 500 })
   })
 })

@@ -205,7 +205,7 @@ export class EtcdTransfer implements Transfer {
   }
 
   async *#pages(prefix: string, first: string): AsyncGenerator<KeyValue[], void> {
-    for (let start = first, more = true; more; ) {
+    for (let start = first, more = true; more;) {
       const keys = rangeAnswer(
         await this.#range(start, { end: prefixEnd(prefix), limit: keysAtOnce, isKeysOnly: true }),
       )

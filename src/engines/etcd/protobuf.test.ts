@@ -11,10 +11,10 @@ describe('a message of Protocol Buffers', () => {
     assert.equal(bytes.toString('hex'), '089601120268691a02080020ffffffffffffffffff01')
   })
 
-  it('is read as it was written', () => {
+  it('is read as it was written', async () => {
     const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })
     const texts = fc.array(fc.string({ unit: 'grapheme-composite', maxLength: 200, size: 'max' }), { maxLength: 4 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), int64, texts, (number, big, items) => {
         const read = new Fields(encodeMessage({ 1: number, 2: { 64: big }, 3: items.map((item) => ({ 1: item })) }))
         assert.deepEqual(
@@ -29,7 +29,7 @@ describe('a message of Protocol Buffers', () => {
     assert.equal(new Fields(Buffer.from('0d010203041101020304050607081807', 'hex')).number(3), 7)
   })
 
-  it('is read or refused as malformed, whatever its bytes', () => {
+  it('is read or refused as malformed, whatever its bytes', async () => {
     const property = fc.property(fc.array(fc.constantFrom(0, 1, 2, 8, 10, 11, 13, 128, 255)), (bytes) => {
       try {
         for (const inner of new Fields(Buffer.from(bytes)).messages(1)) inner.bigint(1)
@@ -38,11 +38,11 @@ describe('a message of Protocol Buffers', () => {
         assert(error instanceof MalformedMessage)
       }
     })
-    fc.assert(property, { numRuns: 2_000 })
+    await fc.assert(property, { numRuns: 2_000 })
   })
 
-  it('arrives whole, however a stream is cut into chunks', () => {
-    fc.assert(
+  it('arrives whole, however a stream is cut into chunks', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string()), fc.integer({ min: 1, max: 30 }), (texts, step) => {
         const bodies = texts.map((text) => encodeMessage({ 1: text || undefined }))
         const stream = Buffer.concat(bodies.flatMap((body) => [Buffer.of(0, 0, 0, 0, body.length), body]))

@@ -83,7 +83,7 @@ export class ObjectTable implements ObjectStore {
       with gone as (delete from @.content_parts where object = $1 and part = any (array(
         select part from @.content_parts where object = $1 order by part desc limit ${partsPerDeletionMax})))
       select count(*)::int as parts from (select from @.content_parts where object = $1 limit ${partsPerDeletionMax + 1}) before`
-    for (let parts = Infinity; parts > partsPerDeletionMax; )
+    for (let parts = Infinity; parts > partsPerDeletionMax;)
       parts = (await this.#database.query<{ parts: number }>(sql, [object])).rows[0]?.parts ?? 0
   }
 }

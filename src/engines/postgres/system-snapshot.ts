@@ -87,7 +87,7 @@ export async function openSnapshot(
   }
   const revision = Number(found.revision)
   async function* stagedRows(): AsyncGenerator<SnapshotRow, void> {
-    for (let after = 0; ; ) {
+    for (let after = 0; ;) {
       const entries = await read(stagedPage, after, revision)
       const last = entries.at(-1)
       if (last === undefined) return
@@ -99,7 +99,7 @@ export async function openSnapshot(
   async function* rows(prefix = '', after?: string): AsyncGenerator<SnapshotRow, void> {
     // No character of UTF-8 has the byte 0xff.
     const end = followedBy(prefix, 0xff)
-    for (let from = after === undefined ? Buffer.from(prefix) : followedBy(after, 0); ; ) {
+    for (let from = after === undefined ? Buffer.from(prefix) : followedBy(after, 0); ;) {
       const entries = await read(page, from, end, pageRowsMax)
       const last = entries.at(-1)
       if (last === undefined) break

@@ -60,7 +60,7 @@ export async function checkSeal(path: string, options: CopyOptions = {}): Promis
 async function sealOf(file: FileHandle, sizeBytes: number, { signal, onProgress }: CopyOptions): Promise<Buffer> {
   const hash = createHash('sha256')
   const piece = Buffer.allocUnsafe(Math.min(pieceBytes, sizeBytes))
-  for (let at = 0; at < sizeBytes; ) {
+  for (let at = 0; at < sizeBytes;) {
     throwIfCopyCancelled(signal)
     const { bytesRead } = await file.read(piece, 0, Math.min(pieceBytes, sizeBytes - at), at)
     if (bytesRead === 0) throw new CardumenError('state-damaged', 'it became shorter while it was read')

@@ -6,7 +6,7 @@ const rowsPerPage = 100
 
 /** Removes the rows whose owners no longer exist. Any number of gateways may do that at once. */
 export async function sweepRows(engine: Engine, prefix: string, ownerOf: (row: Entry) => string): Promise<void> {
-  for (let after = prefix, more = true; more; ) {
+  for (let after = prefix, more = true; more;) {
     const page = await engine.list(prefix, { after, entriesMax: rowsPerPage })
     const owners = await entriesAt(engine, [...new Set(page.entries.map(ownerOf))])
     const present = new Set(owners.map(({ key }) => key))

@@ -45,12 +45,12 @@ test('a chain of causes that bites its own tail ends', () => {
   assert.equal(decodeError(encodeError(error)).code, 'handler-failed')
 })
 
-test('a peer cannot invent a code, and what it sends never throws', () => {
+test('a peer cannot invent a code, and what it sends never throws', async () => {
   assert.equal(decodeError(encode({ code: 'constructor', message: 'x' })).code, 'handler-failed')
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => void decodeError(bytes)))
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => void decodeError(bytes)))
   const field = fc.constantFrom('code', 'message', 'executed', 'hint', 'cause', 'name', 'stack')
   const value = fc.oneof(fc.string(), fc.integer(), fc.constant(null), fc.dictionary(field, fc.string()))
-  fc.assert(fc.property(fc.dictionary(field, value), (error) => void decodeError(encode(error))))
+  await fc.assert(fc.property(fc.dictionary(field, value), (error) => void decodeError(encode(error))))
 })
 
 test('a message without end is cut', () => {

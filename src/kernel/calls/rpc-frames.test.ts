@@ -59,8 +59,8 @@ function onTheWire(of: Message): { readonly kind: number; readonly bytes: Uint8A
   return { kind, bytes: Uint8Array.from([...header.subarray(0, headerBytes), ...(rest ?? [])]) }
 }
 
-test('every message arrives as it was sent, wherever it lies in a chunk', () => {
-  fc.assert(
+test('every message arrives as it was sent, wherever it lies in a chunk', async () => {
+  await fc.assert(
     fc.property(message, fc.nat(9), (sent, before) => {
       const { kind, bytes } = onTheWire(sent)
       const chunk = new Uint8Array(before + bytes.length + 5).fill(0xee)
@@ -70,8 +70,8 @@ test('every message arrives as it was sent, wherever it lies in a chunk', () => 
   )
 })
 
-test('a message has the same bytes whatever was encoded before it', () => {
-  fc.assert(
+test('a message has the same bytes whatever was encoded before it', async () => {
+  await fc.assert(
     fc.property(message, fc.array(message), (sent, others) => {
       const first = onTheWire(sent)
       for (const other of [sent, ...others]) {
@@ -82,8 +82,8 @@ test('a message has the same bytes whatever was encoded before it', () => {
   )
 })
 
-test('a truncated message is refused, or is a shorter body, but never throws', () => {
-  fc.assert(
+test('a truncated message is refused, or is a shorter body, but never throws', async () => {
+  await fc.assert(
     fc.property(message, fc.nat(400), (sent, cut) => {
       const { kind, bytes } = onTheWire(sent)
       const end = Math.min(cut, bytes.length)
@@ -93,8 +93,8 @@ test('a truncated message is refused, or is a shorter body, but never throws', (
   )
 })
 
-test('random bytes never throw', () => {
-  fc.assert(
+test('random bytes never throw', async () => {
+  await fc.assert(
     fc.property(fc.nat(40), fc.uint8Array({ maxLength: 80 }), (kind, bytes) => {
       decodeMessage(firstKind + kind - 5, bytes, 0, bytes.length)
     }),
@@ -118,8 +118,8 @@ test('a deadline of a fraction of a millisecond is not cut to nothing', () => {
   assert.equal(read?.kind === 'REQ' ? read.remainingMs : undefined, 1)
 })
 
-test('a trace context is an extension before the same bytes, so members that do not know it skip it', () => {
-  fc.assert(
+test('a trace context is an extension before the same bytes, so members that do not know it skip it', async () => {
+  await fc.assert(
     fc.property(message, fc.string({ maxLength: 600, size: 'max' }), (sent, text) => {
       if (sent.kind !== 'REQ') return
       const { kind, bytes } = onTheWire({ ...sent, traceContext: text })
@@ -132,8 +132,8 @@ test('a trace context is an extension before the same bytes, so members that do 
   )
 })
 
-test('a request that has no room for its trace context goes without', () => {
-  const sent = fc.sample(message, 1_000).find(({ kind }) => kind === 'REQ') as Req
+test('a request that has no room for its trace context goes without', async () => {
+  const sent = (await fc.sample(message, { numRuns: 1_000 })).find(({ kind }) => kind === 'REQ') as Req
   const largest = { length: messageBytesMax - encodeMessage(sent).headerBytes } as Uint8Array
   assert.equal(encodeMessage({ ...sent, traceContext: 'x', body: largest }).kind, firstKind)
 })

@@ -6,8 +6,8 @@ import { ringSlots, TokenTable } from './token-table.ts'
 
 const step = fc.record({ gap: fc.constantFrom(1, ringSlots - 1, ringSlots, 2 ** 32), leaving: fc.nat(20) })
 
-test('a table holds what a Map holds, in its order, also when tokens meet in one slot', () => {
-  fc.assert(
+test('a table holds what a Map holds, in its order, also when tokens meet in one slot', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20 }), (steps) => {
       const table = new TokenTable<{ token: number }>()
       const map = new Map<number, { token: number }>()

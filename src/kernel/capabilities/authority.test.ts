@@ -167,8 +167,8 @@ describe('a server', () => {
     assert.equal(guarded.verdict(capability.restrict({ expiresAtMs: 2_000_000 })), 'capability-expired')
   })
 
-  it('agrees with the definition on every chain, for every use', slow, () => {
-    fc.assert(
+  it('agrees with the definition on every chain, for every use', slow, async () => {
+    await fc.assert(
       fc.property(
         restrictions,
         fc.record({
@@ -199,8 +199,8 @@ describe('a server', () => {
     )
   })
 
-  it('never lets a derived capability do what the one that it was made from may not', slow, () => {
-    fc.assert(
+  it('never lets a derived capability do what the one that it was made from may not', slow, async () => {
+    await fc.assert(
       fc.property(
         restrictions,
         fc.constantFrom(undefined, ...holders),

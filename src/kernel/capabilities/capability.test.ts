@@ -101,8 +101,8 @@ describe('a capability', () => {
     assert.equal(Capability.fromBytes(new Uint8Array(capabilityBytesMax + 1).fill(1)), undefined)
   })
 
-  it('is the same again as bytes, as text, and on the wire', () => {
-    fc.assert(
+  it('is the same again as bytes, as text, and on the wire', async () => {
+    await fc.assert(
       fc.property(restrictions, (steps) => {
         const given = derived(steps)
         assert.ok(Capability.fromBytes(Capability.toBytes(given))?.equals(given))
@@ -148,8 +148,8 @@ describe('the secret of a capability', () => {
     assert.ok(!shown.replaceAll(/\s/g, '').includes(list), shown)
   }
 
-  it('is in no text but the one that is asked for', () => {
-    fc.assert(
+  it('is in no text but the one that is asked for', async () => {
+    await fc.assert(
       fc.property(restrictions, (steps) => {
         const of = derived(steps)
         for (const shown of [

@@ -255,7 +255,7 @@ export function rightsIn({ headerRights, caveats }: CapabilityParts): number {
 
 /** The encoded caveats, in order. */
 export function* caveatsIn(bytes: Uint8Array): Generator<Uint8Array> {
-  for (let at = headerBytes + 1; at < bytes.length - tailBytes; ) {
+  for (let at = headerBytes + 1; at < bytes.length - tailBytes;) {
     const end = caveatEnd(bytes, at, bytes.length - tailBytes) ?? bytes.length
     yield bytes.subarray(at, end)
     at = end

@@ -35,8 +35,8 @@ const nearly = fc.oneof(
 )
 
 describe('a caveat', () => {
-  it('is read as it was written', () => {
-    fc.assert(
+  it('is read as it was written', async () => {
+    await fc.assert(
       fc.property(caveat, (given) => {
         const bytes = encodeCaveat(given)
         assert.ok(bytes !== undefined)
@@ -46,8 +46,8 @@ describe('a caveat', () => {
     )
   })
 
-  it('has no other bytes than those that it is written as', () => {
-    fc.assert(
+  it('has no other bytes than those that it is written as', async () => {
+    await fc.assert(
       fc.property(nearly, (bytes) => {
         if (bytes.length < 2 || caveatEnd(bytes, 0, bytes.length) !== bytes.length) return
         const read = decodeCaveat(bytes)
@@ -61,8 +61,8 @@ describe('a caveat', () => {
     for (const kind of [0, 6, 255]) assert.equal(decodeCaveat(Uint8Array.of(kind, 4, 0, 0, 0, 0)), undefined)
   })
 
-  it('never ends behind the end of what holds it', () => {
-    fc.assert(
+  it('never ends behind the end of what holds it', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(45), fc.nat(40), (bytes, at, last) => {
         const end = Math.min(last, bytes.length)
         const next = caveatEnd(bytes, at, end)

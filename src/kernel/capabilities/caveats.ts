@@ -103,7 +103,7 @@ function encodeNames(names: readonly string[]): Uint8Array {
 
 function decodeNames(payload: Uint8Array): readonly string[] | undefined {
   const names: string[] = []
-  for (let at = 0; at < payload.length; ) {
+  for (let at = 0; at < payload.length;) {
     const end = at + 1 + (payload[at] ?? 0)
     const name = end > payload.length ? undefined : fromUtf8(payload.subarray(at + 1, end))
     const last = names.at(-1)

@@ -6,8 +6,8 @@ import { isThorough, notQuick } from '../../../test/support/effort.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { keyedHash, keyedHashOf } from './keyed-hash.ts'
 
-it('a keyed hash is HMAC-SHA-256, whatever was hashed before it', notQuick, () => {
-  fc.assert(
+it('a keyed hash is HMAC-SHA-256, whatever was hashed before it', notQuick, async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 32, maxLength: 32 }),
       fc.array(fc.uint8Array({ maxLength: 200, size: 'max' })),

@@ -41,8 +41,8 @@ test('a HELLO that is truncated or has another magic number is invalid', () => {
   assert.equal(decodeHello(new Uint8Array(handshakeBytesMax + 1)), undefined)
 })
 
-test('bytes of any kind behind the magic are a HELLO or none', () => {
-  fc.assert(
+test('bytes of any kind behind the magic are a HELLO or none', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       decodeHello(Uint8Array.of(...toUtf8('cardumen'), 0, protocolVersions.oldest, ...bytes))
       decodeRefusal(bytes)

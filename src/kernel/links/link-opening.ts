@@ -221,7 +221,7 @@ export class Opening implements FrameSink {
     let before = link.receivedMessages
     const enough = before + messagesMax
     let pieceBytes = pieceBytesMin
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (link.receivedMessages >= enough || clock.now() > until) return this.#hold(chunk.subarray(at), isLent, restMs)
       this.#read(chunk.subarray(at, at + pieceBytes), isLent)
       at += pieceBytes

@@ -23,8 +23,8 @@ const notes = fc.record(
 )
 
 describe('a message of the locate machine', () => {
-  it('is read as it was written, at any offset', () => {
-    fc.assert(
+  it('is read as it was written, at any offset', async () => {
+    await fc.assert(
       fc.property(messages, notes, fc.nat(9), (message, noted, before) => {
         const { kind, payload } = encodeLocate(message, message.kind === 'HEREIS' ? noted : undefined)
         const bytes = new Uint8Array(before + payload.length + 3)
@@ -37,8 +37,8 @@ describe('a message of the locate machine', () => {
     )
   })
 
-  it('is refused at every other length, and of every other kind', () => {
-    fc.assert(
+  it('is refused at every other length, and of every other kind', async () => {
+    await fc.assert(
       fc.property(messages, notes, fc.nat(200), fc.nat(255), (message, noted, length, other) => {
         const { kind, payload } = encodeLocate(message, message.kind === 'HEREIS' ? noted : undefined)
         const bytes = new Uint8Array(200)

@@ -45,8 +45,8 @@ describe('the proof of a port', () => {
     }
   })
 
-  it('cannot be made of arbitrary bytes, of any length', () => {
-    fc.assert(
+  it('cannot be made of arbitrary bytes, of any length', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) =>
         assert.equal(isPortProof(hostCrypto, location, testMemberKey, bytes), false),
       ),

@@ -20,8 +20,8 @@ const rows = fc.record(
 )
 
 describe('the row of a server', () => {
-  it('is read as it was written', () => {
-    fc.assert(fc.property(rows, (row) => assert.deepEqual(decodePortRow(encodePortRow(row)), row)))
+  it('is read as it was written', async () => {
+    await fc.assert(fc.property(rows, (row) => assert.deepEqual(decodePortRow(encodePortRow(row)), row)))
     const { nameValue, capability, proof } = namedServer('probe', 'm1#1', { isKept: true })
     const read = decodeNameRow(nameValue)
     assert.ok(read !== undefined && read.capability.equals(capability))
@@ -31,8 +31,8 @@ describe('the row of a server', () => {
     )
   })
 
-  it('is invalid if it contains anything else', () => {
-    fc.assert(
+  it('is invalid if it contains anything else', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array(), fc.string().map(toUtf8)), (bytes) => {
         assert.equal(decodePortRow(bytes), undefined)
         assert.equal(decodeNameRow(bytes), undefined)

@@ -85,7 +85,7 @@ const actions = {
 describe('a long listing of names', () => {
   it('leads to the same servers, and tells the same listeners, as a short one', slow, async () => {
     const step = fc.tuple(fc.constantFrom(...Object.values(actions)), fc.constantFrom(...servers))
-    const property = fc.asyncProperty(fc.array(step), async (steps) => {
+    const property = fc.property(fc.array(step), async (steps) => {
       const [long, short] = await Promise.all([started(padding), started([])])
       for (const [act, server] of steps) {
         assert.deepEqual(act(long, server), act(short, server))

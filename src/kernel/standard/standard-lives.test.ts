@@ -132,7 +132,7 @@ describe('ageing in any order of touches and passes', () => {
   it('destroys nothing that was touched within the last 23 ageings', async () => {
     const steps = fc.array(fc.oneof(fc.constant('age' as const), fc.integer({ min: 1, max: 4 })), { maxLength: 120 })
     await fc.assert(
-      fc.asyncProperty(steps, async (plan) => {
+      fc.property(steps, async (plan) => {
         const lives = new Lives()
         const since = new Map([1, 2, 3, 4].map((object) => [object, 0]))
         for (const [index, step] of plan.entries()) {

@@ -29,9 +29,7 @@ interface Report extends Wait, Attempt {
 }
 
 type Message =
-  | LockMessage
-  | { readonly kind: 'REPORT' | 'ANSWER'; readonly wait: Report | undefined }
-  | { readonly kind: 'QUERY' }
+  LockMessage | { readonly kind: 'REPORT' | 'ANSWER'; readonly wait: Report | undefined } | { readonly kind: 'QUERY' }
 type Timer = 'retry' | 'report' | 'poll'
 type Sink = LabEffects<Message, Timer, Outcome>
 

@@ -23,5 +23,5 @@ process.exit(0)
 
 function tell(verdict: Verdict): void {
   const bytes = Buffer.from(`${JSON.stringify(verdict)}\n`)
-  for (let written = 0; written < bytes.length; ) written += writeSync(verdictsDescriptor, bytes, written)
+  for (let written = 0; written < bytes.length;) written += writeSync(verdictsDescriptor, bytes, written)
 }

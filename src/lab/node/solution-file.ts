@@ -43,10 +43,7 @@ export function stripTypes(text: string): string {
   try {
     return nodeModule.stripTypeScriptTypes(text)
   } catch (error) {
-    // The browser accepts an enum, so the command must too.
-    const transformed = attempt(() =>
-      onOriginalLines(nodeModule.stripTypeScriptTypes(text, { mode: 'transform', sourceMap: true })),
-    )
+    const transformed = attempt(() => compiled(text))
     if (transformed === undefined) throw error
     return transformed
   } finally {
@@ -54,9 +51,10 @@ export function stripTypes(text: string): string {
   }
 }
 
-/** Uses the source map at the end of generated code. */
-function onOriginalLines(code: string): string {
-  const payload = Buffer.from(code.slice(code.lastIndexOf(',') + 1), 'base64').toString()
+/** The browser accepts an enum, so the command must too. Node only strips types, but its compiler is also a package. */
+function compiled(text: string): string {
+  const { transformSync } = nodeModule.createRequire(import.meta.url)('amaro') as typeof import('amaro')
+  const { code, map: payload = '' } = transformSync(text, { mode: 'transform', sourceMap: true })
   const map = new nodeModule.SourceMap(JSON.parse(payload) as nodeModule.SourceMapPayload)
   return withLinesMoved(code, (line, column) => ({ originalLine: 0, ...map.findEntry(line, column) }).originalLine)
 }

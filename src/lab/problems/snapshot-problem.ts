@@ -11,8 +11,7 @@ import type { Problem, Solution } from './problem.ts'
 
 /** Moves money to another member, or starts a snapshot. */
 export type Call =
-  | { readonly kind: 'transfer'; readonly to: string; readonly amount: number }
-  | { readonly kind: 'snapshot' }
+  { readonly kind: 'transfer'; readonly to: string; readonly amount: number } | { readonly kind: 'snapshot' }
 /** Money has arrived, or the member's part of the snapshot is complete. */
 export type Outcome =
   | { readonly kind: 'received'; readonly amount: number }

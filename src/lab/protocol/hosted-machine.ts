@@ -22,8 +22,7 @@ export interface HostedState {
 
 /** Calls of the driver. A first life needs `life starts` if the algorithm has a `start`. */
 export type Notice =
-  | { readonly kind: 'life starts' }
-  | { readonly kind: 'peer down' | 'peer up'; readonly peer: Address }
+  { readonly kind: 'life starts' } | { readonly kind: 'peer down' | 'peer up'; readonly peer: Address }
 
 /** Outcomes for the driver, from `effects.note` and `effects.reached`. */
 export interface Remark {

@@ -47,7 +47,7 @@ export const rateMonotonic: Algorithm<Processor, Message, 'tick', Call, Outcome,
 
 /** Looks for a time by which the job, and all more urgent jobs released before that time, are done. */
 function respondsInTime({ cost, period }: Task, moreUrgent: readonly Task[]): boolean {
-  for (let time = cost; time <= period; ) {
+  for (let time = cost; time <= period;) {
     let work = cost
     for (const other of moreUrgent) work += Math.ceil(time / other.period) * other.cost
     if (work === time) return true

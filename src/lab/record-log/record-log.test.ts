@@ -139,7 +139,7 @@ describe('a record log', () => {
 
   it('keeps acknowledged records and no partial ones, whenever the machine crashes', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), fc.array(fc.nat(12), { maxLength: 6 }), fc.boolean(), async (seed, steps, tears) => {
+      fc.property(fc.nat(), fc.array(fc.nat(12), { maxLength: 6 }), fc.boolean(), async (seed, steps, tears) => {
         const disk = new HandDisk(seed)
         if (tears) disk.platters.setFault({ kind: 'torn-write', atMs: 0, member: 'm1', rate: 1 }, true)
         const appended: string[] = []
@@ -191,7 +191,7 @@ describe('a record log', () => {
 
   it('opens any bytes at all as a log or as damaged, and never more than it was given', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), async (bytes) => {
+      fc.property(fc.uint8Array({ maxLength: 200 }), async (bytes) => {
         const disk = new HandDisk()
         const file = await disk.edge().open('log')
         await file.write(0, bytes)

@@ -21,7 +21,7 @@ const namedMax = 5
 /** @throws CardumenError `release-mismatch`, `cancelled`, and the errors of the server. */
 export async function raiseFormatIfStopped(transfer: Transfer, signal: Signal | undefined): Promise<void> {
   const startMs = performance.now()
-  for (let watchedMs = 0; watchedMs < watchMs; ) {
+  for (let watchedMs = 0; watchedMs < watchMs;) {
     if (signal?.aborted === true) throw new CardumenError('cancelled', `Opening ${transfer.label} was cancelled.`)
     watchedMs = performance.now() - startMs
     const rows = [...(await transfer.leasedRows(memberRows.prefix)), ...(await transfer.leasedRows(agentRows.prefix))]

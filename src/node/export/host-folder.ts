@@ -92,7 +92,7 @@ export class HostFolder {
       if (Math.abs(Date.now() - entry.changedUs / 1_000) < tickMs) await setTimeout(tickMs)
       await checkUnchanged(file, entry)
       const end = Math.min(entry.sizeBytes, offset + sizeBytes)
-      for (let at = offset; at < end; ) {
+      for (let at = offset; at < end;) {
         const piece = new Uint8Array(Math.min(pieceBytesMax, end - at))
         const { bytesRead } = await file.read(piece, 0, piece.length, at)
         if (bytesRead === 0) throw changed()

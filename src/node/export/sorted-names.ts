@@ -31,7 +31,7 @@ export class SortedNames {
   /** Yields names of rows. A listing from the start always reads the folder again. */
   async *of(folder: HostEntry, prefix: string, afterName: string): AsyncGenerator<string> {
     const id = `${folder.stamp}/${prefix}`
-    for (let after = keyOf(afterName); ; ) {
+    for (let after = keyOf(afterName); ;) {
       let batch = this.#batches.get(id)
       if (batch === undefined || after === '' || !covers(batch, after)) batch = await this.#scan(folder, prefix, after)
       this.#batches.delete(id)

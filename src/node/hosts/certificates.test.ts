@@ -31,7 +31,7 @@ test('a renewed certificate keeps its key and has another fingerprint', () => {
   assert.equal(fingerprintOf(read(host).raw), read(host).fingerprint256.replaceAll(':', '').toLowerCase())
 })
 
-test('any addresses and times are read back', () => {
+test('any addresses and times are read back', async () => {
   const atMs = fc.integer({ min: 0, max: 5_000_000_000 }).map((seconds) => seconds * 1_000)
   const [ips, domains] = [fc.array(fc.oneof(fc.ipV4(), fc.ipV6())), fc.array(fc.domain())]
   const property = fc.property(ips, domains, atMs, atMs, (numbers, names, fromMs, untilMs) => {
@@ -40,7 +40,7 @@ test('any addresses and times are read back', () => {
     for (const name of names) assert.equal(read(leaf).checkHost(name), name)
     assert.deepEqual(validityOf(leaf.certificate), { fromMs, untilMs })
   })
-  fc.assert(property, { numRuns: 30 })
+  await fc.assert(property, { numRuns: 30 })
 })
 
 test('a malformed address is refused', () => {

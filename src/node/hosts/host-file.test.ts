@@ -26,7 +26,7 @@ test('a host file of format 1 is read, and one of a newer format is refused as s
   assert.throws(() => parseHostFile('{ "format": 2 }', 'host.json'), { code: 'state-newer' })
 })
 
-test('a damaged host file is refused without showing its secrets', () => {
+test('a damaged host file is refused without showing its secrets', async () => {
   const json = JSON.stringify(host)
   const broken = fc.nat(json.length - 1).map((at) => `${json.slice(0, at)}\0${json.slice(at + 1)}`)
   const mistyped = fc
@@ -35,7 +35,7 @@ test('a damaged host file is refused without showing its secrets', () => {
     .filter((text) => text !== json)
   const isDiscreet = (error: unknown): boolean =>
     isCardumenError(error, 'state-damaged') && !inspect(error).includes('SECRET')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(broken, mistyped), (text) =>
       assert.throws(() => parseHostFile(text, 'host.json'), isDiscreet),
     ),

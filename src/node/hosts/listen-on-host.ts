@@ -25,7 +25,7 @@ export function parsePortRange(text: string): PortRange | undefined {
  */
 export async function listenOnHost(server: Server, address: string, ports = anyPort): Promise<number> {
   let host = isIP(address) !== 0 || address === 'localhost' ? address : undefined
-  for (let port = ports.last; port >= ports.first; ) {
+  for (let port = ports.last; port >= ports.first;) {
     try {
       await once(server.listen({ host, port, exclusive: true }), 'listening')
       // A failed accept affects one connection, which its client dials again; the server continues.

@@ -11,8 +11,8 @@ const tokens = fc.record(
   { noNullPrototype: true },
 )
 
-test('a token is one word for the shell, and survives being wrapped', () => {
-  fc.assert(
+test('a token is one word for the shell, and survives being wrapped', async () => {
+  await fc.assert(
     fc.property(tokens, (token) => {
       assert.match(tokenText(token), /^join:[\w-]+$/)
       assert.deepEqual(parseToken(tokenText(token).replaceAll(/.{40}/g, '$&\r\n ')), token)
@@ -20,8 +20,8 @@ test('a token is one word for the shell, and survives being wrapped', () => {
   )
 })
 
-test('a token that is cut off, or has a wrong character, is refused', () => {
-  fc.assert(
+test('a token that is cut off, or has a wrong character, is refused', async () => {
+  await fc.assert(
     fc.property(tokens.map(tokenText), fc.nat(), fc.stringMatching(/^\S$/), (text, index, character) => {
       const at = index % text.length
       fc.pre(text[at] !== character)
@@ -31,8 +31,8 @@ test('a token that is cut off, or has a wrong character, is refused', () => {
   )
 })
 
-test('the key that the engine stores does not unseal the credentials', () => {
-  fc.assert(
+test('the key that the engine stores does not unseal the credentials', async () => {
+  await fc.assert(
     fc.property(tokens, word, (token, text) => {
       const sealed = seal(tokenKey(token, 'seal'), text)
       assert.equal(unseal(tokenKey(token, 'seal'), sealed), text)

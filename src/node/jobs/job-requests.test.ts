@@ -35,15 +35,15 @@ const repeats = fc
   .map(([url, name, terms, calls]) => calls.map((args) => encode([url, name, args, ...terms])))
 
 describe('the reader of job requests', () => {
-  it('reads any sequence of requests as the codec does', () => {
-    fc.assert(
+  it('reads any sequence of requests as the codec does', async () => {
+    await fc.assert(
       fc.property(fc.array(repeats), (runs) => assertReadsLikeDecode(runs.flat())),
       { numRuns: isThorough ? 300 : 100 },
     )
   })
 
-  it('treats a damaged repeat as the codec does', () => {
-    fc.assert(
+  it('treats a damaged repeat as the codec does', async () => {
+    await fc.assert(
       fc.property(repeats, fc.nat(), fc.nat(255), (requests, index, byte) => {
         const good = requests[0] as Uint8Array
         const at = index % good.length

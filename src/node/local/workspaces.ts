@@ -5,7 +5,7 @@ import { attempt } from '../../base/thrown.ts'
 
 /** The root of the nearest workspace that lists this package, and does not exclude it. */
 export function workspaceRootOf(member: string): string | undefined {
-  for (let folder = member; folder !== dirname(folder); ) {
+  for (let folder = member; folder !== dirname(folder);) {
     folder = dirname(folder)
     if (!workspaceMembersOf(folder).includes(member)) continue
     const excluded = patternsOf(folder).flatMap((pattern) => (pattern.startsWith('!') ? pattern.slice(1) : []))

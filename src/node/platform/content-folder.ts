@@ -246,7 +246,7 @@ function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFi
   return {
     async read(offset, sizeBytes) {
       const bytes = plainView(Buffer.allocUnsafeSlow(sizeBytes))
-      for (let done = 0; done < sizeBytes; ) {
+      for (let done = 0; done < sizeBytes;) {
         const { bytesRead } = await handle.read(bytes, done, sizeBytes - done, offset + done).catch(fail)
         if (bytesRead === 0) return bytes.slice(0, done)
         done += bytesRead
@@ -254,7 +254,7 @@ function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFi
       return bytes
     },
     async write(offset, bytes) {
-      for (let done = 0; done < bytes.length; )
+      for (let done = 0; done < bytes.length;)
         done += (await handle.write(bytes, done, bytes.length - done, offset + done).catch(fail)).bytesWritten
     },
     sync: () => handle.sync().catch(fail),

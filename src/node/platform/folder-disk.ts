@@ -87,7 +87,7 @@ async function readFully(handle: FileHandle, offset: number, sizeBytes: number):
 }
 
 async function writeFully(handle: FileHandle, offset: number, bytes: Uint8Array): Promise<void> {
-  for (let written = 0; written < bytes.length; ) {
+  for (let written = 0; written < bytes.length;) {
     const { bytesWritten } = await handle.write(bytes, written, bytes.length - written, offset + written)
     written += bytesWritten
   }

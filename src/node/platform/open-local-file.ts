@@ -26,7 +26,7 @@ export async function openLocalFile(path: string): Promise<LocalFile> {
     version: `${versionOf(stats)} ${stats.ctimeNs}`,
     async *piecesFrom(offset) {
       const buffer = new Uint8Array(Math.max(pieceBytesMin, Math.min(pieceBytes, sizeBytes ?? pieceBytes)))
-      for (let at = offset; ; ) {
+      for (let at = offset; ;) {
         const { bytesRead } = await handle
           .read(buffer, 0, buffer.length, sizeBytes === undefined ? null : at)
           .catch(fail)

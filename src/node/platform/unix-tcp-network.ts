@@ -25,8 +25,7 @@ const loopback = '127.0.0.1'
  * `folder` comes from `openSocketFolder`. `reopen` creates it again after it was removed, perhaps in another location.
  */
 export type NetworkKind =
-  | { readonly kind: 'unix'; readonly folder: string; readonly reopen?: () => Promise<string> }
-  | { readonly kind: 'tcp' }
+  { readonly kind: 'unix'; readonly folder: string; readonly reopen?: () => Promise<string> } | { readonly kind: 'tcp' }
 
 export class UnixTcpNetwork implements Network {
   readonly #kind: NetworkKind

@@ -59,7 +59,7 @@ function readMessages(socket: Duplex, onMessage: (number: number, message: Uint8
   let target: Uint8Array = head
   let filled = 0
   socket.on('data', (chunk: Buffer) => {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const copied = chunk.copy(target, filled, at)
       at += copied
       filled += copied

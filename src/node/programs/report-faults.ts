@@ -44,7 +44,7 @@ function mayContinue(fault: UncaughtError): boolean {
   const line = Buffer.from(`${JSON.stringify(fault)}\n`)
   const answer = new Uint8Array(1)
   try {
-    for (let at = 0; at < line.length; ) at += blocking(deadline, () => writeSync(parentDescriptor, line, at))
+    for (let at = 0; at < line.length;) at += blocking(deadline, () => writeSync(parentDescriptor, line, at))
     return blocking(deadline, () => readSync(parentDescriptor, answer)) === 1 && answer[0] === continueByte
   } catch {
     return false

@@ -13,7 +13,7 @@ it("a member reaches the file that the kernel would find under the caller's moun
   const link = fc.tuple(fc.constantFrom('', '/no-such/first', '/no-such-second'), fc.constantFrom(...paths))
   const folder = { path: '/', mountPoint: '/no-such/first', otherMountPoints: ['/no-such-second'], callerMs: 0 }
   const read = (path: string): string | undefined => attempt(() => readFileSync(path, 'utf8'))
-  const property = fc.asyncProperty(fc.tuple(link, link, link), async (links) => {
+  const property = fc.property(fc.tuple(link, link, link), async (links) => {
     using stored = temporaryFolder()
     using model = temporaryFolder()
     for (const root of [stored.path, model.path]) {

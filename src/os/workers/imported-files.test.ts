@@ -31,13 +31,13 @@ const ignored = [
 ]
 
 describe('the imports of a module', () => {
-  it('are found in any mixture of statements and comments', () => {
+  it('are found in any mixture of statements and comments', async () => {
     const line = fc.tuple(
       fc.constantFrom(...counted, ...ignored),
       fc.stringMatching(/^[\w./@# -]{1,20}$/),
       fc.constantFrom('"', "'"),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(line), (lines) => {
         const source = lines.map(([form, name, quote]) => form.replace('NAME', quote + name + quote)).join('\n')
         assert.deepEqual(

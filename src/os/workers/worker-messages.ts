@@ -1,7 +1,6 @@
 /**
  * Messages between a worker thread and its owner: parcels whose id is the job's slot and whose label is one of these.
  */
-import type { MessagePort } from 'node:worker_threads'
 import { packParcels, type Parcel } from '../../base/parcels.ts'
 import type { Claims } from './slot-claims.ts'
 
@@ -54,10 +53,13 @@ export const parcelsWorthSending = 8
 const transferBytesMin = 65_536
 
 /** Sends the parcels as one message, an ArrayBuffer, and empties the list. */
-export function postParcels(to: Pick<MessagePort, 'postMessage'>, parcels: Parcel[]): void {
+export function postParcels(
+  to: { postMessage(value: ArrayBuffer, transfer: ArrayBuffer[]): void },
+  parcels: Parcel[],
+): void {
   const { buffer } = packParcels(parcels)
   parcels.length = 0
-  to.postMessage(buffer, buffer.byteLength < transferBytesMin ? undefined : [buffer])
+  to.postMessage(buffer, buffer.byteLength < transferBytesMin ? [] : [buffer])
 }
 
 /**

@@ -151,15 +151,15 @@ describe('in every run', () => {
     return bank
   }
 
-  it('all clients can finish in some order after every grant', () => {
-    fc.assert(
+  it('all clients can finish in some order after every grant', async () => {
+    await fc.assert(
       fc.property(claims, acts, (list, done) => play(claimed(list), done)),
       { numRuns: isThorough ? 500 : 150 },
     )
   })
 
-  it('nothing waits any more once all others have left', () => {
-    fc.assert(
+  it('nothing waits any more once all others have left', async () => {
+    await fc.assert(
       fc.property(claims, acts, (list, done) => {
         const bank = claimed(list)
         play(bank, done)
@@ -171,9 +171,9 @@ describe('in every run', () => {
     )
   })
 
-  it('a state is safe exactly if all clients can finish in some order', () => {
+  it('a state is safe exactly if all clients can finish in some order', async () => {
     const state = fc.tuple(amounts, fc.array(fc.tuple(amounts, amounts), { maxLength: 4 }))
-    fc.assert(
+    await fc.assert(
       fc.property(state, ([free, list]) => {
         const bank = bankOf({ x: 99, y: 99 })
         bank.free.splice(0, 2, free.x, free.y)

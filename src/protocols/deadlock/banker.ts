@@ -162,7 +162,7 @@ export function leave(bank: Bank, clientId: number): Changed {
 export function isSafe(bank: Bank, latest?: number): boolean {
   let free: readonly number[] = bank.free
   const remaining = new Set(bank.clients.keys())
-  for (let isMoving = true; isMoving && remaining.size > 0; ) {
+  for (let isMoving = true; isMoving && remaining.size > 0;) {
     isMoving = false
     for (const id of remaining) {
       const client = bank.clients.get(id)
@@ -179,7 +179,7 @@ export function isSafe(bank: Bank, latest?: number): boolean {
 /** Grants all waiting requests that can be granted, oldest first. */
 function grantWaiting(bank: Bank): readonly number[] {
   const granted: number[] = []
-  for (let at = 0; at < bank.waiting.length; ) {
+  for (let at = 0; at < bank.waiting.length;) {
     const next = bank.waiting[at]
     if (next === undefined || !isNextInLine(bank, next) || !tryGrant(bank, next)) {
       at++

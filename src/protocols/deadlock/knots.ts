@@ -104,7 +104,7 @@ export function knotsOf({ size, edges }: StuckGraph): readonly (readonly number[
       if (earliest[node] !== reachedAt[node]) continue
       // The open nodes from this one on are a component. A single node is a knot only if it waits for itself.
       const knot = open.at(-1) !== node || membersOf(edges, node).includes(node) ? knots++ : -1
-      for (let member = -1; member !== node; ) {
+      for (let member = -1; member !== node;) {
         member = open.pop() ?? node
         isOpen[member] = 0
         knotOf[member] = knot
@@ -158,7 +158,7 @@ function cycleFrom({ edges }: StuckGraph, start: number, knotOf: Int32Array, cam
 
 function wayTo(end: number, start: number, cameFrom: Int32Array): readonly number[] {
   const way = [end]
-  for (let node = end; node !== start; ) {
+  for (let node = end; node !== start;) {
     node = cameFrom[node] ?? start
     way.push(node)
   }

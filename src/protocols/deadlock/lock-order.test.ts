@@ -65,8 +65,8 @@ describe('an order that is learned', () => {
 describe('in every run', () => {
   const pairs = fc.array(fc.tuple(fc.nat(4), fc.nat(4)), { maxLength: 30 })
 
-  it('the allowed pairs never form a cycle', () => {
-    fc.assert(
+  it('the allowed pairs never form a cycle', async () => {
+    await fc.assert(
       fc.property(
         pairs,
         fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 5, maxLength: 5 }),

@@ -78,8 +78,8 @@ function leadsOn({ wait, resource: of, next }: Link, to: Link, graph: WaitGraph)
 
 describe('in every small graph', () => {
   for (const certainty of ['certain', 'suspected'] as const) {
-    it(`a party is stuck (${certainty}) exactly if no schedule brings it to its end`, caseOptions(), () => {
-      fc.assert(
+    it(`a party is stuck (${certainty}) exactly if no schedule brings it to its end`, caseOptions(), async () => {
+      await fc.assert(
         fc.property(graphs, (graph) => {
           assert.deepEqual(stuckIn(graph, certainty), stuckInEverySchedule(graph, certainty))
         }),
@@ -88,8 +88,8 @@ describe('in every small graph', () => {
     })
   }
 
-  it('a cycle that is named leads from each of its parties to the next, and back to the first', notQuick, () => {
-    fc.assert(
+  it('a cycle that is named leads from each of its parties to the next, and back to the first', notQuick, async () => {
+    await fc.assert(
       fc.property(graphs, (graph) => {
         for (const { cycle } of findDeadlocks(graph).deadlocks) {
           assert.ok(cycle.length > 0)
@@ -106,8 +106,8 @@ describe('in every small graph', () => {
     )
   })
 
-  it('a party that is certainly stuck is reported as deadlocked or stopped', notQuick, () => {
-    fc.assert(
+  it('a party that is certainly stuck is reported as deadlocked or stopped', notQuick, async () => {
+    await fc.assert(
       fc.property(graphs, (graph) => {
         const { deadlocks, stopped } = findDeadlocks(graph)
         const certain = deadlocks.filter((each) => each.certainty === 'certain')

@@ -43,7 +43,7 @@ export function onFollowerTick(state: State, sequencer: GroupMemberInfo, effects
 
 export function submit(state: State, sequencer: GroupMemberInfo, effects: Sink): void {
   const { outbox } = state
-  for (let bytes; outbox.submittedBytes < windowBytes && (bytes = outbox.messages[outbox.submitted]) !== undefined; ) {
+  for (let bytes; outbox.submittedBytes < windowBytes && (bytes = outbox.messages[outbox.submitted]) !== undefined;) {
     outbox.submittedBytes += sizeOf(bytes)
     send(state, sequencer, { kind: 'DATA', count: outbox.done + ++outbox.submitted, bytes }, effects)
   }

@@ -154,7 +154,7 @@ function orderView(state: State, sequencer: Sequencer, effects: Sink): void {
 /** Takes one message of each member in turn. A round is completed beyond the limit, so that no sender starves. */
 function orderMessages(state: State, { admitted }: Sequencer): void {
   const { log, outbox, counts, self } = state
-  for (let before = -1; before < lastOf(log) && hasRoom(state); ) {
+  for (let before = -1; before < lastOf(log) && hasRoom(state);) {
     before = lastOf(log)
     const ownCount = (counts.get(self) ?? 0) + 1
     const own = outbox.messages[ownCount - outbox.done - 1]

@@ -137,12 +137,12 @@ export function store({ log, counts }: State, entry: Entry): void {
 
 /** Stores those entries of a batch that continue the log. */
 export function storeBatch(state: State, after: number, entries: readonly Entry[]): void {
-  for (let entry; (entry = entries[lastOf(state.log) - after]) !== undefined; ) store(state, entry)
+  for (let entry; (entry = entries[lastOf(state.log) - after]) !== undefined;) store(state, entry)
 }
 
 export function deliver(state: State, effects: Sink): void {
   const { log, outbox } = state
-  for (let entry; state.delivered < state.accepted && (entry = entryAt(log, state.delivered + 1)) !== undefined; ) {
+  for (let entry; state.delivered < state.accepted && (entry = entryAt(log, state.delivered + 1)) !== undefined;) {
     if (entry.kind === 'message' && entry.sender === state.self) removeFirst(outbox)
     effects.outcome({ kind: 'deliver', number: ++state.delivered, entry })
   }

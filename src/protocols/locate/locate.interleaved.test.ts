@@ -44,8 +44,8 @@ function play(list: readonly (readonly [number, number])[]): Run {
 }
 
 describe('in every order of events', () => {
-  it('a port is located only where it was served', notQuick, () => {
-    fc.assert(
+  it('a port is located only where it was served', notQuick, async () => {
+    await fc.assert(
       fc.property(choices, (list) => {
         const { seekers, everServed } = play(list)
         for (const { outcome } of seekers.outcomes) {
@@ -56,8 +56,8 @@ describe('in every order of events', () => {
     )
   })
 
-  it('each question has at most one end, and exactly one once its search has run', notQuick, () => {
-    fc.assert(
+  it('each question has at most one end, and exactly one once its search has run', notQuick, async () => {
+    await fc.assert(
       fc.property(choices, (list) => {
         const { seekers, requests } = play(list)
         seekers.settle(() => seekers.states.every(({ searches }) => searches.size === 0))

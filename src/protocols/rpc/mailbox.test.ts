@@ -98,7 +98,7 @@ it('a handler that works for a caller which has died keeps its slot until it end
   assert.deepEqual(order(stage), ['a0', 'c0'])
 })
 
-it('whatever two callers send, ask for, or give up, the counts of the mailbox hold and every handler is used', () => {
+it('whatever two callers send, ask for, or give up, the counts of the mailbox hold and every handler is used', async () => {
   const action = fc.record({
     from: fc.constantFrom('a', 'c'),
     slot: fc.nat({ max: 5 }),
@@ -106,7 +106,7 @@ it('whatever two callers send, ask for, or give up, the counts of the mailbox ho
     priority: fc.nat({ max: 3 }),
     sizeBytes: fc.nat({ max: 60 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), fc.constantFrom(1, 3, 8), (actions, concurrency) => {
       const stage = crowd({ concurrency, mailboxMax: 4, handlerMs: 10 }, { mailboxBytesMax: 100 })
       let [now, sequence] = [0, 0]

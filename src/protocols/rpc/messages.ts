@@ -148,13 +148,7 @@ export interface Served extends CallNumber {
 }
 
 export type FailureCode =
-  | 'timed-out'
-  | 'cancelled'
-  | 'try-again'
-  | 'address-unknown'
-  | 'member-died'
-  | 'unreachable'
-  | 'reply-lost'
+  'timed-out' | 'cancelled' | 'try-again' | 'address-unknown' | 'member-died' | 'unreachable' | 'reply-lost'
 
 export type Outcome =
   | { readonly kind: 'completed'; readonly token: number; readonly status: 'ok' | 'failed'; readonly body: Uint8Array }

@@ -205,7 +205,7 @@ describe('the scheduler', () => {
       assert.equal(JSON.stringify([...machine.state.tasks.values()]), before)
     })
 
-  it('keeps its invariants for any calls, under every rule', () => {
+  it('keeps its invariants for any calls, under every rule', async () => {
     const number = fc.integer({ min: 1, max: 6 })
     const told = fc.oneof(
       fc.record({
@@ -224,7 +224,7 @@ describe('the scheduler', () => {
       fc.integer({ min: 0, max: 40 }),
     )
     const preemption = fc.constantFrom('at-once' as const, 'at-offers' as const)
-    fc.assert(
+    await fc.assert(
       fc.property(
         ...[fc.constantFrom(...ruleNames), number, preemption, fc.array(told, { maxLength: 60 })],
         (rule, cores, when, calls) => {

@@ -159,9 +159,9 @@ describe('every program', () => {
   for (const program of programs) {
     const most = Math.min(program.customersMax, 4)
 
-    it(`keeps all but one out, in whatever order accesses follow each other: ${program.name}`, () => {
+    it(`keeps all but one out, in whatever order accesses follow each other: ${program.name}`, async () => {
       const order = fc.array(fc.integer({ min: 1, max: most }), { maxLength: 400 })
-      fc.assert(fc.property(order, (customers) => assertExcludes(new Played(program, most), customers)))
+      await fc.assert(fc.property(order, (customers) => assertExcludes(new Played(program, most), customers)))
     })
 
     it(`says in words where a customer is: ${program.name}`, () => {
@@ -169,13 +169,13 @@ describe('every program', () => {
     })
   }
 
-  it('that is broken is caught by the same orders', () => {
+  it('that is broken is caught by the same orders', async () => {
     const order = fc.array(fc.integer({ min: 1, max: 2 }), { minLength: 100, maxLength: 400 })
-    const found = fc.check(
+    const found = fc.assert(
       fc.property(order, (customers) => assertExcludes(new Played(bakeryWithoutChoosing, 2), customers)),
       { seed: 1, numRuns: 2_000 },
     )
-    assert.equal(found.failed, true)
+    await assert.rejects(found, /Property failed/)
   })
 })
 

@@ -205,7 +205,7 @@ class GroupsRun extends SystemRun<GroupsVariant> {
 
   async #expectSoon(condition: () => boolean, otherwise: string): Promise<boolean> {
     const { world } = this
-    for (const endMs = world.nowMs + settleMs; !condition() && world.nowMs < endMs; ) await world.sleep(100)
+    for (const endMs = world.nowMs + settleMs; !condition() && world.nowMs < endMs;) await world.sleep(100)
     world.expect(condition(), 'progress', otherwise)
     return condition()
   }

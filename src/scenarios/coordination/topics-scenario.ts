@@ -71,7 +71,7 @@ class TopicsRun extends SystemRun {
     const order = (await this.expectAnywhere('reading the topic', (system) => this.#readAll(system))) ?? []
     const stored = order.flatMap((number) => this.#messages[number] ?? [])
     const isDrained = (): boolean => stored.every(({ finished }) => finished.size === subscriptions.length)
-    for (const endMs = world.nowMs + drainMs; !isDrained() && world.nowMs < endMs; ) await world.sleep(500)
+    for (const endMs = world.nowMs + drainMs; !isDrained() && world.nowMs < endMs;) await world.sleep(500)
     world.expect(isDrained(), 'at-least-once', 'a subscription never finished a message of the topic')
     this.#checkLog(order)
     for (const name of subscriptions) this.#checkOrder(name, stored)
@@ -113,7 +113,7 @@ class TopicsRun extends SystemRun {
     const handled = new Set<number>()
     const expectHandled = async (text: string, isDue: (value: number) => boolean): Promise<void> => {
       const isDone = (): boolean => values.every((value) => handled.has(value) || !isDue(value))
-      for (const endMs = world.nowMs + 30_000; !isDone() && world.nowMs < endMs; ) await world.sleep(200)
+      for (const endMs = world.nowMs + 30_000; !isDone() && world.nowMs < endMs;) await world.sleep(200)
       world.expect(isDone(), 'done-or-reported', text)
     }
     const consume = (topic: typeof Flood): (() => Promise<unknown>) => {

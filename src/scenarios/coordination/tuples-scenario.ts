@@ -43,7 +43,7 @@ class TuplesRun extends SystemRun {
     await this.#killWorker()
     const results = await world.on('m1', async (system) => {
       const space = spaceOf(system)
-      for (let task; (task = await space.tryIn({ kind: 'task' })); ) await task.done({ ...task.tuple, kind: 'result' })
+      for (let task; (task = await space.tryIn({ kind: 'task' }));) await task.done({ ...task.tuple, kind: 'result' })
       const numbers: number[] = []
       for (let result; (result = await space.tryIn({})); await result.done()) numbers.push(result.tuple.number)
       return numbers

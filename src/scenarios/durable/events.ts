@@ -126,7 +126,7 @@ class EventsRun extends SystemRun {
         throw error
       }
     }
-    for (let isOver = false; !isOver; ) isOver = await this.insist(readSome)
+    for (let isOver = false; !isOver;) isOver = await this.insist(readSome)
     return events
   }
 

@@ -206,7 +206,7 @@ class PoolRun extends SystemRun {
   async #awaitSuccess(key: string): Promise<void> {
     const { after } = this.#jobOf(key)
     if (after !== undefined) await this.#awaitSuccess(after)
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       await this.#awaitEnd(key)
       isDone = await this.insist(async (system) => {
         const now = await findDetached(system, key)
@@ -318,7 +318,7 @@ class PoolRun extends SystemRun {
   /** Waits for the run, and then checks all rows of the pool. */
   async #awaitEnd(key: string): Promise<void> {
     this.#awaited.add(key)
-    for (let hasEnded = false; !hasEnded; )
+    for (let hasEnded = false; !hasEnded;)
       hasEnded = await this.insist(async (system) => {
         await system.runs.get(key).result().catch(tolerate)
         return (await findDetached(system, key))?.hasEnded === true

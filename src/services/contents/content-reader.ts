@@ -166,7 +166,7 @@ export async function* readAhead(
 ): AsyncGenerator<Uint8Array> {
   const ahead: Promise<Uint8Array>[] = []
   try {
-    for (let next = first; next < end || ahead.length > 0; ) {
+    for (let next = first; next < end || ahead.length > 0;) {
       throwIfCancelled(signal)
       while (next < end && ahead.length < blocksInFlightMax) {
         const reading = read(next++)

@@ -88,7 +88,7 @@ export class Upload {
     const { partBytes } = this.store
     if (this.sizeBytes + bytes.length > uploadBytesMax)
       throw new CardumenError('too-large', `A file in a shared store can have at most ${uploadBytesMax} bytes.`)
-    for (let start = 0; start < bytes.length; ) {
+    for (let start = 0; start < bytes.length;) {
       if (this.#tailBytes === partBytes) await this.#sendPart()
       const piece = bytes.subarray(start, start + partBytes - this.#tailBytes)
       start += piece.length

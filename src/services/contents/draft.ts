@@ -73,7 +73,7 @@ export class Draft {
    */
   append(bytes: Uint8Array): Promise<void> {
     return this.#alone(async () => {
-      for (let start = 0; start < bytes.length; ) {
+      for (let start = 0; start < bytes.length;) {
         const piece = bytes.subarray(start, start + blockBytes - this.#tailBytes)
         start += piece.length
         if (piece.length === blockBytes) await this.#addBlock(piece)

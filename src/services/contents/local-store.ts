@@ -88,7 +88,7 @@ export class LocalStore {
 
   /** Stages and installs. */
   async write(digest: string, bytes: Uint8Array): Promise<void> {
-    for (let isInstalled = false; !isInstalled; )
+    for (let isInstalled = false; !isInstalled;)
       isInstalled = await this.install((await this.stage(digest, bytes, true)).name, digest)
   }
 
@@ -236,7 +236,7 @@ export class LocalStore {
   async #computeSums(file: OpenFile, digest: string, signal?: Signal): Promise<Sums | undefined> {
     const hash = this.files.newHash()
     const sums: number[] = []
-    for (let isWhole = true; isWhole; ) {
+    for (let isWhole = true; isWhole;) {
       throwIfCancelled(signal)
       const bytes = await file.read(sums.length * blockBytes, blockBytes)
       hash.update(bytes)

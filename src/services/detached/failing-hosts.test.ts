@@ -13,7 +13,7 @@ const someHosts = fc.shuffledSubarray(names, { minLength: 1 })
 it('a retry takes its named host, or one where it has not failed, or else the one of its oldest failure', async () => {
   const named = fc.option(fc.constantFrom(...names), { nil: undefined, freq: 2 })
   await fc.assert(
-    fc.asyncProperty(someHosts, someHosts, named, async (able, failedOn, on) => {
+    fc.property(someHosts, someHosts, named, async (able, failedOn, on) => {
       const find = async (where: Where): Promise<string[]> => {
         const found = able.filter((host) => host === (where.on ?? host) && !where.failedOn?.includes(host))
         if (found.length === 0) throw new CardumenError('executable-unavailable', 'No host can run it.')
@@ -30,8 +30,8 @@ it('a retry takes its named host, or one where it has not failed, or else the on
   )
 })
 
-it('a broken host is named, and no host is blamed for broken items', () => {
-  fc.assert(
+it('a broken host is named, and no host is blamed for broken items', async () => {
+  await fc.assert(
     fc.property(fc.subarray(names), fc.nat(30), fc.nat(3), (broken, brokenItems, retries) => {
       const records: HostRecord[] = []
       for (let item = 0; item < 40; item++) {

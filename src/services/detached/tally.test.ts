@@ -4,8 +4,8 @@ import { it } from 'node:test'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { countEnd, isComplete, newTally, takeItem, tallyForRetry } from './tally.ts'
 
-it('each round takes exactly the items that have not succeeded, and reports the lowest failure', () => {
-  fc.assert(
+it('each round takes exactly the items that have not succeeded, and reports the lowest failure', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(3), { minLength: 1, maxLength: 40, size: 'max' }), (failures) => {
       let tally = newTally(failures.length)
       const leftIn = (round: number): number[] => failures.flatMap((count, index) => (count >= round ? index + 1 : []))

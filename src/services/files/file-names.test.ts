@@ -41,11 +41,11 @@ describe('the name of a file', () => {
       assert.equal(fileNameOf(rowName), rowName)
   })
 
-  it('comes back exactly from a valid row name', slow, () => {
+  it('comes back exactly from a valid row name', slow, async () => {
     const tricky = fc.constantFrom(...'%{}25A. =<eсяαµ한ᄒ❤'.split(''), '%{25}', '\u0301', '\u0338', '\u1161', '\ufe0f')
     const unit = fc.oneof(tricky, tricky, fc.string({ unit: anyCharacter, minLength: 1, maxLength: 1 }))
     const names = fc.string({ unit, minLength: 1, maxLength: 20 }).filter((name) => !/^\.\.?$|[/\0]/.test(name))
-    fc.assert(
+    await fc.assert(
       fc.property(names, (name) => isName(rowNameOf(name)) && fileNameOf(rowNameOf(name)) === name),
       { numRuns: 1_000 },
     )

@@ -126,7 +126,7 @@ export class Slots {
     send = (slot: Slot): Promise<number> => this.#send(slot, capability, masksMax),
   ): Promise<number> {
     const doubts: CardumenError[] = []
-    for (let slot = first; ; ) {
+    for (let slot = first; ;) {
       const { found, folder } = slot
       let failure: CardumenError
       try {

@@ -26,7 +26,7 @@ for (const [kind, call, code] of [
 it('a folder keeps its inode number under every name and in every mount, and no other folder gets it', async () => {
   const name = fc.constantFrom('x', 'y', 'z')
   const step = fc.record({ name, other: name, by: fc.constantFrom('a', 'b'), forgets: fc.boolean() })
-  const holds = fc.asyncProperty(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) =>
+  const holds = fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) =>
     playTwoMounts(async ({ a, b }) => {
       const numbers = new Map<string, number>()
       const used = new Set<number>()

@@ -74,7 +74,7 @@ const step = fc.record({
 })
 
 it('undelete gives the contents that a name had before its last save or removal', async () => {
-  const holds = fc.asyncProperty(fc.array(step, { minLength: 40, maxLength: 60 }), (steps) =>
+  const holds = fc.property(fc.array(step, { minLength: 40, maxLength: 60 }), (steps) =>
     playTwoMounts(async ({ system: { files }, ...kernels }) => {
       const present = new Map<string, string>()
       /** The contents that each name has lost last, unless they have been brought back since. */

@@ -98,10 +98,7 @@ interface FileState {
 
 /** `status` is a folder or file of /system. `other` is an object that is neither a file nor a folder. */
 type State =
-  | FolderState
-  | FileState
-  | { readonly kind: 'status'; readonly path: readonly string[] }
-  | { readonly kind: 'other' }
+  FolderState | FileState | { readonly kind: 'status'; readonly path: readonly string[] } | { readonly kind: 'other' }
 
 export type FolderInode = Common & FolderState
 export type FileInode = Common & FileState

@@ -71,7 +71,7 @@ it('a mount shows what one without a memory shows, and within 31 seconds if no r
   const name = fc.constantFrom('x', 'y', 'z', 'inner/x')
   const kinds = ['put', 'remove', 'write', 'unlink', 'link', 'rename', 'time', 'masks', 'setModified', 'lost'] as const
   const step = fc.record({ kind: fc.constantFrom(...kinds), name, other: name, number: fc.nat(1_000) })
-  const holds = fc.asyncProperty(fc.array(step, { minLength: 15, maxLength: 15 }), (steps) =>
+  const holds = fc.property(fc.array(step, { minLength: 15, maxLength: 15 }), (steps) =>
     playTwoMounts(async ({ world, system: { files, directory }, a, b }) => {
       await files.put('/top/inner/x', '', { parents: true })
       await write(a, '/top/x', '')

@@ -24,7 +24,7 @@ function contentsOf(changes: Changes, base: Uint8Array): Buffer {
   return read
 }
 
-it('changes give the bytes of a plain file, also from a journal whose last record is cut short', () => {
+it('changes give the bytes of a plain file, also from a journal whose last record is cut short', async () => {
   using folder = temporaryFolder()
   const path = `${folder.path}/journal`
   const holds = fc.property(bytes, fc.array(change, { maxLength: 20 }), fc.nat(24), (base, steps, tornBytes) => {
@@ -54,5 +54,5 @@ it('changes give the bytes of a plain file, also from a journal whose last recor
       changes.discard()
     }
   })
-  fc.assert(holds, { numRuns: isThorough ? 150 : 75 })
+  await fc.assert(holds, { numRuns: isThorough ? 150 : 75 })
 })

@@ -11,9 +11,9 @@ import { capabilitiesMax, capabilitiesText, capabilitySet, parseCapabilities } f
 const names = fc.stringMatching(/^[A-Za-z][A-Za-z0-9_-]{0,12}$/)
 
 describe('the capabilities of a process', () => {
-  it('are the same after they went through the variable', () => {
+  it('are the same after they went through the variable', async () => {
     const entries = fc.uniqueArray(fc.tuple(names, fc.nat()), { selector: ([name]) => name, maxLength: 20 })
-    fc.assert(
+    await fc.assert(
       fc.property(entries, (given) => {
         const set = capabilitySet(Object.fromEntries(given.map(([name, object]) => [name, capabilityOf(object)])))
         const read = parseCapabilities(capabilitiesText(set))
@@ -63,10 +63,10 @@ describe('the capabilities of a process', () => {
     assert.throws(() => capabilitiesText(wide), { code: 'too-large' })
   })
 
-  it('that are damaged are refused with an error that repeats nothing of them', () => {
+  it('that are damaged are refused with an error that repeats nothing of them', async () => {
     const text = capabilitiesText(capabilitySet({ root: capabilityOf(1), other: capabilityOf(2) }))
     const positions = fc.nat({ max: text.length - 1 })
-    fc.assert(
+    await fc.assert(
       fc.property(positions, fc.constantFrom('', ' ', '=', 'A', '!'), (at, change) => {
         const damaged = text.slice(0, at) + change + text.slice(at + 1)
         try {

@@ -20,8 +20,8 @@ const demands: fc.Arbitrary<Demand> = fc.record({
 const crowds = fc.array(demands, { minLength: 12, maxLength: 20 })
 
 describe('the room of a pool', () => {
-  it('is never given twice in a slice, and every gang runs in some slice', () => {
-    fc.assert(
+  it('is never given twice in a slice, and every gang runs in some slice', async () => {
+    await fc.assert(
       fc.property(pools, crowds, (capacities, crowd) => {
         const reservations: Reservation[] = []
         for (const [index, demand] of crowd.entries()) {
@@ -46,8 +46,8 @@ describe('the room of a pool', () => {
     )
   })
 
-  it('is found for a gang exactly if some choice of hosts fits', () => {
-    fc.assert(
+  it('is found for a gang exactly if some choice of hosts fits', async () => {
+    await fc.assert(
       fc.property(pools, demands, (capacities, demand) => {
         const { needs, hosts, perHost = Infinity } = demand
         const fits = (choice: readonly string[]) =>
@@ -67,8 +67,8 @@ describe('the room of a pool', () => {
     )
   })
 
-  it('is kept for a waiting request, however many come after it', () => {
-    fc.assert(
+  it('is kept for a waiting request, however many come after it', async () => {
+    await fc.assert(
       fc.property(pools, demands, crowds, (capacities, first, crowd) => {
         const reservations: Allocation[] = []
         fc.pre(allocate(first, { capacities, reservations, ahead: [] }) !== undefined)

@@ -12,7 +12,7 @@ const sliceMs = 250
 
 it('each host runs the gang of the present slice as soon as its timer fires, however late that is', async () => {
   const delays = fc.array(fc.nat(4 * sliceMs), { minLength: 6, maxLength: 12 })
-  const property = fc.asyncProperty(fc.integer({ min: 2, max: 4 }), delays, async (count, lateMs) => {
+  const property = fc.property(fc.integer({ min: 2, max: 4 }), delays, async (count, lateMs) => {
     const rows = [...Array(count).keys()]
     const entries = rows.map((row) => {
       const shares = hosts.map((host) => ({ host, hostCores: 1, attempt: `${host}${row}` }))

@@ -49,7 +49,7 @@ class Model {
   tick(people: readonly Person[]): void {
     this.#now++
     this.reservations = this.reservations.filter(({ endsAt }) => endsAt > this.#now)
-    for (let hasStarted = true; hasStarted; ) hasStarted = people.some((person) => this.ask(person))
+    for (let hasStarted = true; hasStarted;) hasStarted = people.some((person) => this.ask(person))
   }
 
   programsOf(user: string): number {
@@ -58,9 +58,9 @@ class Model {
 }
 
 describe('the next program', () => {
-  it('is that of the person who holds least, however long their items take', () => {
+  it('is that of the person who holds least, however long their items take', async () => {
     const durations = fc.array(fc.constantFrom(1, 2, 7, 20), { minLength: 2, maxLength: 3 })
-    fc.assert(
+    await fc.assert(
       fc.property(pools, durations, (hosts, all) => {
         const model = new Model(hosts)
         const people = all.map((seconds, index) => ({ user: `p${index}`, seconds }))
@@ -76,9 +76,9 @@ describe('the next program', () => {
     )
   })
 
-  it('is that of the person who holds fewer cores, counting every rank of a gang', () => {
+  it('is that of the person who holds fewer cores, counting every rank of a gang', async () => {
     const holding = fc.record({ ranks: between(1, 4), cores: between(1, 3) })
-    fc.assert(
+    await fc.assert(
       fc.property(holding, holding, (ana, bob) => {
         const [ofAna, ofBob] = [ana.ranks * ana.cores, bob.ranks * bob.cores]
         fc.pre(ofAna !== ofBob)
@@ -107,8 +107,8 @@ describe('the next program', () => {
     assert.equal(holders.join(''), 'aabcabc')
   })
 
-  it('is at last a gang or a large request, whatever else its person holds', () => {
-    fc.assert(
+  it('is at last a gang or a large request, whatever else its person holds', async () => {
+    await fc.assert(
       fc.property(pools, fc.nat(), between(1, 3), fc.boolean(), (hosts, seed, seconds, isGang) => {
         const model = new Model(isGang ? hosts : [hosts.reduce((sum, cores) => sum + cores)])
         const kept = seed % (model.cores - 1)

@@ -143,9 +143,9 @@ const drawn = fc.record({
 })
 
 describe('sequential and PRAM consistency', () => {
-  it('agree with trying every order', slow, () => {
+  it('agree with trying every order', slow, async () => {
     const seen = new Map<string, number>()
-    fc.assert(
+    await fc.assert(
       fc.property(drawn, ({ model: name, seed, swaps }) => {
         const model = modelOf(name)
         const history = pairEvents(
@@ -193,9 +193,9 @@ function isCausalMemory(all: readonly Access[]): boolean {
 }
 
 describe('causal consistency', () => {
-  it('holds wherever sequential consistency does, and is broken by some mutations', slow, () => {
+  it('holds wherever sequential consistency does, and is broken by some mutations', slow, async () => {
     let broken = 0
-    fc.assert(
+    await fc.assert(
       fc.property(drawn, ({ seed, swaps }) => {
         const register = modelOf('register')
         const history = pairEvents(
@@ -215,12 +215,12 @@ describe('causal consistency', () => {
     assert.ok(broken > 20, String(broken))
   })
 
-  it('agrees with trying every order for each process, and so implies PRAM', slow, () => {
+  it('agrees with trying every order for each process, and so implies PRAM', slow, async () => {
     const accesses = fc.array(fc.tuple(fc.nat(2), fc.constantFrom('x', 'y'), fc.option(fc.nat(8), { freq: 2 })), {
       minLength: 5,
       maxLength: 9,
     })
-    const verdicts = fc.sample(accesses, isThorough ? 20_000 : 2_000).map((drawn) => {
+    const verdicts = (await fc.sample(accesses, { numRuns: isThorough ? 20_000 : 2_000 })).map((drawn) => {
       const all = drawn.map(([process, key, pick], at) => {
         const values = drawn.flatMap(([, other, is], value) => (other === key && is === null ? [value] : []))
         return {

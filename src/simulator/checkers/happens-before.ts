@@ -144,7 +144,7 @@ function refused(claim: string, reason: string): CardumenError {
  */
 function setClocks(processes: readonly (readonly Node[])[]): Node | undefined {
   const positions = processes.map(() => 0)
-  for (let isMoved = true; isMoved; ) {
+  for (let isMoved = true; isMoved;) {
     isMoved = false
     for (const [process, nodes] of processes.entries()) {
       for (let node = nodes[positions[process] ?? 0]; node !== undefined; node = nodes[positions[process] ?? 0]) {

@@ -233,9 +233,9 @@ function mutated(events: readonly HistoryEvent[], mutations: readonly (readonly 
 }
 
 describe('the search', () => {
-  it('agrees with trying every order, on right histories and on mutated ones', slow, () => {
+  it('agrees with trying every order, on right histories and on mutated ones', slow, async () => {
     const seen = { held: 0, broken: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(small, ({ model, seed, mutations }) => {
         const right = randomHistory(model, { seed, operations: 7, processes: 3, keys: 1, unknown: 0.25, values: 3 })
         const history = pairEvents(mutated(right, mutations), modelOf(model))
@@ -249,8 +249,8 @@ describe('the search', () => {
     assert.ok(seen.held > 80 && seen.broken > 80, JSON.stringify(seen))
   })
 
-  it('shows a minimal part that is a violation by itself', () => {
-    fc.assert(
+  it('shows a minimal part that is a violation by itself', async () => {
+    await fc.assert(
       fc.property(small, ({ model, seed, mutations }) => {
         const right = randomHistory(model, { seed, operations: 12, processes: 3, keys: 2, unknown: 0.1, values: 4 })
         const history = pairEvents(mutated(right, mutations), modelOf(model))
@@ -280,10 +280,10 @@ describe('the search', () => {
     }
   })
 
-  it('agrees with trying every order if most outcomes are unknown', slow, () => {
+  it('agrees with trying every order if most outcomes are unknown', slow, async () => {
     const seen = { held: 0, broken: 0 }
     const drawn = fc.record({ ...draw, model: fc.constantFrom<ModelName>('register', 'kv', 'counter') })
-    fc.assert(
+    await fc.assert(
       fc.property(drawn, ({ model, seed, mutations }) => {
         const right = randomHistory(model, { seed, operations: 8, processes: 4, keys: 1, unknown: 0.6, values: 3 })
         const history = pairEvents(mutated(right, mutations), modelOf(model))
@@ -313,7 +313,7 @@ describe('the search', () => {
   it(
     'agrees with trying every order of a fifo and of a counter, with equal values, many unknown outcomes and negative sums',
     slow,
-    () => {
+    async () => {
       const seen = { held: 0, broken: 0 }
       const drawn = fc.record({
         ...draw,
@@ -323,7 +323,7 @@ describe('the search', () => {
         values: fc.integer({ min: 1, max: 6 }),
         takesAway: fc.boolean(),
       })
-      fc.assert(
+      await fc.assert(
         fc.property(drawn, ({ model, seed, mutations, takesAway, ...shape }) => {
           const right = randomHistory(model, { seed, operations: 7, keys: 1, ...shape })
           const signed = right.map((each) =>

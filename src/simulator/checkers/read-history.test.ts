@@ -104,10 +104,10 @@ describe('a history is read', () => {
     assert.deepEqual([get?.type, get?.key, get?.result], ['ok', 'x', null])
   })
 
-  it('the same however its text is cut', () => {
+  it('the same however its text is cut', async () => {
     const events = randomHistory('kv', { seed: 4, operations: 30, processes: 4, keys: 3, unknown: 0.2 })
     const text = events.map((each) => JSON.stringify(each)).join('\n')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 60 }), (sizes) => {
         const reader = new HistoryReader(modelOf('kv'))
         let at = 0
@@ -121,8 +121,8 @@ describe('a history is read', () => {
     )
   })
 
-  it('or refused with its code, whatever the text', () => {
-    fc.assert(
+  it('or refused with its code, whatever the text', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.string(),

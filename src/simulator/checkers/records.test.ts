@@ -136,9 +136,9 @@ describe('records', () => {
     })
   }
 
-  it('of a right delivery hold, and any swap, repetition or omission among them is reported', () => {
+  it('of a right delivery hold, and any swap, repetition or omission among them is reported', async () => {
     const messages = Array.from({ length: 12 }, (_, index) => `n${index}`)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(10), fc.constantFrom('swap', 'repeat', 'omit'), (at, how) => {
         const wrong = [...messages]
         const [one = '', other = ''] = wrong.slice(at, at + 2)

@@ -22,7 +22,7 @@ export function shrinkPart(
     const before = part.length
     let groups = model.droppable(part)
     for (let size = groups.length; size >= 1; size = Math.floor(size / 2)) {
-      for (let at = 0; at < groups.length && checks < checksMax; ) {
+      for (let at = 0; at < groups.length && checks < checksMax;) {
         const dropped = new Set(groups.slice(at, at + size).flat())
         const smaller = part.filter((each) => !dropped.has(each))
         checks++

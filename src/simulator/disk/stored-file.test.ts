@@ -25,8 +25,8 @@ function after(changes: readonly (number | { offset: number; bytes: Uint8Array }
 const contents = (file: StoredFile): number[] => [...file.read(0, 1_000)]
 
 describe('a stored file', () => {
-  it('keeps synced changes over a crash, a prefix of the others, and at most a part of the next write', () => {
-    fc.assert(
+  it('keeps synced changes over a crash, a prefix of the others, and at most a part of the next write', async () => {
+    await fc.assert(
       fc.property(
         fc.array(change, { size: 'max', maxLength: 12 }),
         fc.nat(12),
@@ -62,8 +62,8 @@ describe('a stored file', () => {
     )
   })
 
-  it('shows only what was synced after the rest was dropped', () => {
-    fc.assert(
+  it('shows only what was synced after the rest was dropped', async () => {
+    await fc.assert(
       fc.property(fc.array(change, { size: 'max', maxLength: 12 }), fc.nat(12), (changes, syncs) => {
         const file = new StoredFile()
         for (const each of changes) file.change(each)

@@ -6,8 +6,8 @@ import { OrderedKeys } from './ordered-keys.ts'
 
 const key = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 6 })
 
-it('keys come in the order of their UTF-8 bytes, whatever was added and removed', () => {
-  fc.assert(
+it('keys come in the order of their UTF-8 bytes, whatever was added and removed', async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(key),
       fc.array(key),

@@ -95,7 +95,7 @@ async function readAll(
   seen: Written[],
   watching: { isDone: boolean },
 ): Promise<void> {
-  for (let from = 1; !watching.isDone; ) {
+  for (let from = 1; !watching.isDone;) {
     try {
       for await (const batch of engine.watch('', { from: revisionOf(from) })) {
         for (const change of batch.changes)

@@ -53,7 +53,7 @@ export class VirtualWatch implements AsyncIterator<WatchBatch, undefined> {
   }
 
   async *#read(log: ChangeLog, isWatched: Filter, from: number): AsyncGenerator<WatchBatch, undefined> {
-    for (let next = from; this.#engine.watches.has(this); ) {
+    for (let next = from; this.#engine.watches.has(this);) {
       if (!log.reaches(next)) {
         this.end()
         throw new CardumenError('compacted', `changes from revision ${next} on are no longer kept`)

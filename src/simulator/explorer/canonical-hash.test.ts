@@ -26,15 +26,19 @@ const { data } = fc.letrec((tie) => {
 
 describe('the canonical hash', () => {
   for (const isSorted of [true, false])
-    it(`is equal exactly where the text is, with collections ${isSorted ? 'sorted' : 'as inserted'}`, notQuick, () => {
-      const swapped = new Map(Object.entries({ m1: 'm2', m2: 'm1' }))
-      const values = fc.sample(data, { seed: 1, numRuns: isThorough ? 5_000 : 1_500 })
-      const forms = [undefined, swapped].flatMap((renamed) => {
-        const hash = new CanonicalHash({ renamed, isSorted })
-        return values.map((value) => [canonicalText(value, { renamed, isSorted }), JSON.stringify(hash.of(value))])
-      })
-      const distinct = new Set(forms.map(String)).size
-      assert.equal(new Set(forms.map(([text]) => text)).size, distinct)
-      assert.equal(new Set(forms.map(([, hash]) => hash)).size, distinct)
-    })
+    it(
+      `is equal exactly where the text is, with collections ${isSorted ? 'sorted' : 'as inserted'}`,
+      notQuick,
+      async () => {
+        const swapped = new Map(Object.entries({ m1: 'm2', m2: 'm1' }))
+        const values = await fc.sample(data, { seed: 1, numRuns: isThorough ? 5_000 : 1_500 })
+        const forms = [undefined, swapped].flatMap((renamed) => {
+          const hash = new CanonicalHash({ renamed, isSorted })
+          return values.map((value) => [canonicalText(value, { renamed, isSorted }), JSON.stringify(hash.of(value))])
+        })
+        const distinct = new Set(forms.map(String)).size
+        assert.equal(new Set(forms.map(([text]) => text)).size, distinct)
+        assert.equal(new Set(forms.map(([, hash]) => hash)).size, distinct)
+      },
+    )
 })

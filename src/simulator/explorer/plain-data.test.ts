@@ -20,8 +20,8 @@ const plain = fc.letrec((tie) => ({
 })).value
 const sorted = { renamed: undefined, isSorted: true }
 
-test('a copy equals its original, and has the same canonical text', () => {
-  fc.assert(
+test('a copy equals its original, and has the same canonical text', async () => {
+  await fc.assert(
     fc.property(plain, (value) => {
       const copy = clonePlain(value)
       assert.deepEqual(copy, value)
@@ -30,8 +30,8 @@ test('a copy equals its original, and has the same canonical text', () => {
   )
 })
 
-test('different data have different canonical texts', () => {
-  fc.assert(
+test('different data have different canonical texts', async () => {
+  await fc.assert(
     fc.property(plain, plain, (left, right) => {
       const isEqual = canonicalText(left, sorted) === canonicalText(right, sorted)
       if (isEqual) assert.deepEqual(left, right)

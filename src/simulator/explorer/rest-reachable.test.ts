@@ -32,11 +32,11 @@ test('the first state of an endless cycle is reported', () => {
   assert.equal(firstWithout(4, edges, [1]), 2)
 })
 
-test('it agrees with a search from each state on graphs of any shape', () => {
+test('it agrees with a search from each state on graphs of any shape', async () => {
   const states = 12
   const state = fc.integer({ min: 0, max: states - 1 })
   const graphs = fc.tuple(fc.array(fc.tuple(state, state), { maxLength: 40 }), fc.array(state, { maxLength: 3 }))
-  fc.assert(
+  await fc.assert(
     fc.property(graphs, ([edges, rest]) => {
       const expected = Array.from({ length: states }, (_, from) => from).find((from) => !reaches(from, edges, rest))
       assert.equal(firstWithout(states, edges, rest), expected)

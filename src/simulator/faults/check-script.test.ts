@@ -65,8 +65,8 @@ describe('a fault script', () => {
     )
   })
 
-  it('of any shape is either accepted or refused, and never crashes', () => {
-    fc.assert(
+  it('of any shape is either accepted or refused, and never crashes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.anything()), (script) => {
         try {
           return checkScript(script, bounds).length === script.length

@@ -106,8 +106,8 @@ const fullDisk = fc.record({
   atMs: fc.double({ min: 0, max: 2, noNaN: true }),
 })
 
-test('each run of a world of machines is one that the explorer has seen', notQuick, () => {
-  fc.assert(
+test('each run of a world of machines is one that the explorer has seen', notQuick, async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.array(act, { minLength: 1, maxLength: 3 }), { minLength: 1, maxLength: 2 }),
       fc.array(fc.tuple(fc.nat(), fc.option(crash), fc.option(fullDisk)), { minLength: 20, maxLength: 20 }),

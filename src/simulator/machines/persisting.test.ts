@@ -161,8 +161,8 @@ const aFault = fc
   })
 
 describe('whatever a disk, a crash or a pause does', () => {
-  it('nothing sent after a record is seen before the record is on disk', notQuick, () => {
-    fc.assert(
+  it('nothing sent after a record is seen before the record is on disk', notQuick, async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.array(aFault, { maxLength: 6 }), (seed, faults) => {
         const { stage, kept } = keptUnder(seed, faults)
         const said = [...stage.outcomes, ...stage.notesOf('b#1')].map((text) => text.split('after ')[1] ?? '')

@@ -23,7 +23,7 @@ export class SegmentCopies {
     let segment: Uint8Array | undefined
     let filledBytes = 0
     for (const chunk of chunks) {
-      for (let start = 0; start < chunk.length; ) {
+      for (let start = 0; start < chunk.length;) {
         if (segment === undefined) {
           segment = this.#room(Math.min(leftBytes, segmentBytesMax))
           segments.push(segment)

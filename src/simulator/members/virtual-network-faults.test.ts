@@ -221,7 +221,7 @@ test('whatever is written, cut, lost and paused, a reader sees a prefix of what 
     fc.record({ kind: fc.constantFrom('cut', 'cut back', 'heal', 'pause', 'resume', 'freeze', 'thaw') }),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), fc.integer(), async (steps, seed) => {
+    fc.property(fc.array(step, { maxLength: 25 }), fc.integer(), async (steps, seed) => {
       const site = new VirtualSite({ ...usualNetwork, delay: { kind: 'constant', ms: 1 } }, seed)
       const { far, dialler, acceptor } = await site.connected()
       site.inForce({ kind: 'loss', rate: 0.1, atMs: 0 })

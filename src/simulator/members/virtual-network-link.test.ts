@@ -14,8 +14,8 @@ describe('a retransmission', () => {
   })
 
   // Found by seed 6 of the scenario `calls`: at 425.15…, say, first + 600 - first is a little less than 600.
-  it('is always later than now, even if now was the moment of a try before', () => {
-    fc.assert(
+  it('is always later than now, even if now was the moment of a try before', async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0, max: 1e9, noNaN: true }), fc.integer({ min: 1, max: 12 }), (firstMs, tries) => {
         let nowMs = firstMs
         for (let count = 0; count < tries; count++) {

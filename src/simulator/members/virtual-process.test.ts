@@ -216,7 +216,7 @@ test('under any faults, monotonic time never goes back and no timer fires early'
     fc.record({ kind: fc.constant('wait' as const), ms: fc.double({ min: 0, max: 1e4, noNaN: true }) }),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
       const { timeline, process, clock } = born()
       let lastMs = clock.now()
       let pending = 0

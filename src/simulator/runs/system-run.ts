@@ -90,7 +90,7 @@ export abstract class SystemRun<Variant = 'right'> {
   /** Many short interruptions, which leave the writes of these members in doubt. */
   protected async interruptEngine(members: readonly string[], durationMs: number): Promise<void> {
     const { world } = this
-    for (const untilMs = world.nowMs + durationMs; world.nowMs < untilMs; ) {
+    for (const untilMs = world.nowMs + durationMs; world.nowMs < untilMs;) {
       await world.sleep(world.random.next() * 10)
       world.inject({ kind: 'engine-unreachable', member: this.pick(members), atMs: 0, untilMs: 1 })
     }

@@ -113,9 +113,9 @@ describe('a workload', () => {
     )
   })
 
-  it('is drawn within its width, even if the last label of the axis would not fit', slow, () => {
+  it('is drawn within its width, even if the last label of the axis would not fit', slow, async () => {
     const spans = fc.integer({ min: 1, max: 100_000 })
-    fc.assert(
+    await fc.assert(
       fc.property(spans, fc.integer({ min: 30, max: 200 }), (burstMs, width) => {
         const chart = ganttOf(playWorkload(checkWorkload({ tasks: [{ bursts: [burstMs] }] })), { width })
         for (const line of chart.split('\n').slice(0, 2)) assert.ok(line.length <= width, line)
@@ -183,8 +183,8 @@ describe('a workload', () => {
     assert.ok(waiting('feedback') * 4 < waiting('round-robin'), `${waiting('feedback')} ${waiting('round-robin')}`)
   })
 
-  it('by any rule and on any number of cores: all tasks end, all is computed, and nothing takes longer than it must', () => {
-    fc.assert(
+  it('by any rule and on any number of cores: all tasks end, all is computed, and nothing takes longer than it must', async () => {
+    await fc.assert(
       fc.property(workloads, (workload) => {
         const { tasks, ended } = figuresOf(playWorkload(workload))
         assert.equal(ended, workload.tasks.length)
@@ -277,8 +277,8 @@ describe('a workload from a file', () => {
       )
     })
 
-  it('of any JSON at all is either played or refused with a code', () => {
-    fc.assert(
+  it('of any JSON at all is either played or refused with a code', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         try {
           checkWorkload(value)

@@ -40,7 +40,7 @@ export async function shrink(
   let [plan, report] = [failing, itsReport]
   let trials = 0
   const hasTrials = (): boolean => trials < (options.trialsMax ?? trialsMaxDefault)
-  for (let before: Plan | undefined; before !== plan && hasTrials(); ) {
+  for (let before: Plan | undefined; before !== plan && hasTrials();) {
     before = plan
     await fewerMembers()
     await shorter()
@@ -73,7 +73,7 @@ export async function shrink(
   async function fewerFaults(): Promise<void> {
     if (plan.faults.length === 0 || (await still({ ...plan, faults: [] }))) return
     for (let size = Math.ceil(plan.faults.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let at = 0; at < plan.faults.length && hasTrials(); ) {
+      for (let at = 0; at < plan.faults.length && hasTrials();) {
         const faults = plan.faults.toSpliced(at, size)
         if (!(await still({ ...plan, faults }))) at += size
       }

@@ -12,8 +12,8 @@ const action = fc.oneof(
 )
 
 describe('an agenda', () => {
-  it('behaves as a sorted list would, and counts what is in the foreground', () => {
-    fc.assert(
+  it('behaves as a sorted list would, and counts what is in the foreground', async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 200 }), (actions) => {
         const agenda = new Agenda(seededRandom(1))
         const entries: AgendaEntry[] = []

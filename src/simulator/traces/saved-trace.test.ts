@@ -77,8 +77,8 @@ function lineWith(change: (line: Record<string, unknown>) => void): string {
 }
 
 describe('a saved trace', () => {
-  it('reads back as it was written, whatever machines put into it', slow, () => {
-    fc.assert(
+  it('reads back as it was written, whatever machines put into it', slow, async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 8 }), (generated) => {
         const read = decodeTrace(encodeTrace(header, generated))
         assert.deepEqual(plain(read), plain({ header, events: generated }))
@@ -117,9 +117,9 @@ describe('a saved trace', () => {
     assert.deepEqual(decodeTrace(text).events, [events[0]])
   })
 
-  it('is refused if it is cut off, wherever that is', () => {
+  it('is refused if it is cut off, wherever that is', async () => {
     const text = encodeTrace(header, events)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: text.length - 2 }), (length) => {
         assert.throws(
           () => decodeTrace(text.slice(0, length)),
@@ -221,8 +221,8 @@ describe('a saved trace', () => {
       refused([changed, ...rest].join('\n'), 'trace-invalid', pattern)
     })
 
-  it('never pollutes prototypes, and throws only its own errors', () => {
-    fc.assert(
+  it('never pollutes prototypes, and throws only its own errors', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.string(),

@@ -86,7 +86,7 @@ interface Line {
 }
 
 function* linesOf(text: string): Generator<Line> {
-  for (let start = 0; start < text.length; ) {
+  for (let start = 0; start < text.length;) {
     const end = text.indexOf('\n', start)
     yield { line: text.slice(start, end === -1 ? text.length : end), isComplete: end !== -1 }
     start = end === -1 ? text.length : end + 1

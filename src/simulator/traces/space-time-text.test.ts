@@ -83,8 +83,8 @@ describe('the diagram of space and time in text', () => {
     assert.ok(messages.some(({ fate }) => fate === 'lost') && messages.some(({ arrivals }) => arrivals.length > 1))
   })
 
-  it('has no line over its width, for any number of members', () => {
-    fc.assert(
+  it('has no line over its width, for any number of members', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 14 }),
         fc.integer({ min: 40, max: 150 }),

@@ -15,8 +15,8 @@ const code = (name: string) => ({ name: 'CardumenError', code: name })
 const timeoutMs = 60_000
 
 describe('a bounded queue', () => {
-  it('behaves like a plain queue, and is full at its capacity', () => {
-    fc.assert(
+  it('behaves like a plain queue, and is full at its capacity', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.option(fc.double()), { maxLength: 100 }), (actions) => {
         const queue = BoundedQueue.ofNumbers({ capacity: 4 })
         const model: number[] = []
@@ -82,9 +82,9 @@ describe('a bounded queue', () => {
     assert.deepEqual(queue.tryTake(), new Uint8Array(8).fill(1))
   })
 
-  it('ends each call, whatever a foreign write has put into its memory', () => {
+  it('ends each call, whatever a foreign write has put into its memory', async () => {
     const sizeBytes = BoundedQueue.bytesNeeded(4, 8)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(sizeBytes / 4 - 1), fc.integer())), (writes) => {
         const memory = new SharedArrayBuffer(sizeBytes)
         const queue = BoundedQueue.ofBytes(8, { capacity: 4, memory })

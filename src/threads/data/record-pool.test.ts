@@ -21,8 +21,8 @@ describe('a pool of records', () => {
     })
   }
 
-  it('never gives a record that is taken, and always gives one that is free', () => {
-    fc.assert(
+  it('never gives a record that is taken, and always gives one that is free', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(), { maxLength: 400 }), (actions) => {
         const pool = poolOf(3)
         const held: number[] = []

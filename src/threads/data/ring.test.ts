@@ -8,9 +8,9 @@ import { Ring, unpackRing } from './ring.ts'
 const code = (name: string) => ({ name: 'CardumenError', code: name })
 
 describe('a ring', () => {
-  it('behaves like a plain queue, for messages of every length', () => {
+  it('behaves like a plain queue, for messages of every length', async () => {
     const message = fc.uint8Array({ maxLength: 60 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.option(message), { maxLength: 200 }), (actions) => {
         const ring = new Ring({ capacityBytes: 256 })
         const into = new Uint8Array(60)
@@ -120,8 +120,8 @@ describe('a ring', () => {
     assert.deepEqual(into, new Uint8Array(16).fill(9))
   })
 
-  it('stays within its memory whatever a foreign write has put there', () => {
-    fc.assert(
+  it('stays within its memory whatever a foreign write has put there', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 256, maxLength: 256 }), fc.nat(), (garbage, head) => {
         const memory = new SharedArrayBuffer(Ring.bytesNeeded(256))
         const ring = new Ring({ capacityBytes: 256, memory })

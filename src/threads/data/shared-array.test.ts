@@ -70,14 +70,14 @@ describe('a shared array', () => {
     assert.deepEqual(other.slice(), [0, -7, 0, 0])
   })
 
-  it('does what a typed array does, whatever is done to it', () => {
+  it('does what a typed array does, whatever is done to it', async () => {
     const index = fc.nat(7)
     const action = fc.oneof(
       fc.record({ kind: fc.constant('set' as const), index, value: fc.integer() }),
       fc.record({ kind: fc.constant('add' as const), index, value: fc.integer() }),
       fc.record({ kind: fc.constant('fill' as const), index, value: fc.integer() }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action), (actions) => {
         const array = new SharedArray('int16', 8)
         const model = new Int16Array(8)

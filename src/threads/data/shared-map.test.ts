@@ -9,10 +9,10 @@ import { slow } from '../../../test/support/effort.ts'
 const code = (name: string) => ({ name: 'CardumenError', code: name })
 
 describe('a shared map', () => {
-  it('behaves like a Map, for text and bytes of every length', () => {
+  it('behaves like a Map, for text and bytes of every length', async () => {
     const key = fc.oneof(fc.constantFrom('a', 'b', 'c', '', 'ab'), fc.string({ maxLength: 4 }))
     const action = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 9 })) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
         const map = new SharedMap({ capacity: 60, keys: { textBytesMax: 16 }, values: { bytesMax: 9 } })
         const model = new Map<string, Uint8Array>()
@@ -40,9 +40,9 @@ describe('a shared map', () => {
     )
   })
 
-  it('gives back every number as it was put, also minus zero', () => {
+  it('gives back every number as it was put, also minus zero', async () => {
     const map = new SharedMap({ capacity: 1, keys: 'numbers', values: 'numbers' })
-    fc.assert(fc.property(fc.double(), (value) => assert.ok(Object.is(map.set(1, value).get(1), value))))
+    await fc.assert(fc.property(fc.double(), (value) => assert.ok(Object.is(map.set(1, value).get(1), value))))
     assert.ok(Object.is(map.set(1, -0).get(1), -0))
   })
 

@@ -58,11 +58,11 @@ describe('a struct', () => {
     assert.equal(row.name, 'señora')
   })
 
-  it('gives text back as it was, also with a byte order mark, and never half a character', slow, () => {
+  it('gives text back as it was, also with a byte order mark, and never half a character', slow, async () => {
     const row = struct({ text: ['utf8', 40] })
       .array(1)
       .at(0)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 10 }), (text) => {
         row.text = text
         assert.equal(row.text, text)
@@ -145,14 +145,14 @@ describe('a struct', () => {
     )
   })
 
-  it('keeps every field apart from its neighbours, whatever is written', () => {
+  it('keeps every field apart from its neighbours, whatever is written', async () => {
     const value = fc.record({
       row: fc.nat(2),
       id: fc.nat(255),
       balance: fc.double(),
       name: fc.string({ maxLength: 2 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value), (values) => {
         const rows = Account.array(3)
         const model = Array.from({ length: 3 }, () => ({ id: 0, balance: 0, name: '' }))

@@ -18,7 +18,7 @@ import { type AsyncWaitOptions, cancelled, countdown, timedOut, type WaitOptions
 export function acquireAll(locks: readonly Lockable[], options?: WaitOptions): Disposable {
   assertDistinct(locks)
   const remaining = countdown(options)
-  for (let next = locks[0]; next !== undefined; ) {
+  for (let next = locks[0]; next !== undefined;) {
     next.acquire(remaining())
     next = takeOthers(locks, next)
     if (next !== undefined) throwIfOver(locks, next, options, remaining())
@@ -30,7 +30,7 @@ export function acquireAll(locks: readonly Lockable[], options?: WaitOptions): D
 export async function acquireAllAsync(locks: readonly Lockable[], options?: AsyncWaitOptions): Promise<Disposable> {
   assertDistinct(locks)
   const remaining = countdown(options)
-  for (let next = locks[0]; next !== undefined; ) {
+  for (let next = locks[0]; next !== undefined;) {
     await next.acquireAsync(remaining())
     next = takeOthers(locks, next)
     if (next !== undefined) throwIfOver(locks, next, options, remaining())

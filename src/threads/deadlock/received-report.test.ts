@@ -51,9 +51,9 @@ describe('a report from another process', () => {
         assert.equal(asThreadsReport(replaced(report, fieldPath, by)), undefined, fieldPath.join('.'))
   })
 
-  it('can be printed whenever it is accepted', () => {
+  it('can be printed whenever it is accepted', async () => {
     const fieldPath = fc.constantFrom(...pathsOf(report))
-    fc.assert(
+    await fc.assert(
       fc.property(fieldPath, fc.anything(), (at, by) => {
         const taken = asThreadsReport(replaced(report, at, by))
         if (taken !== undefined) assert.equal(typeof describeThreads(taken), 'string')

@@ -193,7 +193,7 @@ export function takeRow(words: Arena['words'], table: RowTable, taken: number): 
 }
 
 function raise(words: Int32Array<SharedArrayBuffer>, at: number, value: number): void {
-  for (let seen = Atomics.load(words, at); seen < value; ) {
+  for (let seen = Atomics.load(words, at); seen < value;) {
     const before = Atomics.compareExchange(words, at, seen, value)
     if (before === seen) return
     seen = before

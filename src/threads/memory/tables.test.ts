@@ -162,9 +162,9 @@ test('a reference to a removed primitive is refused, even after its row is reuse
   }
 })
 
-test('a text comes back whole where it fits, and cut where it does not', slow, () => {
+test('a text comes back whole where it fits, and cut where it does not', slow, async () => {
   const at = partyNamesAt
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: anyCharacter, maxLength: 90 }), (text) => {
       writeText(arena(), at, nameBytesMax, text)
       const read = readText(arena(), at, nameBytesMax)

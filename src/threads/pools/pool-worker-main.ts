@@ -7,7 +7,7 @@
  * several at once.
  */
 import { randomUUID } from 'node:crypto'
-import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, receiveMessageOnPort, workerData, type Transferable } from 'node:worker_threads'
 import { LoadedCode } from '../../os/workers/loaded-code.ts'
 import { type ProgramFunction, ProgramModule } from '../../os/workers/program-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -256,5 +256,5 @@ function fail(slot: number, error: unknown): void {
 }
 
 function send(message: FromThread, transfer: HandedOver<unknown>['transfer'] = []): void {
-  port.postMessage(message, transfer)
+  port.postMessage(message, transfer as Transferable[])
 }

@@ -35,7 +35,7 @@ describe('a pool', () => {
       fc.string({ unit: anyCharacter, maxLength: 400 }),
       fc.anything({ withDate: true, withMap: true, withSet: true, withTypedArray: true, withBigInt: true }),
     )
-    const property = fc.asyncProperty(fc.array(values, { minLength: 2, maxLength: 6 }), async (args) => {
+    const property = fc.property(fc.array(values, { minLength: 2, maxLength: 6 }), async (args) => {
       assert.deepEqual(structuredClone(await pool.run('same', ...args)), structuredClone(args))
     })
     await fc.assert(property, { numRuns: 300 })

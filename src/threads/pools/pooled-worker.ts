@@ -96,7 +96,7 @@ export class PooledWorker {
 
   /** @throws the error of structured clone if a value cannot be sent. */
   send(message: ToThread, transfer: readonly Transferable[]): void {
-    this.#worker.port.postMessage(message, transfer)
+    this.#worker.port.postMessage(message, transfer as Transferable[])
   }
 
   /**

@@ -19,9 +19,9 @@ function newBoard(): TaskBoard {
 }
 
 describe('the slot of a task', () => {
-  it('gives back numbers, strings and the like, bit for bit, unless they have no room', () => {
+  it('gives back numbers, strings and the like, bit for bit, unless they have no room', async () => {
     const board = newBoard()
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(primitives, { maxLength: 60 }), fc.nat(slots - 1), (values, slot) => {
         if (writeWords(board, slot, values)) assert.deepStrictEqual(readValues(board, slot), values)
       }),
@@ -34,18 +34,18 @@ describe('the slot of a task', () => {
     assert.ok(writeSerialized(board, 0, [{ id: 7, tags: ['a', 'b'], place: { x: 0.5, y: 1e9 } }]))
   })
 
-  it('gives back plain data that was serialized', () => {
+  it('gives back plain data that was serialized', async () => {
     const board = newBoard()
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.jsonValue({ maxDepth: 3 }), { maxLength: 4 }), fc.nat(slots - 1), (values, slot) => {
         if (writeSerialized(board, slot, values)) assert.deepEqual(readValues(board, slot), values)
       }),
     )
   })
 
-  it('never writes beyond itself', () => {
+  it('never writes beyond itself', async () => {
     const board = newBoard()
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(primitives, fc.string({ minLength: 200, maxLength: 600 })), { maxLength: 200 }),
         (values) => {

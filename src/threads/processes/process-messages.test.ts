@@ -19,9 +19,9 @@ function cut(bytes: Buffer, shares: readonly number[]): Buffer[] {
 const shares = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 12 })
 
 describe('messages of processes', () => {
-  it('come out as they went in, wherever the stream is cut', () => {
+  it('come out as they went in, wherever the stream is cut', async () => {
     const contents = fc.array(fc.oneof(fc.string(), fc.nat(), fc.uint8Array(), fc.dictionary(fc.string(), fc.nat())))
-    fc.assert(
+    await fc.assert(
       fc.property(contents, shares, (messages, offsets) => {
         const bytes = Buffer.concat(messages.map((message) => writeMessage(message, 'it')))
         const reader = new MessageReader()
@@ -34,8 +34,8 @@ describe('messages of processes', () => {
     )
   })
 
-  it('are refused with a code if malformed, whatever their bytes', () => {
-    fc.assert(
+  it('are refused with a code if malformed, whatever their bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), shares, (bytes, offsets) => {
         const reader = new MessageReader(1_000)
         try {
@@ -48,10 +48,10 @@ describe('messages of processes', () => {
     )
   })
 
-  it('are never misread if they were corrupted in transit', () => {
+  it('are never misread if they were corrupted in transit', async () => {
     const ask = { kind: 'ask', id: 1, thread: 1, threadName: 'a', number: 0, operation: 'acquire', timeoutMs: 5 }
     const mutated = fc.record({ at: fc.nat(200), value: fc.nat(255) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(mutated, { minLength: 1, maxLength: 6 }), (changes) => {
         const bytes = Buffer.concat([Buffer.alloc(4), serialize(ask)])
         bytes.writeUInt32LE(bytes.length - 4)

@@ -82,7 +82,7 @@ export class MessageReader {
     this.#chunks.push(chunk)
     this.#bytes += chunk.length
     const messages: unknown[] = []
-    for (let length = this.#nextLength(); length !== undefined && this.#bytes >= headerBytes + length; ) {
+    for (let length = this.#nextLength(); length !== undefined && this.#bytes >= headerBytes + length;) {
       messages.push(this.#take(length))
       length = this.#nextLength()
     }

@@ -9,11 +9,11 @@ import { kinds } from '../sending/kinds.ts'
 import { pack } from '../sending/shareable.ts'
 import { RegisterFile } from './register-file.ts'
 
-test('a register is 0 at first, and then gives what was written last', () => {
+test('a register is 0 at first, and then gives what was written last', async () => {
   using file = new RegisterFile({ registers: 4 })
   assert.equal(file.read(3), 0)
   const values = fc.array(fc.tuple(fc.integer({ min: 0, max: 3 }), fc.maxSafeNat()))
-  fc.assert(
+  await fc.assert(
     fc.property(values, (writes) => {
       for (const [register, value] of writes) {
         file.write(register, value)

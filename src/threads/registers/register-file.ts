@@ -133,7 +133,7 @@ function make(path: string, registers: number): number {
   try {
     handle = openSync(path, 'wx+', 0o600)
     const zeros = new Uint8Array(registers * registerBytes)
-    for (let written = 0; written < zeros.length; ) written += writeSync(handle, zeros, written)
+    for (let written = 0; written < zeros.length;) written += writeSync(handle, zeros, written)
     return handle
   } catch (cause) {
     if (handle !== undefined) {

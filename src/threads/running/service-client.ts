@@ -202,7 +202,7 @@ function makeLine(): Line {
 
 function portLine(port: MessagePort): Line {
   return {
-    post: (message, transfer) => port.postMessage(message, transfer),
+    post: (message, transfer) => port.postMessage(message, transfer as Transferable[]),
     inbox: port as unknown as Inbox,
     canTransfer: true,
   }

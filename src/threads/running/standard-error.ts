@@ -25,7 +25,7 @@ export function printError(text: string): Promise<void> {
 }
 
 async function writeAll(bytes: Buffer): Promise<void> {
-  for (let written = 0; written < bytes.length; ) {
+  for (let written = 0; written < bytes.length;) {
     const outcome = await writeSome(bytes.subarray(written))
     if (typeof outcome === 'number') written += outcome
     else if (outcome.code === 'EAGAIN') await delay(retryMs)

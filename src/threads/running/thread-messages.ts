@@ -51,8 +51,7 @@ export interface ThreadStart extends ThreadKey {
 
 /** How a thread ended. */
 export type Outcome =
-  | FunctionOutcome<PackedArguments>
-  | { readonly kind: 'exited'; readonly how: string; readonly isReported: boolean }
+  FunctionOutcome<PackedArguments> | { readonly kind: 'exited'; readonly how: string; readonly isReported: boolean }
 
 export type ToService =
   | { readonly kind: 'start'; readonly start: ThreadStart }

@@ -317,7 +317,7 @@ function isRunning({ party, generation }: ThreadKey): boolean {
 function inPort(packed: PackedArguments, transfer: readonly Transferable[]): MessagePort {
   const { port1, port2 } = new MessageChannel()
   try {
-    port1.postMessage(packed, transfer)
+    port1.postMessage(packed, transfer as Transferable[])
   } catch (error) {
     port1.close()
     throw error

@@ -14,7 +14,7 @@ const shared = [1, 2, 3].map((first) => {
 })
 
 /** As another thread gets it. */
-function sent(packed: PackedArguments, transfer: readonly MessagePort[] = []): PackedArguments {
+function sent(packed: PackedArguments, transfer: MessagePort[] = []): PackedArguments {
   const { port1, port2 } = new MessageChannel()
   port1.postMessage(packed, transfer)
   const received = receiveMessageOnPort(port2) as { message: PackedArguments }
@@ -50,7 +50,7 @@ const values = fc.letrec((tie) => ({
 
 test('every sendable value arrives as it was', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(values, { maxLength: 4 }), async (args) => {
+    fc.property(fc.array(values, { maxLength: 4 }), async (args) => {
       assert.deepEqual((await there(args)).map(plain), args.map(plain))
     }),
   )

@@ -59,7 +59,9 @@ export class OutputWriter {
   }
 
   static overPort(wanted: WantedOutput, port: MessagePort): OutputWriter {
-    const writer = new OutputWriter(wanted, 'thread', (output, moved) => port.postMessage(output, moved))
+    const writer = new OutputWriter(wanted, 'thread', (output, moved) =>
+      port.postMessage(output, moved as Transferable[]),
+    )
     port.on('message', (reply: OutputReply) => writer.onReply(reply))
     // The caller's thread may end without cancelling.
     port.on('close', () => writer.job.cancel())

@@ -189,7 +189,7 @@ describe('threads in user space', () => {
 
   it('by every rule all end, and each has made its steps', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.constantFrom(...ruleNames),
         fc.array(fc.integer({ min: 0, max: 5 }), { minLength: 1, maxLength: 6 }),
         async (rule, counts) => {

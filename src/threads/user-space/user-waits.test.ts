@@ -163,7 +163,7 @@ describe('semaphores and channels between threads in user space', () => {
 
   it('a channel keeps the order of its messages, whatever it has room for', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.integer()), fc.integer({ min: 0, max: 4 }), async (messages, capacity) => {
+      fc.property(fc.array(fc.integer()), fc.integer({ min: 0, max: 4 }), async (messages, capacity) => {
         const threads = new UserThreads()
         const channel = threads.channel<number>(capacity)
         const received: number[] = []

@@ -153,7 +153,7 @@ function runBlocking(lock: Lock, call: () => unknown, limits?: WaitOptions): unk
   try {
     const given = call()
     if (!isBody(given)) return given
-    for (let step = given.next(); ; ) {
+    for (let step = given.next(); ;) {
       if (step.done === true) return step.value
       const { condition } = step.value
       step = after(given, () => condition.wait(remaining()))
@@ -169,7 +169,7 @@ async function runAsync(lock: Lock, call: () => unknown, limits?: AsyncWaitOptio
   try {
     const given = call()
     if (!isBody(given)) return given
-    for (let step = given.next(); ; ) {
+    for (let step = given.next(); ;) {
       if (step.done === true) return step.value
       step = await step.value.condition.waitAsync(remaining()).then(
         () => given.next(),

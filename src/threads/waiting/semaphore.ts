@@ -246,7 +246,7 @@ export abstract class CountingSemaphore extends Primitive {
     if (Atomics.load(words, at + word.units) > this.#bound - count) throw this.#overflow()
     const own = slot === 0 ? 0 : Math.min(count, heldIn(slot))
     if (own > 0 && !this.#add(own, slot)) throw this.#overflow()
-    for (let left = count - own; left > 0; ) {
+    for (let left = count - own; left > 0;) {
       // Units that this party did not take are taken off another holder's record, if there is one.
       const off = this.#recovers ? takeOffAny(me, handle, left) : 0
       if (off > 0) giveBack(handle.index, off)

@@ -224,7 +224,10 @@ describe('a child that succeeds', () => {
     })
 
   it('only after the undos of its parent is reported', async () => {
-    const run = await finished(async () => Promise.all([step.call('c', exportedChild, await book('a')), ship()]))
+    const run = await finished(async () => {
+      const booked = await book('a')
+      return Promise.all([step.call('c', exportedChild, booked), ship()])
+    })
     assert.deepEqual([owedBy(run), isRefused(run)], [['c child'], true])
     const [first, last] = [run.journal[0]?.atMs ?? 0, run.journal.at(-1)?.atMs ?? 0]
     assert.equal(Math.round((last - first) / 1_000), 5)

@@ -11,10 +11,7 @@ import { resultOf } from './owned-run.ts'
 import { type Main, VirtualRun } from './virtual-run.ts'
 
 type Program =
-  | 'step'
-  | 'flaky'
-  | 'sleep'
-  | { readonly kind: 'sequence' | 'all' | 'race'; readonly parts: readonly Program[] }
+  'step' | 'flaky' | 'sleep' | { readonly kind: 'sequence' | 'all' | 'race'; readonly parts: readonly Program[] }
 
 function programs(depth: number): fc.Arbitrary<Program> {
   const leaf = fc.constantFrom<Program>('step', 'flaky', 'sleep')
@@ -59,7 +56,7 @@ function mainOf(
 
 it('no recorded step runs again, no results swap, and a whole journal gives the same result', async () => {
   const cuts = fc.array(fc.nat(), { minLength: 1, maxLength: 3 })
-  const property = fc.asyncProperty(
+  const property = fc.property(
     programs(3),
     cuts,
     fc.nat(),
@@ -93,7 +90,7 @@ it('no recorded step runs again, no results swap, and a whole journal gives the 
 })
 
 it('a step that is inserted anywhere lets the run stop or continue, and no results swap', async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     programs(2),
     fc.array(fc.nat(1), { maxLength: 2 }),
     fc.nat(),
@@ -114,7 +111,7 @@ it('a step that is inserted anywhere lets the run stop or continue, and no resul
   await fc.assert(property, { numRuns: isThorough ? 40 : 15 })
 })
 
-it('different steps have different keys, of at most 255 ASCII characters', () => {
+it('different steps have different keys, of at most 255 ASCII characters', async () => {
   const text = fc.string({
     unit: fc.constantFrom('a', '/', '#2', '%2F', 'ñ', 'x'.repeat(250)),
     minLength: 1,
@@ -128,5 +125,5 @@ it('different steps have different keys, of at most 255 ASCII characters', () =>
     assert.equal(owners.get(key) ?? owner, owner)
     owners.set(key, owner)
   })
-  fc.assert(property, { numRuns: 1_000 })
+  await fc.assert(property, { numRuns: 1_000 })
 })

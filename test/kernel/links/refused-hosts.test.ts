@@ -64,7 +64,8 @@ describe('calls in both directions name the cause, and recover', { concurrency: 
       await assertRefused(right, wrong, message)
       const waiting = right.open(Bell, 'b').ring(undefined, { ...longTimeout, semantics: 'at-least-once' })
       await wrong.close()
-      await Promise.all([waiting, ...ringEachOther(right, await memberOn(system, b))])
+      const other = await memberOn(system, b)
+      await Promise.all([waiting, ...ringEachOther(right, other)])
     })
   }
 })

@@ -138,10 +138,10 @@ describe('a channel', () => {
     channel.close()
   })
 
-  it('gives any value of structured clone as it was sent', () => {
+  it('gives any value of structured clone as it was sent', async () => {
     const channel = new Channel<unknown>({ messageBytesMax: 100_000 })
     const values = fc.anything({ withDate: true, withMap: true, withSet: true, withBigInt: true, withTypedArray: true })
-    fc.assert(
+    await fc.assert(
       fc.property(values, (value) => {
         assert.ok(channel.trySend(value))
         assert.deepEqual(channel.tryReceive()?.message, structuredClone(value))

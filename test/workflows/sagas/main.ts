@@ -37,7 +37,7 @@ const { values, positionals } = parseArgs({
 
 async function record(path: string): Promise<void> {
   writeFileSync(path, '')
-  const drawn = fc.sample(sagas, { numRuns: Number(values.count ?? 3_000), unbiased: true })
+  const drawn = await fc.sample(fc.noBias(sagas), { numRuns: Number(values.count ?? 3_000) })
   for (const [number, saga] of drawn.entries())
     appendFileSync(path, `${JSON.stringify({ number, saga, transcript: await transcriptOf(saga, 1) })}\n`)
   console.log(`${drawn.length} sagas are recorded in ${path}.`)

@@ -20,12 +20,12 @@ async function assertKeepsRules(saga: Saga): Promise<void> {
 
 it('generated sagas keep the rules', async () => {
   const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 300 : 4))
-  for (const saga of fc.sample(sagas, { numRuns, unbiased: true })) await assertKeepsRules(saga)
+  for (const saga of await fc.sample(fc.noBias(sagas), { numRuns })) await assertKeepsRules(saga)
 })
 
 it('generated sagas keep the rules across a backup and restore, or a migration', async () => {
   const numRuns = Number(process.env['SEEDS'] ?? (isThorough ? 60 : 2))
-  for (const saga of fc.sample(movedSagas, { numRuns, unbiased: true })) await assertKeepsRules(saga)
+  for (const saga of await fc.sample(fc.noBias(movedSagas), { numRuns })) await assertKeepsRules(saga)
 })
 
 const act = (body?: Body): Part => ({ kind: 'step', ...body })

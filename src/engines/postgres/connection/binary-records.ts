@@ -94,7 +94,7 @@ function valueOf(type: number, bytes: Buffer, start: number, end: number): unkno
 function arrayOf(bytes: Buffer, start: number, end: number): unknown[] {
   const type = bytes.readInt32BE(start + 8)
   const items: unknown[] = []
-  for (let at = start + arrayHeadBytes; at < end; ) {
+  for (let at = start + arrayHeadBytes; at < end;) {
     const length = bytes.readInt32BE(at)
     items.push(length < 0 ? undefined : valueOf(type, bytes, at + 4, at + 4 + length))
     at += 4 + Math.max(0, length)

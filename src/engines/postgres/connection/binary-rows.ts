@@ -100,7 +100,7 @@ function notificationOf(bytes: Buffer, start: number, end: number): Omit<pg.Noti
 /** After their number, each field has its length, or -1 for null. */
 function fieldsOf(row: Buffer): (Buffer | null)[] {
   const fields: (Buffer | null)[] = []
-  for (let at = messageHeadBytes + 2; at < row.length; ) {
+  for (let at = messageHeadBytes + 2; at < row.length;) {
     const length = row.readInt32BE(at)
     fields.push(length < 0 ? null : row.subarray(at + 4, at + 4 + length))
     at += 4 + Math.max(0, length)

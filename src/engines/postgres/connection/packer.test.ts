@@ -7,7 +7,7 @@ import { Answer } from '../system/binary-values.ts'
 
 const packer = new Packer()
 
-it('ordered bytes compare as their numbers do', () => {
+it('ordered bytes compare as their numbers do', async () => {
   const number = fc.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.constantFrom(-1, -0, 0, 1))
   const bytesOf = (value: number): Buffer => packer.packed(() => packer.rawOrdered(value))
   const property = fc.property(
@@ -15,10 +15,10 @@ it('ordered bytes compare as their numbers do', () => {
     number,
     (left, right) => bytesOf(left).compare(bytesOf(right)) === Math.sign(left - right),
   )
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
-it('an array has its texts whole, wherever the buffer grows', () => {
+it('an array has its texts whole, wherever the buffer grows', async () => {
   const text = fc
     .tuple(fc.oneof(fc.string(), fc.string({ unit: 'binary' })), fc.constantFrom(1, 7, 5_000))
     .map(([piece, count]) => piece.repeat(count))
@@ -32,5 +32,5 @@ it('an array has its texts whole, wherever the buffer grows', () => {
     )
     assert(!array.hasMore && !packed.hasMore)
   })
-  fc.assert(property, { numRuns: 40 })
+  await fc.assert(property, { numRuns: 40 })
 })

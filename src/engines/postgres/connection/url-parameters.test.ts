@@ -34,7 +34,7 @@ describe('the parameters of a URL of PostgreSQL', () => {
     }
   })
 
-  it('are refused with the right spelling after any one slip, and without the password', () => {
+  it('are refused with the right spelling after any one slip, and without the password', async () => {
     const slips: readonly ((head: string, tail: string) => string)[] = [
       (head, tail) => head + tail.slice(1),
       (head, tail) => `${head}x${tail}`,
@@ -43,7 +43,7 @@ describe('the parameters of a URL of PostgreSQL', () => {
       (head, tail) => head + tail.toUpperCase(),
       (head, tail) => head + tail.charAt(1) + tail.charAt(0) + tail.slice(2),
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...selectingNames), fc.constantFrom(...slips), fc.nat(), (name, slip, at) => {
         const typed = slip(name.slice(0, at % name.length), name.slice(at % name.length))
         fc.pre(typed !== name)

@@ -104,9 +104,9 @@ describe('PNML', () => {
     it(`refuses with ${message.source}`, () =>
       assert.throws(() => readPnml(source), { code: 'option-invalid', message }))
 
-  it('reads back any name, tokens and weight', () => {
+  it('reads back any name, tokens and weight', async () => {
     const names = fc.string({ unit: fc.constantFrom('a', '<', '&', ';', '"', 'ñ', '🐟'), minLength: 1 })
-    fc.assert(
+    await fc.assert(
       fc.property(names, fc.nat(1e6), (name, count) => {
         const escaped = name.replaceAll('&', '&amp;').replaceAll('<', '&#60;').replaceAll('🐟', '&#x1F41F;')
         const place = label('name', escaped) + label('initialMarking', count)
@@ -116,7 +116,7 @@ describe('PNML', () => {
     )
   })
 
-  it('reads a damaged file or refuses it, and never fails otherwise', () => {
+  it('reads a damaged file or refuses it, and never fails otherwise', async () => {
     const survives = fc.property(fc.nat(plain.length), fc.nat(20), fc.string(), (at, cut, added) => {
       try {
         return readPnml(plain.slice(0, at) + added + plain.slice(at + cut)).places.size <= 1
@@ -124,6 +124,6 @@ describe('PNML', () => {
         return isCardumenError(error, 'option-invalid')
       }
     })
-    fc.assert(survives, { numRuns: isThorough ? 500 : 150 })
+    await fc.assert(survives, { numRuns: isThorough ? 500 : 150 })
   })
 })

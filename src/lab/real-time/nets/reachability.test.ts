@@ -111,7 +111,7 @@ describe('the search of a net', () => {
     assert.deepEqual(untidy.deadlock?.firings(), ['a>bc'])
   })
 
-  it('reaches the same markings as whole steps of time', () => {
+  it('reaches the same markings as whole steps of time', async () => {
     const letters = fc.string({ unit: fc.constantFrom(...places), minLength: 1, maxLength: 2 })
     const transition = fc
       .tuple(letters, letters, fc.nat(3), fc.nat(2))
@@ -121,7 +121,7 @@ describe('the search of a net', () => {
       const found = Array.from(reachabilityOf(net).markings(), (state) => places.map((at) => state.tokensIn(at)).join())
       assert.deepEqual(new Set(found), markingsBySteps(net))
     })
-    fc.assert(agrees, { numRuns: isThorough ? 1_000 : 30 })
+    await fc.assert(agrees, { numRuns: isThorough ? 1_000 : 30 })
   })
 
   for (const [name, compare, isCorrect, verdict] of [

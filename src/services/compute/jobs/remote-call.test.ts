@@ -100,7 +100,7 @@ describe('a job that is with no member', () => {
   it('waits for room no longer than its time', async () => {
     const stage = new Stage()
     stage.call({ timeoutMs: 1_000 })
-    for (let sent = 0; sent < stage.sent.length && stage.told === 'nothing'; ) {
+    for (let sent = 0; sent < stage.sent.length && stage.told === 'nothing';) {
       sent = stage.sent.length
       stage.fail('try-again', 'no')
       await stage.clock.advance(1_000)

@@ -79,8 +79,7 @@ export interface CallSites {
 
 /** The result of a call whose items are wanted. The second form is for a generator that yielded nothing. */
 type StreamStart =
-  | { readonly first: unknown; readonly rest: JobItems; readonly site: JobServer }
-  | { readonly returned: unknown }
+  { readonly first: unknown; readonly rest: JobItems; readonly site: JobServer } | { readonly returned: unknown }
 
 export class RemoteCall implements OutgoingJob {
   request: Uint8Array

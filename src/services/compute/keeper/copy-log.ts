@@ -118,7 +118,7 @@ export class CopyLog {
     let sizeBytes = Math.min(this.#budget.sizeBytes + earnedBytes, Math.max(lastBytes, burstBytesMax / copies))
     if (this.#ending.signal.aborted) sizeBytes = Math.max(sizeBytes, lastBytes)
     const lines: StoredLine[] = []
-    for (let line; sizeBytes > 0 && (line = this.#waiting.pop()) !== undefined; ) {
+    for (let line; sizeBytes > 0 && (line = this.#waiting.pop()) !== undefined;) {
       const text = withColours(line[2].replace(/\r$/, '')).toWellFormed()
       sizeBytes -= toUtf8(text).length + lineBytes
       lines.push([line[0], line[1], text])

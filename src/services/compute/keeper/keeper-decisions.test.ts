@@ -287,36 +287,40 @@ describe('the decisions of the keeper', () => {
     }
   })
 
-  test('whatever happens, no decision takes a needed copy away, and the service ends up as declared', slow, () => {
-    const kinds = ['obey', 'obey', 'obey', 'fail', 'upgrade', 'crash', 'boot', 'drain', 'undrain'] as const
-    const events = fc.array(fc.tuple(fc.constantFrom(...kinds), fc.nat(20)), { maxLength: 60, size: 'max' })
-    const spreads = fc.constantFrom('hosts', 'members')
-    fc.assert(
-      fc.property(fc.integer({ min: 1, max: 4 }), spreads, events, (copies, spread, script) => {
-        const stage = new Stage('h0', 'h1')
-        stage.declare('s', { copies, spread, failuresMax: 1_000 })
-        for (const [kind, pick] of script) {
-          const [host, copy] = [`h${pick % 3}`, stage.row().copies[pick % stage.row().copies.length]]
-          if (kind === 'obey' || kind === 'fail') {
-            if (copy !== undefined) stage[kind](copy)
-          } else if (kind === 'drain' || kind === 'undrain') stage.drained[kind === 'drain' ? 'add' : 'delete'](host)
-          else stage[kind](host)
-          stage.nowMs += 200
-          const before = servingCopies(stage.row(), stage).length
-          const { fallback } = stage.row().probation ?? {}
-          stage.step()
-          const isRolledBack = stage.row().current.number === fallback?.number
-          assert.ok(isRolledBack || servingCopies(stage.row(), stage).length >= Math.min(before, copies))
-          assert.equal(decide(stage.row(), stage).row, stage.row(), 'the next keeper has nothing to add')
-        }
-        stage.boot('fresh')
-        stage.nowMs += 60_000
-        stage.settle()
-        assert.equal(servingCopies(stage.row(), stage).length, copies)
-        assert.equal(stage.row().copies.filter(({ host }) => !stage.drained.has(host)).length, copies)
-        assert.deepEqual([stage.row().copies.length, stage.row().next], [copies, undefined])
-      }),
-      { numRuns: 500 },
-    )
-  })
+  test(
+    'whatever happens, no decision takes a needed copy away, and the service ends up as declared',
+    slow,
+    async () => {
+      const kinds = ['obey', 'obey', 'obey', 'fail', 'upgrade', 'crash', 'boot', 'drain', 'undrain'] as const
+      const events = fc.array(fc.tuple(fc.constantFrom(...kinds), fc.nat(20)), { maxLength: 60, size: 'max' })
+      const spreads = fc.constantFrom('hosts', 'members')
+      await fc.assert(
+        fc.property(fc.integer({ min: 1, max: 4 }), spreads, events, (copies, spread, script) => {
+          const stage = new Stage('h0', 'h1')
+          stage.declare('s', { copies, spread, failuresMax: 1_000 })
+          for (const [kind, pick] of script) {
+            const [host, copy] = [`h${pick % 3}`, stage.row().copies[pick % stage.row().copies.length]]
+            if (kind === 'obey' || kind === 'fail') {
+              if (copy !== undefined) stage[kind](copy)
+            } else if (kind === 'drain' || kind === 'undrain') stage.drained[kind === 'drain' ? 'add' : 'delete'](host)
+            else stage[kind](host)
+            stage.nowMs += 200
+            const before = servingCopies(stage.row(), stage).length
+            const { fallback } = stage.row().probation ?? {}
+            stage.step()
+            const isRolledBack = stage.row().current.number === fallback?.number
+            assert.ok(isRolledBack || servingCopies(stage.row(), stage).length >= Math.min(before, copies))
+            assert.equal(decide(stage.row(), stage).row, stage.row(), 'the next keeper has nothing to add')
+          }
+          stage.boot('fresh')
+          stage.nowMs += 60_000
+          stage.settle()
+          assert.equal(servingCopies(stage.row(), stage).length, copies)
+          assert.equal(stage.row().copies.filter(({ host }) => !stage.drained.has(host)).length, copies)
+          assert.deepEqual([stage.row().copies.length, stage.row().next], [copies, undefined])
+        }),
+        { numRuns: 500 },
+      )
+    },
+  )
 })

@@ -142,7 +142,7 @@ export async function removeOrphanedLogs(engine: Engine): Promise<void> {
     for (const { key: headKey } of heads.entries) {
       const cut = headKey.lastIndexOf('/')
       const log = { id: headKey.slice(headPrefix.length, cut), life: headKey.slice(cut + 1) }
-      for (let hasMore = !(await isDeclared(engine, log)); hasMore; ) {
+      for (let hasMore = !(await isDeclared(engine, log)); hasMore;) {
         const { entries, more } = await engine.list(linesPrefixOf(log), { entriesMax: deletionsAtOnce })
         const keys = [...entries.map(({ key }) => key), ...(more ? [] : [headKey])]
         await engine.transact({ then: keys.map((key) => ({ kind: 'delete', key })) })

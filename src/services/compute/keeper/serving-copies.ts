@@ -34,7 +34,7 @@ export async function findCopies(
   const { engine, clock } = member
   const { rights, operations, expiresAtMs } = grant
   const restriction = { rights, ...(operations && { operations }), ...(expiresAtMs < Infinity && { expiresAtMs }) }
-  for (const endMs = clock.now() + Math.min(timeoutMs, changeAwaitedMs); ; ) {
+  for (const endMs = clock.now() + Math.min(timeoutMs, changeAwaitedMs); ;) {
     const listing = await engine.list(`${readyPrefix}${resource.id}/`)
     const entry = await engine.get(rowPrefix + resource.id)
     if (entry === undefined) throw undeclared(resource.path)

@@ -44,7 +44,7 @@ export class Inbox {
     if (this.#isBusy) return
     this.#isBusy = true
     try {
-      for (let next; (next = this.#take()) !== undefined; ) {
+      for (let next; (next = this.#take()) !== undefined;) {
         const result = this.#handle(next)
         if (isThenable(result)) return void Promise.resolve(result).then(() => this.#resume(), this.#onFailure)
       }

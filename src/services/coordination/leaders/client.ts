@@ -84,7 +84,7 @@ export class Leaders {
       })
       whenAborted(signal, stop)
       whenAborted(signal, () => wake())
-      for (let toldToken: number | undefined = -1; ; ) {
+      for (let toldToken: number | undefined = -1; ;) {
         await changed
         if (signal.aborted) break
         changed = nextChange()

@@ -27,12 +27,12 @@ describe('the row of a ticket', () => {
   it('gives an exact token at the greatest revision', () =>
     assert.partialDeepStrictEqual(read(encodeTicket(row)), { ...row, id: '00ab', address: self, token: 2 ** 52 + 2 }))
 
-  it('blocks those behind it if it is malformed or of a later version', () => {
+  it('blocks those behind it if it is malformed or of a later version', async () => {
     const values = fc.oneof(
       fc.uint8Array(),
       fc.array(fc.integer()).map(encode),
       fc.constant(encode({ ...row, version: 2 })),
     )
-    fc.assert(fc.property(values, (value) => holdersOf([read(value), read(encodeTicket(row))]).length === 1))
+    await fc.assert(fc.property(values, (value) => holdersOf([read(value), read(encodeTicket(row))]).length === 1))
   })
 })

@@ -131,7 +131,7 @@ export class FailedPages {
   async *#failed(): AsyncGenerator<Page> {
     const { failed, retriedBelow } = this.#cursor.pages
     let after = retriedBelow === 0 ? this.#prefix : this.#keyOf(retriedBelow - 1)
-    for (let hasMore = failed > 0; hasMore; ) {
+    for (let hasMore = failed > 0; hasMore;) {
       const { entries, more } = await this.#engine.list(this.#prefix, { after, entriesMax: pagesPerCommit })
       for (const entry of entries) yield { key: entry.key, messages: pageOf(entry) }
       after = entries.at(-1)?.key ?? after

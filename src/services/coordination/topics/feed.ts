@@ -199,7 +199,7 @@ export class Feed {
   async #take(cursor: Cursor, wanted: number, nowMs: number): Promise<Batch['messages']> {
     if (cursor.parked.length > 0) {
       const search = unpark(cursor, lookedAtMax)
-      for (let asked = search.next(); asked.done !== true; )
+      for (let asked = search.next(); asked.done !== true;)
         asked = search.next(this.#lanes.get(asked.value) ?? (await this.#load(this.#lanes, asked.value)))
     }
     const end = Math.min(this.#log.head.next, cursor.next + lookedAtMax)
@@ -207,7 +207,7 @@ export class Feed {
     for (let count = wanted; chosen.length < wanted && cursor.next < end; count *= 2) {
       if (roomIn(cursor) <= 0 && chosen.length === 0) park(cursor, isHeldUp(cursor, nowMs) ? 2 : longBacklog)
       if (roomIn(cursor) <= 0) break
-      for (const until = Math.min(end, cursor.next + count); cursor.next < until && roomIn(cursor) > 0; )
+      for (const until = Math.min(end, cursor.next + count); cursor.next < until && roomIn(cursor) > 0;)
         admit(cursor, this.#lanes.get(cursor.next) ?? (await this.#load(this.#lanes, cursor.next)))
       chosen = choose(cursor, wanted, nowMs)
       if (chosen.length > 0) break

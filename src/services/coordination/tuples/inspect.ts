@@ -45,7 +45,7 @@ export async function* takenAndFailedTuples(engine: Engine, nowMs: number): Asyn
 
 export async function countTuples(engine: Engine, id: string): Promise<TupleSpaceDescription> {
   const countAt = async (prefix: string): Promise<number> => {
-    for (let count = 0, after = prefix; ; ) {
+    for (let count = 0, after = prefix; ;) {
       const { entries, more } = await engine.list(prefix, { after, entriesMax: rowsPerPage })
       count += entries.length
       if (!more) return count

@@ -152,7 +152,7 @@ export function removalOf(id: string, name: string, terms: readonly string[]): O
  * on, and each step skips to where the sparsest continues. So the rarest term bounds the number of steps.
  */
 export async function* namesWith(engine: Engine, id: string, terms: readonly string[]): AsyncGenerator<string[]> {
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const pages = await Promise.all(
       terms.map(async (term) => {
         const prefix = indexOf(id, term)

@@ -8,9 +8,9 @@ import { type CallNumber, CallNumbers, LatestAnswers } from './call-numbers.ts'
 const caller = 'm1' as Address
 
 describe('a numbered call', () => {
-  it('runs at most once, and keeps its answer while its caller waits', () => {
+  it('runs at most once, and keeps its answer while its caller waits', async () => {
     const step = fc.tuple(fc.constantFrom('take', 'deliver', 'deliver', 'free', 'move'), fc.nat())
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 80, maxLength: 200 }), (steps) => {
         const numbers = new CallNumbers(caller)
         const sent: CallNumber[] = []

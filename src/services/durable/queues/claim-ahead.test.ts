@@ -292,7 +292,7 @@ describe('a crash with claimAhead', notQuick, () => {
         const fatal = await add('fatal', 1, { crashes })
         await addOthers()
         const fatalCount = (): number => begun.filter(({ label }) => label === 'fatal').length
-        for (let count = 0; (await fatal.describe()).state !== 'stopped'; ) {
+        for (let count = 0; (await fatal.describe()).state !== 'stopped';) {
           await serve('m1', { concurrency: 1 + random.below(3), claimAhead: 1 + random.below(8) })
           while (fatalCount() === count && (await fatal.describe()).state !== 'stopped') await system.sleep(100)
           if (fatalCount() > count++) await world.restart('m1')

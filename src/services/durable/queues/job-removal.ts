@@ -184,7 +184,7 @@ export class Removal {
       member: { engine, clock },
       contents,
     } = this.#parts
-    for (let left = runs; left.length > 0; ) {
+    for (let left = runs; left.length > 0;) {
       const meant = left.filter((run) => this.#isOwn(run.row) && isMeant(run))
       const chosen = meant.filter(({ row }) => isQueued(row))
       const cancelled = new Set(await cancelQueued({ engine, contents }, chosen, guard, clock.wallMs()))

@@ -117,10 +117,7 @@ export interface ChildRequest extends Call {
 }
 
 export type StepRequest =
-  | BodyRequest
-  | ReceiveRequest
-  | ChildRequest
-  | { readonly type: 'sleep'; durationMsFrom(nowMs: number): number }
+  BodyRequest | ReceiveRequest | ChildRequest | { readonly type: 'sleep'; durationMsFrom(nowMs: number): number }
 
 export interface ScopeRequest {
   readonly kind: 'all' | 'race'

@@ -18,17 +18,7 @@ const queue = '/queues/q'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
 type Name =
-  | 'echo'
-  | 'wait'
-  | 'fail'
-  | 'crash'
-  | 'bytes'
-  | 'flakyStep'
-  | 'onceStep'
-  | 'callOnce'
-  | 'receive'
-  | 'undo'
-  | 'fanOut'
+  'echo' | 'wait' | 'fail' | 'crash' | 'bytes' | 'flakyStep' | 'onceStep' | 'callOnce' | 'receive' | 'undo' | 'fanOut'
 
 interface Call {
   readonly what: unknown

@@ -24,7 +24,7 @@ function play(name: string, director: (bed: Bed) => Promise<void>): void {
   const notes: string[] = []
   let firstMs: number | undefined
   const until = async (world: World, count: number): Promise<string> => {
-    for (const endMs = world.nowMs + 60_000; notes.length < count && world.nowMs < endMs; ) await world.sleep(100)
+    for (const endMs = world.nowMs + 60_000; notes.length < count && world.nowMs < endMs;) await world.sleep(100)
     return notes.slice(0, count).join(' ')
   }
   it(name, notQuick, () =>

@@ -78,7 +78,7 @@ describe('a calendar', () => {
       const format = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' })
       const ticks = Array.from({ length: 144 }, (_, index) => changeMs + (index - 48) * tickMs)
       const shown = ticks.map((atMs) => Date.parse(`${format.format(atMs)}Z`))
-      const property = fc.asyncProperty(hourLists, fc.constantFrom(0, 30), fc.nat(70), async (hours, minute, from) => {
+      const property = fc.property(hourLists, fc.constantFrom(0, 30), fc.nat(70), async (hours, minute, from) => {
         const expected = new Set<number | undefined>()
         for (let localMs = Math.min(...shown); localMs <= Math.max(...shown); localMs += tickMs) {
           const [date, index] = [new Date(localMs), shown.findIndex((ms) => ms >= localMs)]
@@ -101,7 +101,7 @@ describe('a calendar', () => {
       },
     )
     await fc.assert(
-      fc.asyncProperty(fc.array(field, { minLength: 4, maxLength: 7 }), fc.nat(), async (fields, afterMs) => {
+      fc.property(fc.array(field, { minLength: 4, maxLength: 7 }), fc.nat(), async (fields, afterMs) => {
         try {
           const atMs = (await calendarOf({ pattern: fields.join(' '), timeZone: 'UTC' }))(afterMs)
           return atMs === Infinity || (atMs > afterMs && atMs % 1_000 === 0)
@@ -122,7 +122,7 @@ describe('a firing', () => {
       missed: fc.constantFrom(...missedChoices),
     })
     await fc.assert(
-      fc.asyncProperty(drawn, spanMs, spanMs, async ({ pattern, fromMs, missed }, awayMs, missedAfterMs) => {
+      fc.property(drawn, spanMs, spanMs, async ({ pattern, fromMs, missed }, awayMs, missedAfterMs) => {
         const calendar = await calendarOf({ pattern, timeZone: madrid })
         const nowMs = fromMs + awayMs + missedAfterMs
         const due = [...instantsAfter(calendar, fromMs, nowMs)]

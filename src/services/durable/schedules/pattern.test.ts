@@ -118,7 +118,7 @@ describe('a clear pattern', () => {
   it('fires when its values say, and has the same words however it is spelt', async () => {
     const patterns = fc.tuple(...fields.slice(1).map(drawn))
     await fc.assert(
-      fc.asyncProperty(patterns, fc.integer({ min: 20_000, max: 24_000 }), async (parts, firstDay) => {
+      fc.property(patterns, fc.integer({ min: 20_000, max: 24_000 }), async (parts, firstDay) => {
         const pattern = parts.map(({ text }) => text).join(' ')
         fc.pre(ambiguityIn(inUtc(pattern)) === undefined)
         const [minutes = [0], hours = [0], days, months, weekdays] = parts.map(({ values }) => values)

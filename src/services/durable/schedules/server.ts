@@ -102,7 +102,7 @@ export class ScheduleServer {
     const prefix = duePrefixOf(module)
     // A schedule that cannot fire stays due, and has its problem.
     const tried = new Set<string>()
-    for (let after = ''; !signal.aborted; ) {
+    for (let after = ''; !signal.aborted;) {
       const { entries, more } = await engine.list(prefix, { after, entriesMax: schedulesAtOnce })
       const untried = entries.flatMap(({ key }) =>
         tried.has(key) ? [] : { indexKey: key, ...parseTimedKey(prefix, key) },

@@ -68,7 +68,7 @@ async function pausedAmong(engine: Engine, counts: readonly RunCount[]): Promise
 async function worksBelow(engine: Engine, prefix: string): Promise<string[]> {
   const start = `${prefix}"${workModuleOf('')}`
   const works: string[] = []
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const [entry] = (await engine.list(start, { after, entriesMax: 1 })).entries
     if (entry === undefined) return works
     const [work = ''] = entry.key.slice(start.length).split('"', 1)

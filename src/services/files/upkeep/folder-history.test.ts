@@ -26,7 +26,7 @@ describe('a purge', () => {
 
   it('ends the history at and below its path only, and at the root leaves just the present files', notQuick, () =>
     fc.assert(
-      fc.asyncProperty(fc.array(aStep, { minLength: 8 }), aPath, (steps, purged) =>
+      fc.property(fc.array(aStep, { minLength: 8 }), aPath, (steps, purged) =>
         play(async ({ files, internals: { member } }) => {
           let last = await files.put('/first', 'first')
           for (const [index, [kind, file, path]] of steps.entries()) {
@@ -116,7 +116,7 @@ describe('a purge', () => {
 describe('a bound on history', () => {
   it('keeps the newest versions that fit, and counts no content twice or while it is present', notQuick, () =>
     fc.assert(
-      fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 6 }), { minLength: 4 }), fc.nat(12), (sizes, bytesMax) =>
+      fc.property(fc.array(fc.integer({ min: 1, max: 6 }), { minLength: 4 }), fc.nat(12), (sizes, bytesMax) =>
         play(async (system) => {
           const { files, internals } = system
           await setGraceMs(internals.member.engine, graceMsDefault)

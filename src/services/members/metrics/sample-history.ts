@@ -224,7 +224,7 @@ function memberOf([name, ...rest]: readonly unknown[]): readonly (readonly [stri
 }
 
 async function* pagesFrom(engine: Lister, part: Part, tier: Tier, fromMs: number): AsyncGenerator<readonly Entry[]> {
-  for (let after: string | undefined = keyOf(part, tier, fromMs - 1); after !== undefined; ) {
+  for (let after: string | undefined = keyOf(part, tier, fromMs - 1); after !== undefined;) {
     const { entries, more } = await engine.list(prefixOf(part, tier), { after, entriesMax: rowsPerPage })
     yield entries
     after = more ? entries.at(-1)?.key : undefined
@@ -251,7 +251,7 @@ function putsOf(tier: Tier, { atMs, total, members, load }: Sample): Operation[]
 function loadRowOf(tier: Tier, load: Load): Uint8Array {
   const bytesMax = tier.detailBytesMax / 2
   let value = encode(packLoad(load, Infinity))
-  for (let count = load.flows.size; value.length > bytesMax; ) {
+  for (let count = load.flows.size; value.length > bytesMax;) {
     count = tier === coarsest ? Math.floor(count * Math.min(0.95, bytesMax / value.length)) : 0
     value = encode(packLoad(load, count))
   }

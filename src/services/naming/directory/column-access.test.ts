@@ -149,8 +149,8 @@ describe('masks', () => {
   const mask = fc.integer({ min: 0, max: allRights }).map((bits) => bits >>> 0)
   const fourMasks = fc.array(mask, { minLength: 0, maxLength: 4 })
 
-  it('never give more to a caller that changes them without the column of the owner', () => {
-    fc.assert(
+  it('never give more to a caller that changes them without the column of the owner', async () => {
+    await fc.assert(
       fc.property(fourMasks, fourMasks, mask, (before, wanted, anyHeld) => {
         const held = (anyHeld & ~rights.owner) >>> 0
         try {
@@ -163,8 +163,8 @@ describe('masks', () => {
     )
   })
 
-  it('give more to a holder of more columns, and never less', () => {
-    fc.assert(
+  it('give more to a holder of more columns, and never less', async () => {
+    await fc.assert(
       fc.property(fourMasks, mask, mask, (row, fewer, more) => {
         assert.ok(hasRights(grantedBy(row, (fewer | more) >>> 0), grantedBy(row, fewer)))
       }),

@@ -112,7 +112,7 @@ export class Reads {
     )
     const known: StoredRow[] = []
     let { after } = options
-    for (let scanned = 0; ; ) {
+    for (let scanned = 0; ;) {
       const chunk = scanned === 0 ? rowsMax + 1 : rowsPerPageMax
       const { rows, more } = await this.#options.store.rows(directory, { start: options.prefix, after, rowsMax: chunk })
       if (replacements.hasUnfinished) await replacements.untilFinished(rows.map(({ name }) => ({ directory, name })))

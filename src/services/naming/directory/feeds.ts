@@ -66,7 +66,7 @@ class Feed {
 
   /** Yields each change after `from`, until the signal aborts. @throws CardumenError `object-unknown`, `compacted`. */
   async *events(from: number, signal: Signal): AsyncGenerator<FeedEvent> {
-    for (let after = from; !signal.aborted; ) {
+    for (let after = from; !signal.aborted;) {
       if (after < this.#complete) {
         for await (const event of this.#older(after, signal)) {
           yield event

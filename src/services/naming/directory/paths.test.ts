@@ -45,9 +45,9 @@ describe('a path', () => {
       (error) => isCardumenError(error, 'name-invalid'),
     ))
 
-  it('is read back from its names', () => {
+  it('is read back from its names', async () => {
     const name = fc.stringMatching(/^[A-Za-z0-9_-][A-Za-z0-9._-]{0,30}$/)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(name, { minLength: 1, maxLength: pathComponentsMax }), (names) => {
         assert.deepEqual(namesIn(names.join('/')), names)
         assert.deepEqual(namesIn(`/${names.join('/')}`), names)
@@ -55,8 +55,8 @@ describe('a path', () => {
     )
   })
 
-  it('is names or a refusal with a code, whatever the text', slow, () => {
-    fc.assert(
+  it('is names or a refusal with a code, whatever the text', slow, async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 40 }), (text) => {
         try {
           for (const name of namesIn(text)) assert.ok(!name.includes('/') && name !== '..')

@@ -10,10 +10,10 @@ const positions = new Positions(new Uint8Array(32).fill(7))
 const names = fc.string({ unit: 'grapheme', maxLength: 60 }).filter((name) => toUtf8(name).length <= 255)
 
 describe('a position in a directory', () => {
-  it('is opened by every server with the same secret, for its directory only', notQuick, () => {
+  it('is opened by every server with the same secret, for its directory only', notQuick, async () => {
     const next = new Positions(new Uint8Array(32).fill(7))
     const stranger = new Positions(new Uint8Array(32).fill(8))
-    fc.assert(
+    await fc.assert(
       fc.property(names, fc.nat(), (name, directory) => {
         const position = positions.seal(directory, name)
         assert.equal(next.open(directory, position), name)

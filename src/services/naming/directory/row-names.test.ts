@@ -80,24 +80,28 @@ describe('the name of a row', () => {
       (error) => isCardumenError(error) && !error.message.includes('secret'),
     ))
 
-  it('is well-formed, short, without slash or control, and means itself, whatever text it came from', slow, () => {
-    fc.assert(
-      fc.property(fc.oneof(fc.string({ unit: anyCharacter }), fc.string({ unit: 'grapheme' })), (text) => {
-        const name = nameOrUndefined(text)
-        if (name === undefined) return
-        assert.equal(nameOf(name), name)
-        assert.ok(name.isWellFormed() && name.length <= nameLengthMax && name !== '')
-        assert.doesNotMatch(name, /[/\p{Cc}\p{Cf}]/u)
-        assert.ok(name !== '.' && name !== '..')
-        assert.equal(name.normalize('NFKC'), name)
-      }),
-      { numRuns: 2_000 },
-    )
-  })
+  it(
+    'is well-formed, short, without slash or control, and means itself, whatever text it came from',
+    slow,
+    async () => {
+      await fc.assert(
+        fc.property(fc.oneof(fc.string({ unit: anyCharacter }), fc.string({ unit: 'grapheme' })), (text) => {
+          const name = nameOrUndefined(text)
+          if (name === undefined) return
+          assert.equal(nameOf(name), name)
+          assert.ok(name.isWellFormed() && name.length <= nameLengthMax && name !== '')
+          assert.doesNotMatch(name, /[/\p{Cc}\p{Cf}]/u)
+          assert.ok(name !== '.' && name !== '..')
+          assert.equal(name.normalize('NFKC'), name)
+        }),
+        { numRuns: 2_000 },
+      )
+    },
+  )
 
-  it('is refused where a single Latin letter of a word was replaced by a look-alike', () => {
+  it('is refused where a single Latin letter of a word was replaced by a look-alike', async () => {
     const lookAlikes = { a: 'а', c: 'с', e: 'е', o: 'ο', p: 'р', x: 'х', y: 'у', i: 'і' } as const
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.stringMatching(/^[b-z]{1,8}$/),
         fc.constantFrom(...(Object.keys(lookAlikes) as (keyof typeof lookAlikes)[])),

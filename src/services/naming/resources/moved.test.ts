@@ -74,7 +74,7 @@ describe('the former path of a moved resource', () => {
     const actions = fc.constantFrom('call', 'call', 'restart', 'move', 'link', 'remove', 'move folder', 'remove folder')
     const scripts = fc.array(fc.tuple(actions, place, place), { minLength: 60, maxLength: 80 })
     let refusals = 0
-    const property = fc.asyncProperty(scripts, (script) =>
+    const property = fc.property(scripts, (script) =>
       play(async (system) => {
         const { directory } = system
         const model = new Model()

@@ -613,7 +613,7 @@ export class RunTable implements OwnRuns {
     }
     await Promise.allSettled(this.#openClaims)
     // A commit that was under way at the close may change a run after it was read.
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const entries: RunEntry[] = []
       for await (const page of foundPages(engine.runs, { states: ['running'], owner: member.address }))
         entries.push(...page)

@@ -172,7 +172,7 @@ export class RunUpkeep {
   /** Resolves to the next deadline. */
   async #enforcePassedDeadlines(signal: Signal): Promise<number> {
     const { engine, clock } = this.#context.member
-    for (let runsMax = 1; !signal.aborted; ) {
+    for (let runsMax = 1; !signal.aborted;) {
       const entries = await engine.runs.find({}, { by: 'deadlineMs', runsMax })
       // If the clock has just been set back, every new deadline would seem to have passed.
       if (engine.measureTime && (entries[0]?.facts.deadlineMs ?? Infinity) <= clock.wallMs()) await engine.measureTime()
@@ -219,7 +219,7 @@ export class RunUpkeep {
         continue
       }
       const isOfBackup = await isMemberOfBackup(engine, owner as Address)
-      for (let hasMore = true; hasMore && !signal.aborted; ) {
+      for (let hasMore = true; hasMore && !signal.aborted;) {
         const entries = await engine.runs.find({ states: ['running'], owner }, { by: 'key', runsMax: runsAtOnce })
         const runs = await readableOrSetAside(engine, entries)
         const byKey = new Map(entries.map((entry) => [entry.key, entry]))

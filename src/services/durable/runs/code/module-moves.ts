@@ -95,7 +95,7 @@ export async function* runsOfModule(engine: Engine, module: string): AsyncGenera
  */
 export async function moveRuns({ engine }: Participant, runs: readonly StoredRun[], to: string): Promise<number> {
   const move = async (first: StoredRun): Promise<boolean> => {
-    for (let run: StoredRun | undefined = first; run?.row.module === first.row.module; ) {
+    for (let run: StoredRun | undefined = first; run?.row.module === first.row.module;) {
       if (run.row.state.kind === 'running' || pinOf(run.row) !== undefined) return false
       if ((await engine.transact(updateOf(run, { module: to }))).succeeded) return true
       run = await readRun(engine, run.key).catch(unlessUnreadable)

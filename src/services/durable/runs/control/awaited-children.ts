@@ -49,7 +49,7 @@ export async function enforceDeadlinesAbove(canceller: Canceller, run: StoredRun
   const { engine, clock } = canceller
   const nowMs = clock.wallMs()
   const links: { readonly parent: StoredRun; readonly key: string }[] = []
-  for (let child = run; child.row.parent?.deadlineAtMs !== undefined; ) {
+  for (let child = run; child.row.parent?.deadlineAtMs !== undefined;) {
     const parent = await readRun(engine, child.row.parent.key).catch(unlessUnreadable)
     if (parent === undefined || endOf(parent.row) !== undefined || !isChildOf(child.row, parent)) break
     // Reused keys can form a cycle.

@@ -148,7 +148,7 @@ class Cancellation {
   async #cancelDescendants(descendants: Descendants): Promise<void> {
     const { clock } = this.#parts.member
     let hasReadEnded = false
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const sinceMs = clock.wallMs() - overlapMs
       const settledBefore = this.#settled.size
       await this.#search(descendants, { states: liveStates })
@@ -236,7 +236,7 @@ function parentsFirst(
   sharedCalls: ReadonlyMap<string, readonly SharedCall[]>,
 ): (readonly Target[])[] {
   const waves: (readonly Target[])[] = []
-  for (let left = targets; left.length > 0; ) {
+  for (let left = targets; left.length > 0;) {
     const keys = new Set(left.map(({ key }) => key))
     const mustWait = ({ key, parent }: Target): boolean =>
       parent === undefined

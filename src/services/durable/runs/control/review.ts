@@ -34,7 +34,7 @@ export async function judgeAfterReviews(
   const { engine } = parts.member
   const awaitedKeys = new Set<string>()
   const reviewedKeys = new Set<string>()
-  for (let run = asked; ; ) {
+  for (let run = asked; ;) {
     const findings = await judgeFamily(engine, run)
     const refused = findings.refusal?.isCurable === true ? findings.refusal.run : undefined
     const cancelling = findings.cancellingKeys?.filter((key) => !awaitedKeys.has(key)) ?? []

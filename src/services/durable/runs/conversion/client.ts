@@ -90,7 +90,7 @@ async function* queueChanges({ engine, warn }: ConversionOptions): AsyncGenerato
 
 /** The size of each page decides the length of the next. No page is empty. */
 async function* pagesBySize(engine: Engine, prefix: string): AsyncGenerator<readonly Entry[]> {
-  for (let range = { after: '', entriesMax: pageRowsMin }; ; ) {
+  for (let range = { after: '', entriesMax: pageRowsMin }; ;) {
     const { entries, more } = await engine.list(prefix, range)
     const last = entries.at(-1)
     if (last === undefined) return

@@ -38,7 +38,7 @@ type Family = ReadonlyMap<string, Relative>
 
 /** It reads only these rows and the runs that they name. @param onPage - gets the number of rows. */
 export async function adoptShares(engine: Engine, onPage?: (count: number) => Promise<void>): Promise<void> {
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const { entries } = await engine.list(strandedPrefix, { after, entriesMax: rowsAtOnce })
     const last = entries.at(-1)
     if (last === undefined) return

@@ -95,7 +95,7 @@ it("a handler's cause is what a catch gets, in every execution and under testRun
     isInStep: fc.boolean(),
     isTested: fc.boolean(),
   })
-  const property = fc.asyncProperty(drawn, async ({ kind, isInStep, isTested }) => {
+  const property = fc.property(drawn, async ({ kind, isInStep, isTested }) => {
     const fail = (): never => {
       // oxlint-disable-next-line only-throw-error -- any value may be thrown
       throw thrownValues[kind]()

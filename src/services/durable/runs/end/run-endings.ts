@@ -39,7 +39,7 @@ export class Endings {
    */
   async wait(key: string, signal: Signal, runId?: string): Promise<FinalState> {
     const { engine, clock } = this.#member
-    for (let isLate = false; ; ) {
+    for (let isLate = false; ;) {
       if (signal.aborted) throw signal.reason
       if (this.#member.endError !== undefined) throw this.#member.endError
       const run = await readRun(engine, key)

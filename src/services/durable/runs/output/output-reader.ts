@@ -140,7 +140,7 @@ export async function* pagesOf<Item>(
   }
   // Readers that begin together all join before the first of them reads.
   await Promise.resolve()
-  for (let page: WatchedPage<Item> | undefined; ; ) {
+  for (let page: WatchedPage<Item> | undefined; ;) {
     page = (await request(member, asked, () => pageAfter(page))) as WatchedPage<Item>
     if (page.run.key !== key) {
       // The caller gave another name of the run, and a watch needs the stored key.

@@ -181,7 +181,7 @@ export class OutputRecord {
     const { key } = this.#owner
     let head = await this.#currentHead()
     for (const stream of streams)
-      for (let hasMore = needsTrimming(head, stream); hasMore; ) {
+      for (let hasMore = needsTrimming(head, stream); hasMore;) {
         const entries = await retry(() =>
           engine.runs.parts(key, { prefix: streamPrefixOf(stream), partsMax: deletionsAtOnce }),
         )

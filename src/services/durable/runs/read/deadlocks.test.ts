@@ -96,5 +96,5 @@ it('the deadlocks of generated dependencies are those of a model', async () => {
   const graphs = fc
     .array(drawn, { minLength: count, maxLength: count })
     .map((all) => all.map(({ steps, ...rest }, index) => ({ ...rest, needs: steps.map((by) => (index + by) % count) })))
-  await fc.assert(fc.asyncProperty(graphs, check), { numRuns: isThorough ? 500 : 25 })
+  await fc.assert(fc.property(graphs, check), { numRuns: isThorough ? 500 : 25 })
 })

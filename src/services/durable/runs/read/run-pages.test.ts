@@ -68,7 +68,7 @@ function countFound({ mock }: TestContext, engine: Engine): () => Promise<number
   }
 }
 
-describe('a listing of runs', () => {
+describe('a listing of runs', async () => {
   it('reads no run of another state, function, tag, queue or time', (context) =>
     play(async ({ system, engine }) => {
       await engine.put('queues/q', encode([1, { path: '/queues/mail' }]))
@@ -114,7 +114,7 @@ describe('a listing of runs', () => {
     form: fc.constantFrom('run', 'timed', 'job', 'retried', 'damaged'),
     stem: fc.constantFrom('a', 'a/', 'é', '\u{1F41F}', '\uFFFD'),
   })
-  const samples = fc.sample(fc.array(stored, { minLength: 60, maxLength: 80 }), { seed: 33, numRuns: 2 })
+  const samples = await fc.sample(fc.array(stored, { minLength: 60, maxLength: 80 }), { seed: 33, numRuns: 2 })
   for (const [seed, runs] of samples.entries())
     it(`gives what the scan gives, with the runs of sample ${seed}`, () =>
       play(async ({ engine }) => {

@@ -45,7 +45,7 @@ describe('the rows of runs', () => {
     assert.ok(row.versions.length <= 32)
   })
 
-  it('give back every field, also one that a later version has added', () => {
+  it('give back every field, also one that a later version has added', async () => {
     const job = fc.record({ queue: fc.constant('q'), group: awkward, priority: fc.constantFrom(0, 3), order: fc.nat() })
     const specs = fc.record({
       module: awkward,
@@ -56,7 +56,7 @@ describe('the rows of runs', () => {
       delayMs: fc.nat(),
       added: awkward,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(specs, fc.option(job, { nil: undefined }), (spec, placed) => {
         const row = { ...firstRow({ ...spec, job: placed && { ...placed } }), pages: 1, received: 2, losses: 3 }
         const { facts, details, input = assert.fail() } = putOf(row)
@@ -91,9 +91,9 @@ describe('the rows of runs', () => {
     }
   })
 
-  it('are refused by name if they are malformed or have a later format', () => {
+  it('are refused by name if they are malformed or have a later format', async () => {
     assert.throws(() => decodeRow({ key: 'the-key', value: encode([2, {}]) }), { code: 'state-newer' })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (value) =>
         assert.throws(
           () => decodeRow({ key: 'the-key', value }),

@@ -640,7 +640,7 @@ export async function* foundPages(
   first: RunPage = { by: 'key', runsMax: 128 },
   runsMaxAfter: (entries: readonly RunEntry[]) => number = () => first.runsMax,
 ): AsyncGenerator<readonly RunEntry[]> {
-  for (let page = first; ; ) {
+  for (let page = first; ;) {
     const entries = await store.find(selector, page)
     const last = entries.at(-1)
     if (last === undefined) return

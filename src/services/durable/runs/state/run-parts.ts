@@ -141,7 +141,7 @@ export async function* journalParts(
   row: RunRow,
   from = 0,
 ): AsyncGenerator<readonly StoredEntry[]> {
-  for (let page = from; page < row.pages; ) {
+  for (let page = from; page < row.pages;) {
     const after = page === 0 ? undefined : pagePartOf(page - 1)
     const partsMax = Math.min(partsPerRead, row.pages - page)
     const parts = await engine.runs.parts(key, { prefix: 'journal/', after, partsMax })

@@ -75,7 +75,7 @@ export async function holdupOf(
 export async function awaitedKeysOf(engine: Engine, { key, row }: StoredRun, count = Infinity): Promise<string[]> {
   const keys: string[] = []
   const seen = new Set<string>()
-  for (let [entries, end] = [row.tail, row.pages]; ; ) {
+  for (let [entries, end] = [row.tail, row.pages]; ;) {
     for (const entry of entries.toReversed()) {
       if (!('type' in entry) || entry.type !== 'call' || seen.has(idOf(entry))) continue
       seen.add(idOf(entry))
