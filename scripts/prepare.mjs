@@ -37,7 +37,7 @@ function checkNodeOfLink() {
   const version = spawnSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).stdout?.trim() ?? ''
   if (!(Number.parseInt(version, 10) < 24)) return
   process.stderr.write(
-    `cardumen: a link to a clone does not run on Node ${version}. Install Node 24.15 or later from https://nodejs.org, and repeat this command.\n` +
+    `cardumen: a link to a clone does not run on Node ${version}. Install Node 26 or later from https://nodejs.org, and repeat this command.\n` +
       `For Node 22.18 with PostgreSQL, Bun or Deno, run "npm run package" in ${root}, and install the tarball whose path it prints.\n`,
   )
   process.exit(1)

@@ -2,4 +2,4 @@
 import process from 'node:process'
 import { canRunThreads, nodeRefused } from './os/node-version.ts'
 
-if (!canRunThreads(process.versions.node)) throw new Error(nodeRefused('Node 24 or later'))
+if (!canRunThreads(process.versions.node)) throw new Error(nodeRefused())

@@ -20,7 +20,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
           check-latest: true
       - name: Compare the tag with the version
         if: github.event_name == 'push'
@@ -46,7 +46,7 @@ jobs:
     steps:
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
           check-latest: true
           registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v4

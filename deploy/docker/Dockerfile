@@ -1,6 +1,6 @@
 # The image of a host: your project with its packages. Build it in the project:
 #   docker build -f deploy/docker/Dockerfile -t shop .
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 
 # tini reaps the processes that a dead member leaves behind.
 RUN apt-get update \

@@ -1,5 +1,5 @@
 /**
- * The Node versions that this package runs on.
+ * The Node that this package asks for, and the older ones on which programs of earlier releases must still start.
  *
  * Only Node's own SQLite needs a recent one. Before 24.15 and 25.9, Node stores an empty value as NULL, and its
  * SQLite can damage a database when the write-ahead log restarts (fixed in SQLite 3.51.3). `cardumen/threads` runs on
@@ -10,10 +10,9 @@ import process from 'node:process'
 const oldestMinors: Readonly<Record<number, number>> = { 24: 15, 25: 9 }
 const majorMin = 24
 
-const nodeNeeded = 'Node 24.15 or later (only with PostgreSQL, Node 22 from 22.18 is enough)'
-export const nodeNeededForSqlite = 'Node 24.15 or later (Node 25: 25.9 or later)'
-/** The versions that `canStoreInSqlite` accepts, as npm writes them. */
-export const nodeRangeForSqlite = '^24.15.0 || >=25.9.0'
+export const nodeNeeded = 'Node 26 or later'
+/** The same, as npm writes it. */
+export const nodeRange = '>=26'
 
 export function canRunMembers(version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number)
@@ -36,6 +35,6 @@ export function canRunThreads(version: string): boolean {
 }
 
 /** The error message shown on an unsupported Node. */
-export function nodeRefused(needed = nodeNeeded): string {
-  return `cardumen needs ${needed}; this is Node ${process.versions.node}. Install a newer one from https://nodejs.org.`
+export function nodeRefused(): string {
+  return `cardumen needs ${nodeNeeded}; this is Node ${process.versions.node}. Install a newer one from https://nodejs.org.`
 }

@@ -13,7 +13,7 @@ export function blocksOf(page: string): Map<string, string[]> {
   let heading = ''
   for (const [, title, language = '', body = ''] of text.matchAll(/^#+ ([^\n]+)|^ *```(\w*)[^\n]*\n(.*?)^ *```$/gms)) {
     heading = title ?? heading
-    if (/^(?:sh|bash|shell|console|sql)$/.test(language)) blocks.set(heading, [...(blocks.get(heading) ?? []), body])
+    if (/^(?:sh|bash|shell|console|sql)$/.test(language)) blocks.getOrInsert(heading, []).push(body)
   }
   return blocks
 }

@@ -168,7 +168,7 @@ for (const [name, options] of [
             ),
           ),
         )
-        for (let removed = 1; removed > 0; ) {
+        for (let removed = 1; removed > 0;) {
           const [rowsBefore = 0, bytesBefore = 0] = await stored()
           removed = await bed.engine.runs.removeExpired(1, 1_000)
           const started = `started-${starts++}`
@@ -286,7 +286,7 @@ for (const [name, options] of [
         for (const [task, run] of Object.entries(tasks)) {
           // The counters include the member's own background work, and a first run fills caches. Both only add.
           const pages = [await bed.pagesOf(run), await bed.pagesOf(run), await bed.pagesOf(run)]
-          costs.set(task, [...(costs.get(task) ?? []), Math.min(...pages)])
+          costs.getOrInsert(task, []).push(Math.min(...pages))
         }
       }
       assert.deepEqual(

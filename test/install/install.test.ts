@@ -9,7 +9,7 @@ import process from 'node:process'
 import { after, afterEach, beforeEach, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
-import { canRunMembers, canStoreInSqlite, isSqliteSound } from '../../src/os/node-version.ts'
+import { canRunMembers, canStoreInSqlite, isSqliteSound, nodeRange } from '../../src/os/node-version.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -131,19 +131,24 @@ describe('the oldest Node', () => {
     assert.deepEqual(tried.filter(canRunMembers), ['22.18.0', '24.0.0', '25.0.0'])
   })
 
-  it('is the same for the checkout, its own Node packages and SQLite', async () => {
+  it('is newer for SQLite', () => {
+    for (const [version, isEnough] of Object.entries(versions))
+      assert.equal(canStoreInSqlite(version), isEnough, version)
+  })
+
+  it('is the same for the checkout, its own Node packages, the package and a new project', async () => {
     const { isNodeNewEnough } = (await import(pathToFileURL(join(root, 'scripts', 'node-version.mjs')).href)) as {
       isNodeNewEnough: (version: string) => boolean
     }
-    for (const [version, isEnough] of Object.entries(versions)) {
-      assert.equal(isNodeNewEnough(version), isEnough, version)
-      assert.equal(canStoreInSqlite(version), isEnough, version)
-    }
+    assert.deepEqual(Object.keys(versions).filter(isNodeNewEnough), ['26.0.0'])
+    assert.partialDeepStrictEqual(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), {
+      engines: { node: nodeRange },
+    })
     const packages = JSON.parse(readFileSync(join(root, 'scripts', 'node', 'package.json'), 'utf8')) as {
       optionalDependencies: Record<string, string>
     }
     for (const [name, version] of Object.entries(packages.optionalDependencies))
-      assert.ok(canStoreInSqlite(version), name)
+      assert.ok(isNodeNewEnough(version), name)
   })
 
   it('of the members has a SQLite that keeps their state', () => {

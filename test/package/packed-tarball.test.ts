@@ -105,7 +105,7 @@ for (const [key, host, { defineWork, emit, jobSignal, jobSystem, NonRetryableErr
 }
 `
 
-const tracer = '@vercel/nft@1.11.23'
+const tracer = '@vercel/nft@1.11.36'
 /** Copies the files that a program needs to a folder, as Next.js, Nitro and Vercel do. */
 const tracing = `import { cpSync } from 'node:fs'
 import { nodeFileTrace } from '@vercel/nft'
@@ -114,9 +114,9 @@ const [program, folder] = process.argv.slice(2)
 for (const file of (await nodeFileTrace([program])).fileList) cpSync(file, folder + '/' + file)
 `
 
-const vitest = 'vitest@5.1.1'
+const vitest = 'vitest@5.1.2'
 /** What docs/guides/operations/deploy.md builds with. */
-const builders = ['typescript@7.0.2', '@types/node@24', 'esbuild@0.28.2', 'vite@8.4.4']
+const builders = ['typescript@7.1.2', '@types/node@26', 'esbuild@0.28.2', 'vite@8.4.6']
 /** One test that holds, and one that fails by plan. */
 const simulations = `import { expect, it } from 'vitest'
 import { simulate } from 'cardumen/simulate'
@@ -508,7 +508,7 @@ describe('the packed tarball in an empty project', () => {
       const node = join(folder, 'node_modules', `node-${version}`, 'bin', 'node')
       const evaluated = (code: string) =>
         spawnSync(node, ['--input-type=module', '-e', code], { cwd: folder, encoding: 'utf8' })
-      const refusal = `needs Node 24[^\n]* this is Node ${version}\\. Install a newer one from https://nodejs.org.\n`
+      const refusal = `needs Node 26[^\n]* this is Node ${version}\\. Install a newer one from https://nodejs.org.\n`
       for (const entry of ['cardumen', 'cardumen/lab', 'cardumen/simulate', 'cardumen/threads']) {
         const { status, stderr } = evaluated(`import ${JSON.stringify(entry)}`)
         assert.equal(status, 1, `${entry} on ${version}: ${stderr}`)

@@ -46,7 +46,7 @@ describe('a reader with the packed package', { skip }, () => {
     writeFileSync(manifest, JSON.stringify({ dependencies: { cardumen: `^${cardumenVersion}` } }))
     await newReader(test).run('node_modules/.bin/cardumen new app')
     assert.ok(readFileSync(join(installed, 'app/package.json'), 'utf8').includes(`"cardumen": "^${cardumenVersion}"`))
-    assert.match(readFileSync(join(installed, 'app/package.json'), 'utf8'), /"node": "\^24\.15\.0 \|\| >=25\.9\.0"/)
+    assert.match(readFileSync(join(installed, 'app/package.json'), 'utf8'), /"node": ">=26"/)
     assert.ok(!existsSync(join(installed, `app/cardumen-${cardumenVersion}.tgz`)))
   })
 

@@ -48,7 +48,7 @@ describe("the README's first program", slow.skip === false ? isLinuxX64 : slow, 
   }, installing)
   after(() => scratch[Symbol.dispose]())
 
-  it('runs from a clone on Node 24', async () => {
+  it('runs from a clone on Node 26', async () => {
     const output = follow(await newProject(), process.execPath, `${blockOf('sh install')}${blockOf('sh')}echo followed`)
     assert.match(output, shipped)
     assert.match(output, /\nfollowed\n$/)
@@ -57,14 +57,14 @@ describe("the README's first program", slow.skip === false ? isLinuxX64 : slow, 
   for (const version of ['20.19.0', '22.18.0'])
     it(`names the Node to install on ${version}`, async () => {
       const output = follow(await newProject(), await installNode(version), blockOf('sh install') + blockOf('sh'))
-      assert.match(output, /Install Node 24\.15 or later/)
+      assert.match(output, /Install Node 26 or later/)
       assert.doesNotMatch(output, /SyntaxError|Unknown file extension/)
     })
 
   it('runs from the tarball on Node 22 with PostgreSQL, and says so without', needsPostgres, async () => {
     const node = await installNode('22.18.0')
     await using postgres = await TestPostgres.start()
-    assert.match(follow(packed, node, 'node main.ts'), /needs Node 24\.15[^]*PostgreSQL/)
+    assert.match(follow(packed, node, 'node main.ts'), /needs Node 26[^]*PostgreSQL/)
     assert.match(follow(packed, node, 'node main.ts', { CARDUMEN_ENGINE: postgres.newSystem() }), shipped)
   })
 

@@ -1,4 +1,4 @@
-/** The sources run on Node 24, so these tests look for what Node 22.18 lacks, also on paths that the short suite does not take. */
+/** The sources run on Node 26, so these tests look for what Node 22.18 lacks, also on paths that the short suite does not take. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

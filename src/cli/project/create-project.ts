@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { usageError } from '../../admin/errors.ts'
-import { nodeRangeForSqlite } from '../../os/node-version.ts'
+import { nodeRange } from '../../os/node-version.ts'
 import { dependencyOnThisCopy } from './dependency.ts'
 
 type Template = 'workflow' | 'agent'
@@ -30,8 +30,8 @@ const forAssistants = `This project uses Cardumen. Before you write or change a 
 
 const starterManifest = {
   scripts: { dev: 'node --watch main.ts', start: 'node main.ts', test: 'node --test' },
-  dependencies: { zod: '^4.6.7' },
-  devDependencies: { '@types/node': '^24.19.2' },
+  dependencies: { zod: '^4.7.4' },
+  devDependencies: { '@types/node': '^26.6.13' },
 }
 
 const compilerOptions = {
@@ -107,7 +107,7 @@ function filesOf(name: string, template: Template): Map<string, string | Uint8Ar
     private: true,
     type: 'module',
     // A new project keeps its state in SQLite.
-    engines: { node: nodeRangeForSqlite },
+    engines: { node: nodeRange },
     scripts,
     dependencies: { cardumen: specifier, ...dependencies },
     devDependencies,

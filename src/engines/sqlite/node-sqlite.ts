@@ -4,7 +4,7 @@
  */
 import type * as Sqlite from 'node:sqlite'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { canStoreInSqlite, nodeNeededForSqlite } from '../../os/node-version.ts'
+import { canStoreInSqlite, nodeNeeded } from '../../os/node-version.ts'
 
 export type DatabaseSync = Sqlite.DatabaseSync
 
@@ -14,7 +14,7 @@ export function nodeSqlite(): typeof Sqlite {
   if (canStoreInSqlite(node)) return process.getBuiltinModule('node:sqlite')
   throw new CardumenError(
     'engine-failed',
-    `SQLite, the default engine and the format of backups, needs ${nodeNeededForSqlite}; this is Node ${node}.`,
+    `SQLite, the default engine and the format of backups, needs ${nodeNeeded}; this is Node ${node}.`,
     {
       hint: 'Install a newer Node from https://nodejs.org. Members can also use PostgreSQL: set CARDUMEN_ENGINE to its URL.',
     },

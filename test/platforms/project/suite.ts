@@ -32,7 +32,7 @@ const onWindows = { skip: !isWindows && 'only Windows' }
 const database = process.env['SUITE_DATABASE']
 const onSqlite = { skip: database !== undefined && 'only SQLite' }
 const onPostgres = { skip: database === undefined && 'only PostgreSQL' }
-const withThreads = { skip: process.version.startsWith('v22.') && 'only Node 24' }
+const withThreads = { skip: process.version.startsWith('v22.') && 'only from Node 24' }
 /** Node 24.0 prints this for every program in TypeScript. */
 const strippingWarning = /^.*ExperimentalWarning: Type Stripping.*\n(?:\(Use .*\n)?/gm
 const waitMsMax = 90_000
@@ -295,7 +295,7 @@ describe('a work', () => {
 })
 
 describe('a Node that is too old for SQLite', onPostgres, () => {
-  const message = /SQLite.* needs Node 24\.15 or later.*this is Node/
+  const message = /SQLite.* needs Node 26 or later.*this is Node/
 
   it('says so at a join, and writes nothing', async () => {
     await assert.rejects(join({ home: 'refused' }), { code: 'engine-failed', message, hint: /CARDUMEN_ENGINE/ })
@@ -305,7 +305,7 @@ describe('a Node that is too old for SQLite', onPostgres, () => {
   it('passes the doctor on PostgreSQL, and refuses a backup', async () => {
     const { attempt, cardumen } = commandsIn('old')
     await using _system = await join(at('old'))
-    assert.match(await cardumen('doctor'), /backups need Node 24\.15/)
+    assert.match(await cardumen('doctor'), /backups need Node 26/)
     assert.match((await attempt('backup', 'old.db')).text, message)
   })
 })
