@@ -85,6 +85,11 @@ describe('a student', () => {
     )
   })
 
+  it('may use an enum, which Node itself cannot compile', slow, () => {
+    handIn('enum/write-store.ts', `enum Kind { Read }\nthrow new Error('compiled ' + Kind[0])`)
+    assert.match(cardumen(['grade', 'enum/write-store.ts']).text, /line 2: compiled Read/)
+  })
+
   it('reads in Spanish which claim broke, with a replay that is named after it', slow, () => {
     cardumen(['learn', 'start', 'write-exclusion'])
     const { text } = cardumen(['grade', 'write-exclusion.ts'], 'es_MX.UTF-8')
