@@ -47,10 +47,13 @@ export function ownImportsArgument(): string {
   return `--import=${siblingModule(import.meta.url, 'own-imports').href}`
 }
 
+/** Node would warn of the flag on each program's stderr, and that warning has no code of its own. */
+const networkArguments = ['--allow-net', '--disable-warning=ExperimentalWarning']
+
 function leastArguments(code: readonly string[], scratch: string): string[] {
   return [
     '--permission',
-    ...(process.allowedNodeEnvironmentFlags.has('--allow-net') ? ['--allow-net'] : []),
+    ...(process.allowedNodeEnvironmentFlags.has('--allow-net') ? networkArguments : []),
     ...[...new Set([...code, scratch, ...ownPaths()])].map((path) => `--allow-fs-read=${path}`),
     `--allow-fs-write=${scratch}`,
   ]

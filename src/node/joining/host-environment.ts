@@ -4,12 +4,12 @@ import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { SharedPassword } from '../../engines/shared-password.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import type { SystemEnvironment } from '../../services/wiring.ts'
-import { bundleProject, isConfined } from '../local/bundle-variables.ts'
+import { bundleProject, isConfined, syncRelayVariable } from '../local/bundle-variables.ts'
 import { captureConsole } from '../jobs/emit-and-log.ts'
 import { ProjectFiles } from '../jobs/project-files.ts'
 import { jobThreadKey, threadGlobals } from '../jobs/job-thread.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { Processes } from '../../platform/processes.ts'
+import type { ChildProcess, Processes, ProcessEvents, ProcessSpec } from '../../platform/processes.ts'
 import { faultsVariable } from '../../services/compute/faults/interface.ts'
 import { copyVariable } from '../../services/compute/keeper/interface.ts'
 import { lazyBundleFiles } from '../bundles/sent-code.ts'
@@ -114,16 +114,31 @@ export function processesOf(
           : undefined
       const pooler = isPostgres && isConfinedProgram && (await poolerVariablesFor(engine as PostgresEngine))
       if (isConfinedProgram) nodeArguments.push(...(login?.files ?? []).map((path) => `--allow-fs-read=${path}`))
-      return await childProcesses.start(
-        {
-          ...spec,
-          nodeArguments,
-          env: { ...login?.variables, ...spec.env, ...(!hasChosenSystem && joinVariables), ...pooler },
-          isKilledAtOnce: isKeptService,
-        },
-        events,
-      )
+      const env = { ...login?.variables, ...spec.env, ...(!hasChosenSystem && joinVariables), ...pooler }
+      const joining = { ...spec, nodeArguments, env, isKilledAtOnce: isKeptService }
+      if (!isConfinedProgram) return await childProcesses.start(joining, events)
+      return await startWithSyncRelay(new ContentFolder(stateFolder, engine.systemId).path, joining, events)
     },
+  }
+}
+
+async function startWithSyncRelay(folder: string, spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess> {
+  const relay = await (await import('../platform/sync-relay.ts')).openSyncRelay(folder)
+  const env = { ...spec.env, [syncRelayVariable]: relay.address }
+  const ownEvents: ProcessEvents = {
+    onOutput: (stream, chunk) => events.onOutput(stream, chunk),
+    onInputDrain: () => events.onInputDrain(),
+    ...(events.onFault !== undefined && { onFault: events.onFault }),
+    onExit(status, failure) {
+      relay.close()
+      events.onExit(status, failure)
+    },
+  }
+  try {
+    return await childProcesses.start({ ...spec, env }, ownEvents)
+  } catch (error) {
+    relay.close()
+    throw error
   }
 }
 

@@ -12,6 +12,9 @@ export function isConfined(): boolean {
   return process.env[confinedVariable] === '1' && 'permission' in process
 }
 
+/** Where a confined program has its files synced (`../platform/sync-relay.ts`). */
+export const syncRelayVariable = 'CARDUMEN_SYNC_RELAY'
+
 export const userVariable = 'CARDUMEN_USER_PROCESS'
 
 /** Only chooses the way to the system. What keeps a user process from the engine is in `confinement.ts`. */

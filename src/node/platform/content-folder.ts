@@ -29,7 +29,7 @@ import {
   type OpenFile,
 } from '../../platform/content-files.ts'
 import type { OpenBucket } from '../../platform/object-store.ts'
-import { isConfined } from '../local/bundle-variables.ts'
+import { isConfined, syncRelayVariable } from '../local/bundle-variables.ts'
 
 /** Up to this size, bytes are hashed and read on the member's thread. */
 const inLineBytesMax = 65_536
@@ -141,11 +141,12 @@ export class ContentFolder implements ContentFiles {
 
   async open(name: string, mode: 'read' | 'update'): Promise<OpenFile | undefined> {
     const handle = await open(this.#pathOf(name), mode === 'read' ? 'r' : 'r+').catch(this.#unlessAbsent)
-    return handle && openFileOf(handle, this.#fail)
+    return handle && openFileOf(handle, this.#pathOf(name), this.#fail)
   }
 
   async create(name: string): Promise<OpenFile> {
-    return openFileOf(await this.#creating(name, (path) => open(path, O_RDWR | O_CREAT, 0o600)), this.#fail)
+    const handle = await this.#creating(name, (path) => open(path, O_RDWR | O_CREAT, 0o600))
+    return openFileOf(handle, this.#pathOf(name), this.#fail)
   }
 
   write(name: string, bytes: Uint8Array, { isSynced } = { isSynced: false }): Promise<void> {
@@ -157,7 +158,7 @@ export class ContentFolder implements ContentFiles {
       if (!syncsByFlag) {
         await using handle = await open(path, flag, 0o600)
         await handle.writeFile(bytes)
-        return isSynced ? await handle.sync() : undefined
+        return isSynced ? await syncHandle(handle, path) : undefined
       }
       const descriptor = await descriptors.open(path, flag, 0o600)
       await descriptors.write(descriptor, bytes).finally(() => closeSync(descriptor))
@@ -242,7 +243,7 @@ export class ContentFolder implements ContentFiles {
   }
 }
 
-function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFile {
+function openFileOf(handle: FileHandle, path: string, fail: (cause: unknown) => never): OpenFile {
   return {
     async read(offset, sizeBytes) {
       const bytes = plainView(Buffer.allocUnsafeSlow(sizeBytes))
@@ -257,18 +258,24 @@ function openFileOf(handle: FileHandle, fail: (cause: unknown) => never): OpenFi
       for (let done = 0; done < bytes.length;)
         done += (await handle.write(bytes, done, bytes.length - done, offset + done).catch(fail)).bytesWritten
     },
-    sync: () => handle.sync().catch(fail),
+    sync: () => syncHandle(handle, path).catch(fail),
     [Symbol.asyncDispose]: () => handle.close().catch(() => undefined),
   }
+}
+
+async function syncHandle(handle: FileHandle, path: string): Promise<void> {
+  const relay = isConfined() && process.env[syncRelayVariable]
+  if (relay) await (await import('./sync-relay.ts')).syncThroughRelay(relay, path)
+  else await handle.sync()
 }
 
 /** Unlike the engine's function of this name, it does not block the thread. Windows cannot open a folder. */
 async function syncFolder(path: string): Promise<void> {
   if (process.platform === 'win32') return
-  // Node's permission model allows a sync only through a `FileHandle`.
+  // Node's permission model refuses to sync a descriptor.
   if ('permission' in process) {
     await using folder = await open(path, 'r')
-    return await folder.sync()
+    return await syncHandle(folder, path)
   }
   const descriptor = openSync(path, 'r')
   await descriptors.sync(descriptor).finally(() => closeSync(descriptor))
