@@ -1,7 +1,7 @@
 /** The exploration and the scenario of a variant, under supervision if a user wrote any part of it. */
 import type { Exploration } from '../protocol/algorithm.ts'
 import { modelOf } from '../protocol/algorithm-model.ts'
-import { scenarioOf } from '../protocol/algorithm-scenario.ts'
+import { play, scenarioOf } from '../protocol/algorithm-scenario.ts'
 import type { Variant } from '../protocol/variant.ts'
 import { algorithms } from '../subjects.ts'
 import type { ExplorationResult } from '../../simulator/explorer/exploration.ts'
@@ -37,16 +37,15 @@ function demandedLabels({ algorithm }: Variant): string[] {
     .flatMap(({ reaches }) => reaches ?? [])
 }
 
-export function supervisedScenario(variant: Variant, runEventsMax?: number): Scenario {
+export function supervisedScenario(variant: Variant, runEventsMax = Number.POSITIVE_INFINITY): Scenario {
   const scenario = { ...scenarioOf(variant, runEventsMax), reaches: demandedLabels(variant) }
   if (!hasUserCode(variant)) return scenario
   return {
     ...scenario,
-    // A world of machines has run to its end when its promise is returned.
     run: async (plan, surroundings) => {
       const { onTrace } = surroundings
       let traced = 0
-      return await supervise((slice) => {
+      return supervise((slice) => {
         // A repeated run must not add the same events to the trace again.
         let seen = 0
         const onNew: typeof onTrace = (event) => {
@@ -54,7 +53,8 @@ export function supervisedScenario(variant: Variant, runEventsMax?: number): Sce
           traced = seen
           onTrace?.(event)
         }
-        return slice(() => scenario.run(plan, { ...surroundings, ...(onTrace && { onTrace: onNew }) }))
+        // A deadline can pass just as a run ends. A promise of that run would be dropped, and its rejection end the process.
+        return slice(() => play(variant, plan, { ...surroundings, ...(onTrace && { onTrace: onNew }) }, runEventsMax))
       })
     },
   }

@@ -44,7 +44,7 @@ function admitted(
   return algorithm.admit?.(faults, { members, settings }) ?? faults
 }
 
-function play(variant: Variant, plan: Plan, { onTrace }: Surroundings, runEventsMax: number): Report {
+export function play(variant: Variant, plan: Plan, { onTrace }: Surroundings, runEventsMax: number): Report {
   const { delay, quietMs } = variant.algorithm
   const random = randomStream(plan.seed, 'detector')
   const world = new LabWorld(variant, {
