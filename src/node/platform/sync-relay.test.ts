@@ -1,3 +1,4 @@
+/** The relay over real sockets. `test/compute/sent-modules.test.ts` has a confined program that uses it. */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
