@@ -1,7 +1,7 @@
 /** The relay over real sockets. `test/compute/sent-modules.test.ts` has a confined program that uses it. */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
-import { open } from 'node:fs/promises'
+import { open, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -27,22 +27,30 @@ describe('the relay of syncs', () => {
     await Promise.all([folder, file].map((path) => syncThroughRelay(relay.address, path)))
   })
 
-  it('passes a failure on, with its code', async () => {
-    await assert.rejects(syncThroughRelay(relay.address, join(folder, 'gone')), { code: 'ENOENT' })
-    await using handle = await open(file)
-    const handles = Object.getPrototypeOf(handle) as typeof handle
-    const { sync } = Object.getOwnPropertyDescriptors(handles)
-    // Other files of tests may share this process.
-    handles.sync = async function (this: typeof handle) {
-      if ((await this.stat()).ino === (await handle.stat()).ino) throw new Error('ENOSPC: no space left on device')
-      await sync.value?.call(this)
-    }
-    try {
-      await assert.rejects(syncThroughRelay(relay.address, file), { code: 'ENOSPC' })
-    } finally {
-      Object.defineProperty(handles, 'sync', sync)
-    }
+  it('succeeds for a file that was taken after its opening, as the sync of its handle does', async () => {
+    const taken = join(folder, 'taken')
+    await using handle = await open(taken, 'w')
+    await rm(taken)
+    await handle.sync()
+    await syncThroughRelay(relay.address, taken)
   })
+
+  for (const code of ['ENOSPC', 'ENOENT'])
+    it(`passes ${code} on for a file that exists`, async () => {
+      await using handle = await open(file)
+      const handles = Object.getPrototypeOf(handle) as typeof handle
+      const { sync } = Object.getOwnPropertyDescriptors(handles)
+      // Other files of tests may share this process.
+      handles.sync = async function (this: typeof handle) {
+        if ((await this.stat()).ino === (await handle.stat()).ino) throw new Error(`${code}: the disk has failed`)
+        await sync.value?.call(this)
+      }
+      try {
+        await assert.rejects(syncThroughRelay(relay.address, file), { code })
+      } finally {
+        Object.defineProperty(handles, 'sync', sync)
+      }
+    })
 
   it('refuses other paths, and callers without the secret', async () => {
     for (const path of [scratch.path, `${folder}-2`, `${folder}/..`])

@@ -5,6 +5,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { resolve, sep } from 'node:path'
@@ -37,13 +38,19 @@ export async function openSyncRelay(folder: string): Promise<SyncRelay> {
   return { address: `${(server.address() as AddressInfo).port}:${prefix}`, close: () => void server.close() }
 }
 
-/** Resolves when the file or folder is on disk. @throws an error with the `code` that the sync has failed with. */
+/**
+ * Resolves when the file or folder is on disk, or no longer has this name. A collector may take a file at any time, and syncs any that it keeps.
+ * @throws an error with the `code` that the sync has failed with.
+ */
 export async function syncThroughRelay(address: string, path: string): Promise<void> {
   const socket = connect(Number.parseInt(address, 10), loopback)
   const answer = await text(socket.end(address.slice(address.indexOf(':') + 1) + path))
   if (answer === synced) return
+  const code = /^E[A-Z]+(?=:)/.exec(answer)?.[0]
+  // A file that only the member cannot find is still unsynced.
+  if (code === 'ENOENT' && !existsSync(path)) return
   const message = answer || `The member that has started this program did not sync ${path}.`
-  throw Object.assign(new Error(message), { code: /^E[A-Z]+(?=:)/.exec(answer)?.[0] })
+  throw Object.assign(new Error(message), { code })
 }
 
 function onRequest(socket: Socket, handle: (request: string) => void): void {
