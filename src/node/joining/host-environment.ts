@@ -15,6 +15,7 @@ import { copyVariable } from '../../services/compute/keeper/interface.ts'
 import { lazyBundleFiles } from '../bundles/sent-code.ts'
 import { cacheFolderOf, ContentFolder, openBucket } from '../platform/content-folder.ts'
 import { childProcesses } from '../programs/child-processes.ts'
+import { startOwning } from '../programs/start-owning.ts'
 import { hostNameVariable, hostVariableNames, projectFolderOf, variablesFor } from '../local/state-folder.ts'
 import type { MountOptions } from '../mount/mount.ts'
 import type { PostgresEngine } from '../../engines/postgres/postgres-engine.ts'
@@ -125,21 +126,11 @@ export function processesOf(
 async function startWithSyncRelay(folder: string, spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess> {
   const relay = await (await import('../platform/sync-relay.ts')).openSyncRelay(folder)
   const env = { ...spec.env, [syncRelayVariable]: relay.address }
-  const ownEvents: ProcessEvents = {
-    onOutput: (stream, chunk) => events.onOutput(stream, chunk),
-    onInputDrain: () => events.onInputDrain(),
-    ...(events.onFault !== undefined && { onFault: events.onFault }),
-    onExit(status, failure) {
-      relay.close()
-      events.onExit(status, failure)
-    },
-  }
-  try {
-    return await childProcesses.start({ ...spec, env }, ownEvents)
-  } catch (error) {
-    relay.close()
-    throw error
-  }
+  return await startOwning(
+    () => relay.close(),
+    events,
+    (ownEvents) => childProcesses.start({ ...spec, env }, ownEvents),
+  )
 }
 
 async function poolerVariablesFor({ database }: PostgresEngine): Promise<Record<string, string>> {

@@ -31,6 +31,7 @@ import { type Homes, homesOf } from '../local/host-settings.ts'
 import { differencesByDefault, differencesWithHomes, launcherOf, localeVariablesOf } from '../programs/inheritance.ts'
 import { isConfinedModule } from '../programs/child-processes.ts'
 import { programIdOf } from '../programs/program-id.ts'
+import { startOwning } from '../programs/start-owning.ts'
 import { scratchFolder } from './scratch-folder.ts'
 
 const foldersInHome = {
@@ -83,27 +84,20 @@ export async function startForPerson(
     // OpenBLAS and MKL follow this too. Their own variables would override a script that sets it.
     ...(cores !== undefined && { OMP_NUM_THREADS: cores }),
   }
-  const ownEvents: ProcessEvents = {
-    onOutput: (stream, chunk) => events.onOutput(stream, chunk),
-    onInputDrain: () => events.onInputDrain(),
-    onExit(status, failure) {
-      scratch.remove()
-      events.onExit(status, failure)
+  return await startOwning(
+    () => scratch.remove(),
+    events,
+    (ownEvents) => {
+      const workingFolder = landsInAccountHome(spec) ? (home.folder ?? scratch.path) : spec.workingFolder
+      const { sharedHome } = home
+      const { fileInHome, args } = spec
+      const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
+      return start(
+        { ...spec, ...command, env: { ...variables, ...own(workingFolder) }, launcher, workingFolder, sharedHome },
+        ownEvents,
+      )
     },
-  }
-  try {
-    const workingFolder = landsInAccountHome(spec) ? (home.folder ?? scratch.path) : spec.workingFolder
-    const { sharedHome } = home
-    const { fileInHome, args } = spec
-    const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
-    return await start(
-      { ...spec, ...command, env: { ...variables, ...own(workingFolder) }, launcher, workingFolder, sharedHome },
-      ownEvents,
-    )
-  } catch (error) {
-    scratch.remove()
-    throw error
-  }
+  )
 }
 
 export function hasHomes(stateFolder: string): boolean {
