@@ -1,13 +1,13 @@
 /** Files, large values and bundles in PostgreSQL, and in a bucket of a real S3 server. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, globSync, rmSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
-import { inspect } from 'node:util'
+import { inspect, promisify } from 'node:util'
 import { join, type JoinOptions, type System } from '../../src/cardumen.ts'
 import { strandedOn } from '../../src/services/files/client.ts'
 import type { SharedStore } from '../../src/services/contents/client.ts'
@@ -42,7 +42,23 @@ function assertSame(left: Uint8Array, right: Uint8Array): void {
   assert.equal(Buffer.compare(left, right), 0)
 }
 
+async function putUnderPermissionModel(options: JoinOptions): Promise<string> {
+  using folder = temporaryFolder()
+  const flags = ['--permission', '--allow-fs-read=*', '--allow-fs-write=*', '--allow-net', '--allow-worker']
+  const program = joinPath(import.meta.dirname, 'fixtures/put-and-read.ts')
+  const given = [...flags, program, JSON.stringify({ ...options, home: folder.path })]
+  return (await promisify(execFile)(process.execPath, given)).stdout.trim()
+}
+
+it('a program under --permission cannot sync a file on disk, and is told to use a shared store', slow, async () => {
+  assert.match(await putUnderPermissionModel({}), /^disk-failed: .*fsync.* "contents" .* PostgreSQL or a bucket/)
+})
+
 function behavesAsSharedStore(newPlace: () => Place): void {
+  it('a program under --permission stores a file', async () => {
+    assert.equal(await putUnderPermissionModel(newPlace().options), '3000000')
+  })
+
   it('a partly changed file keeps the bytes that it shares with collected versions', slow, async () => {
     using folder = temporaryFolder()
     const options = { ...newPlace().options, home: folder.path }

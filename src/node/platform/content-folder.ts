@@ -236,9 +236,13 @@ export class ContentFolder implements ContentFiles {
         hint,
       })
     }
+    const hint =
+      code === 'ERR_ACCESS_DENIED'
+        ? 'Start Node without --permission, or use the option "contents" to keep them in PostgreSQL or a bucket.'
+        : `Check the permissions and the disk of ${this.path}.`
     throw new CardumenError('disk-failed', `The folder of files and large values cannot be used: ${messageOf(cause)}`, {
       cause,
-      hint: `Check the permissions and the disk of ${this.path}.`,
+      hint,
     })
   }
 }
