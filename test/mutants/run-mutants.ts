@@ -10,6 +10,7 @@ import { availableParallelism } from 'node:os'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { root } from '../../scripts/tools.ts'
+import { messageOf } from '../../src/base/thrown.ts'
 import { ProgressBar } from '../../src/cli/shell/progress-bar.ts'
 import { type Column, tableOf } from '../../src/cli/shell/table.ts'
 import type { Finding } from './finding.ts'
@@ -27,6 +28,8 @@ interface Row {
   readonly finding?: Partial<Finding>
   readonly complaint?: string
 }
+
+type Trial = (tree: PlantedTree) => Promise<Row>
 
 interface Options {
   readonly seedsOf: (scenario: string) => number
@@ -48,7 +51,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 try {
   process.exitCode = await runMutants(optionsOf())
 } catch (error) {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
+  process.stderr.write(`${messageOf(error)}\n`)
   process.exitCode = interruption.signal.aborted ? 130 : 1
 }
 
@@ -69,12 +72,16 @@ async function runMutants(options: Options): Promise<number> {
   if (count === 0) throw new Error(`no planted bug has "${options.only}" in its name`)
   const started = performance.now()
   const rows = await runTrials([
-    ...[...new Set(chosen.flatMap((mutant) => mutant.scenarios))].map(
-      (scenario) => (tree: PlantedTree) => tryUnchanged(tree, scenario, options),
+    ...[...new Set(chosen.flatMap((mutant) => mutant.scenarios))].map((scenario) =>
+      trialOf(null, scenario, (tree) => tryUnchanged(tree, scenario, options)),
     ),
-    ...chosen.map((mutant) => (tree: PlantedTree) => tryMutant(tree, mutant, options)),
-    ...[...new Set(tested.map(({ test }) => test))].map((test) => (tree: PlantedTree) => tryTest(tree, test)),
-    ...tested.map((mutant) => (tree: PlantedTree) => tryTest(tree, mutant.test, mutant)),
+    ...chosen.map((mutant) =>
+      trialOf(mutant.name, mutant.scenarios.join(', '), (tree) => tryMutant(tree, mutant, options)),
+    ),
+    ...[...new Set(tested.map(({ test }) => test))].map((test) =>
+      trialOf(null, test.file, (tree) => tryTest(tree, test)),
+    ),
+    ...tested.map((bug) => trialOf(bug.name, bug.test.file, (tree) => tryTest(tree, bug.test, bug))),
   ])
   const seconds = Math.round((performance.now() - started) / 1_000)
   const complaints = rows.flatMap(({ complaint }) => complaint ?? [])
@@ -88,6 +95,15 @@ async function runMutants(options: Options): Promise<number> {
   ]
   process.stdout.write(`${options.json ? JSON.stringify({ seconds, rows }) : lines.join('\n')}\n`)
   return complaints.length === 0 ? 0 : 1
+}
+
+/** A trial that cannot be made fails the run, but does not cost it the results of the others. */
+function trialOf(mutant: string | null, scenario: string, trial: Trial): Trial {
+  return (tree) =>
+    trial(tree).catch((error: unknown) => {
+      if (interruption.signal.aborted) throw error
+      return { mutant, scenario, complaint: `${mutant ?? scenario} could not be tried. ${messageOf(error)}` }
+    })
 }
 
 async function searchFixed(
@@ -142,7 +158,7 @@ function unsoundText(scenario: string, { seed, text }: Finding): string {
   return `The seed ${seed} of ${scenario} fails without a planted bug: ${text.split('\n')[0]}`
 }
 
-async function runTrials(trials: readonly ((tree: PlantedTree) => Promise<Row>)[]): Promise<readonly Row[]> {
+async function runTrials(trials: readonly Trial[]): Promise<readonly Row[]> {
   using bar = new ProgressBar('planting bugs', trials.length)
   const rows: Row[] = []
   const waiting = [...trials.entries()]
