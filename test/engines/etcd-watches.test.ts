@@ -44,8 +44,6 @@ describe('a quiet watch of etcd', { ...slowWithEtcd, concurrency: true }, () => 
     const engine = await system.open(system.at(relay.endpoint))
     const from = revision((await engine.put('quiet/old', x)) + 1)
     const next = new WatchReader(engine.watch('quiet/', { from })).take(1).then(described)
-    // If the watch fails early, its test must fail where it awaits this, and not by an unhandled rejection.
-    next.catch(() => undefined)
     // The other watch is that of the engine's thread.
     await until(() => relay.watches === 2, 'both streams')
     return { system, relay, engine, prefix: `${system.layout.rows}quiet/`, next }

@@ -22,6 +22,9 @@ export interface Ending {
   readonly code: number | null
 }
 
+/** The ways in which a test's own code fails. Node also gives it the errors of promises and callbacks that it has started. */
+const ownFailures: ReadonlySet<unknown> = new Set(['testCodeFailure', 'unhandledRejection', 'uncaughtException'])
+
 /**
  * A run that hangs or ends its process is a finding too.
  * @throws Error if no seed began, as when the planted code cannot be loaded.
@@ -43,7 +46,7 @@ export function findingOf({ output, errors, isHung, code }: Ending): Finding | u
  */
 export function failedTestOf({ output, errors, code }: Ending): string | undefined {
   const failures = output.matchAll(/^ *not ok \d+ - (.*)\n[^]*?failureType: '(\w+)'/gm)
-  for (const [, name, type] of failures) if (type === 'testCodeFailure') return name
+  for (const [, name, type] of failures) if (ownFailures.has(type)) return name
   if (code === 0 && /^# pass [1-9]/m.test(output)) return undefined
   throw new Error(`The tests could not be run:\n${output.slice(-2_000)}${errors}`)
 }

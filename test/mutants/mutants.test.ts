@@ -80,8 +80,10 @@ describe('a test of a planted bug', () => {
   const failure = (name: string, type: string): string => `  not ok 1 - ${name}\n    ---\n    failureType: '${type}'\n`
 
   it('gives the test that has failed, or none', () => {
-    const output = failure('a limit holds', 'testCodeFailure') + failure('claims', 'subtestsFailed')
-    assert.equal(failedTestOf({ ...ended, output, code: 1 }), 'a limit holds')
+    for (const type of ['testCodeFailure', 'unhandledRejection', 'uncaughtException']) {
+      const output = failure('a limit holds', type) + failure('claims', 'subtestsFailed')
+      assert.equal(failedTestOf({ ...ended, output, code: 1 }), 'a limit holds')
+    }
     assert.equal(failedTestOf({ ...ended, output: '# pass 3\n' }), undefined)
   })
 
