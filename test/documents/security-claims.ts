@@ -502,6 +502,9 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
   'It cannot start processes': {
     'test/compute/sent-modules.test.ts': ['cannot read or write outside its bundle, or start a process'],
   },
+  'The loopback port on which a member syncs': {
+    'src/node/platform/sync-relay.test.ts': ['refuses other paths, and callers without the secret'],
+  },
   'A damaged bundle does not run': {
     'test/compute/sent-modules.test.ts': [
       'is fetched again if its files are corrupt, and does not run if every copy is',
