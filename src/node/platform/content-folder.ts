@@ -228,7 +228,7 @@ export class ContentFolder implements ContentFiles {
     (cause as NodeJS.ErrnoException).code === 'ENOENT' ? undefined : this.#fail(cause)
 
   readonly #fail = (cause: unknown): never => {
-    const { code } = cause as NodeJS.ErrnoException
+    const { code, resource } = cause as NodeJS.ErrnoException & { readonly resource?: string }
     if (code === 'ENOSPC' || code === 'EDQUOT') {
       const hint = 'Free some space there. "cardumen undelete --purge PATH" frees that of removed files.'
       throw new CardumenError('disk-full', `The disk has no room for a file or large value in ${this.path}.`, {
@@ -236,8 +236,9 @@ export class ContentFolder implements ContentFiles {
         hint,
       })
     }
+    // Node names a path that it denies. No flag allows `fsync`, which it denies without one.
     const hint =
-      code === 'ERR_ACCESS_DENIED'
+      code === 'ERR_ACCESS_DENIED' && !resource
         ? 'Start Node without --permission, or use the option "contents" to keep them in PostgreSQL or a bucket.'
         : `Check the permissions and the disk of ${this.path}.`
     throw new CardumenError('disk-failed', `The folder of files and large values cannot be used: ${messageOf(cause)}`, {
