@@ -1,4 +1,4 @@
-# A pushed tag, such as v0.7.0, publishes the package. Started by hand, this only rehearses. CONTRIBUTING.md has the set-up.
+# A pushed tag, such as v0.8.0, publishes the package. Started by hand, this only rehearses. CONTRIBUTING.md has the set-up.
 name: release
 
 on:

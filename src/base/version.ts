@@ -7,7 +7,7 @@
  */
 
 /** The version of the running code. package.json has the same, but may be replaced under a running process. */
-export const cardumenVersion = '0.7.0'
+export const cardumenVersion = '0.8.0'
 
 /** The level of each release. 0.1.1 calls itself 0.1.0, and 0.2.1 calls itself 0.2.0. */
 export const levels = {
@@ -20,6 +20,7 @@ export const levels = {
   '0.5.0': 7,
   '0.6.0': 8,
   '0.7.0': 9,
+  '0.8.0': 10,
 } as const
 
 export type CardumenVersion = keyof typeof levels
