@@ -365,7 +365,7 @@ export const parts: Readonly<Record<string, Part>> = {
     ].map((name) => `test/${name}`),
   },
   'previous-release': {
-    about: "an upgrade from the previous release, and its own tests against today's package",
+    about: 'an upgrade from the previous release',
     areas: [
       'test/previous-release/',
       'src/base/version.ts',

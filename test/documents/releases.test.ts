@@ -6,7 +6,6 @@ import { it } from 'node:test'
 import { earlierReleases, releasesPage } from '../../scripts/releases.ts'
 import { sourceFiles } from '../../scripts/source-files.ts'
 import { root } from '../../scripts/tools.ts'
-import { corrections } from '../previous-release/corrections.ts'
 
 /** About a minute of reading. */
 const stepsWordsMax = 250
@@ -31,10 +30,6 @@ it('each release after the first begins with its upgrade steps, which are short'
     const words = steps.split(/\s+/).filter((word) => /\w/.test(word))
     assert.ok(words.length <= stepsWordsMax, `The steps of ${title} have ${words.length} words.`)
   }
-})
-
-it('the changelog announces each corrected result of the previous release', () => {
-  for (const { changelog } of corrections) assert.ok(changelog !== '' && sections[0]?.includes(changelog), changelog)
 })
 
 it('only the table of releases names a commit', () => {

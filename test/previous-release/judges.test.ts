@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { checkOut } from './checkout.ts'
-import { differences } from './corrections.ts'
 import { type Entry, violations } from './ledger.ts'
 
 const began = (id: string, by: string): Entry => ({ kind: 'began', id, by, limits: { queue: 1 } })
@@ -22,16 +21,6 @@ it('a crash frees its slots, and excuses a repetition unless a caller had the re
   assert.deepEqual(violations([began('a', 'old'), killed, began('b', 'new')]), [])
   assert.deepEqual(violations([began('a', 'old'), ended, killed, began('a', 'new')]), [])
   assert.match(violations([began('a', 'old'), ended, confirmed, killed, began('a', 'new')]).join(), /again on new/)
-})
-
-it('a correction excuses only its own failure, and fails without it', () => {
-  const passed = { file: 'sums.test.ts', test: 'adds' }
-  const failed = { ...passed, failure: '4 is not 5' }
-  const listed = [{ ...passed, failure: /is not 5/, changelog: 'Sums are right.' }]
-  assert.deepEqual(differences([failed], listed), [])
-  assert.match(differences([failed], []).join(), /4 is not 5/)
-  assert.match(differences([{ ...passed, failure: 'timed out' }], listed).join(), /timed out/)
-  for (const outcomes of [[passed], []]) assert.match(differences(outcomes, listed).join(), /Remove its entry/)
 })
 
 it('a checkout without the commit of a release says how to get it', async () => {

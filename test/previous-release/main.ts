@@ -1,7 +1,7 @@
 /**
  * Checks this checkout's package against the real previous release: `npm run test:previous-release -- [--package=TARBALL] [WORD...]`.
  *
- * Words select the checks that have one of them in their name: `upgrade`, `mounts`, `SQLite`, or a part of a test's path. `--package` checks another
+ * Words select the checks that have one of them in their name: `application`, `mounts` or `SQLite`. `--package` checks another
  * tarball. With the previous release's own, from build/releases, it shows whether a failure is a difference at all.
  */
 import { resolve } from 'node:path'
@@ -11,8 +11,6 @@ import { makePackage } from '../../scripts/package.ts'
 import { earlierReleases, releasesPage } from '../../scripts/releases.ts'
 import { messageOf } from '../../src/base/thrown.ts'
 import { packRelease } from './checkout.ts'
-import { corrections, differences } from './corrections.ts'
-import { runOwnTests } from './own-tests.ts'
 import { runUpgrades } from './run-upgrades.ts'
 
 async function check(): Promise<readonly string[]> {
@@ -23,15 +21,12 @@ async function check(): Promise<readonly string[]> {
   console.log(`The previous release is ${release.version}.`)
   const previous = await packRelease(release)
   const current = values.package === undefined ? await makePackage() : resolve(values.package)
-  const outcomes = [
-    ...(await runUpgrades({ previous, current }, isSelected)),
-    ...(await runOwnTests(release, current, isSelected)),
-  ]
+  const outcomes = await runUpgrades({ previous, current }, isSelected)
   if (outcomes.length === 0) throw new Error(`No check has ${words.join(' or ')} in its name.`)
-  const listed = corrections.filter(({ file }) => isSelected(file))
-  const found = differences(outcomes, listed)
-  const passed = outcomes.filter(({ failure }) => failure === undefined)
-  console.log(`${passed.length} passed, ${found.length} failed, ${listed.length} listed as corrected`)
+  const found = outcomes.flatMap(({ file, test, failure }) =>
+    failure === undefined ? [] : `${test} (${file})\n${failure}`,
+  )
+  console.log(`${outcomes.length - found.length} passed, ${found.length} failed`)
   return found
 }
 

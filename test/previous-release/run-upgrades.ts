@@ -4,11 +4,17 @@ import { join } from 'node:path'
 import { messageOf } from '../../src/base/thrown.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { install } from './checkout.ts'
-import type { Outcome } from './corrections.ts'
 import { upgradeHosts } from './host-upgrade.ts'
 import { type Release, releases } from './host.ts'
 import { continueRuns } from './run-states.ts'
 import { upgradeApplication } from './upgrade.ts'
+
+interface Outcome {
+  readonly file: string
+  readonly test: string
+  /** Unset if the check has passed. */
+  readonly failure?: string
+}
 
 const kinds = [
   { name: 'an upgrade of runs in each state', file: 'test/previous-release/run-states.ts', run: continueRuns },
