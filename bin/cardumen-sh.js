@@ -11,5 +11,5 @@ const compiled = new URL('../dist/cli/sh-main.js', import.meta.url)
 if (existsSync(compiled)) await import(compiled.href)
 else {
   process.argv.splice(2, 0, 'src/cli/sh-main.ts')
-  await import(new URL('../scripts/with-node.mjs', import.meta.url).href)
+  await import(new URL('../scripts/run.mjs', import.meta.url).href)
 }

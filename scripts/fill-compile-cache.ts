@@ -5,7 +5,7 @@
  * same modules again. The stripper is also slow until V8 has optimised it, so one process strips all tests for less than each group would.
  * Our threads run with a V8 flag of their own, for which Node keeps a separate cache.
  */
-import nodeModule from 'node:module'
+import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
@@ -14,7 +14,7 @@ import { thoroughFiles } from './thorough-files.ts'
 import { root } from './tools.ts'
 
 const inProcesses =
-  /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$|^scripts\/(?:test-|untracked-)/
+  /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$|^scripts\/test-/
 const inThreads =
   /^(?:src\/threads|test\/threads|test\/compute)\/(?:.*\/)?fixtures\/|^src\/(?:threads|node\/jobs|engines\/sqlite)\/.*-(?:main|thread|work)\.ts$/
 
@@ -24,7 +24,7 @@ export async function compileAll(paths: readonly string[]): Promise<void> {
     const text = `import { noSuchExport } from ${JSON.stringify(pathToFileURL(join(root, path)))}`
     await import(`data:text/javascript,${encodeURIComponent(text)}`).catch(() => undefined)
   }
-  nodeModule.flushCompileCache()
+  flushCompileCache()
 }
 
 if (import.meta.main) {

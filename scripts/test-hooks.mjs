@@ -6,7 +6,7 @@
  * Node looks for the real path and the package of each import, which is half of the cost of loading our modules. They name their files exactly,
  * so their relative imports are resolved here.
  */
-import nodeModule from 'node:module'
+import { registerHooks } from 'node:module'
 
 const sources = new URL('../src/', import.meta.url).href
 const staged = process.env['STAGED_CODE']
@@ -21,5 +21,4 @@ function resolve(specifier, context, next) {
   return { url: `${staged}/dist/${name}.js`, format, shortCircuit: true }
 }
 
-// Tests also start npm, which may run on a Node without these hooks.
-nodeModule.registerHooks?.({ resolve })
+registerHooks({ resolve })

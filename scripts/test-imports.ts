@@ -11,7 +11,7 @@ import { isTest } from './layers.ts'
 import { importsOf, type SourceFile } from './source-files.ts'
 import { root } from './tools.ts'
 
-const affectsAll = /^(?:package(?:-lock)?\.json|scripts\/(?:test[\w-]*|bundle|package|untracked-promises)\.(?:ts|mjs))$/
+const affectsAll = /^(?:package(?:-lock)?\.json|scripts\/(?:test[\w-]*|bundle|package)\.(?:ts|mjs))$/
 
 /** Returns paths from the root. Some of them do not exist, since any string may look like a path. */
 export function referencesOf({ path, text }: SourceFile): readonly string[] {

@@ -123,10 +123,8 @@ function writeGroup(folder: string, paths: readonly string[], { nodeOptions, sta
   writeFileSync(join(folder, 'imports.mjs'), imports.map((url) => `import ${url}\n`).join(''))
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
   const lines = [
-    `import ${urlOf('scripts/untracked-promises.ts')}`,
     ...(nodeOptions.includes('--test-force-exit') ? [] : [`import ${urlOf('scripts/test-early-exit.ts')}`]),
-    // A static import would load `node:test` before the first module has done so.
-    `await import(${urlOf('scripts/test-turns.ts')})`,
+    `import ${urlOf('scripts/test-turns.ts')}`,
     ...(paths.length === 1 ? paths.map(namingCodeOf) : []),
     ...(staged === undefined
       ? []

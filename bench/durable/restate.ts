@@ -17,7 +17,7 @@ export function startRestateProcess<M extends Methods>(script: URL, argument: ob
   if (spawnSync(LOOPBACK_ONLY[0], [...LOOPBACK_ONLY.slice(1), 'true']).status !== 0)
     return 'it needs a network namespace (Linux, with unshare and ip)'
   execFileSync(process.execPath, [
-    join(import.meta.dirname, '../../scripts/install.mjs'),
+    join(import.meta.dirname, '../../scripts/install.ts'),
     'bench/durable/restate-server',
   ])
   return new Remote<M>(script, argument, { under: LOOPBACK_ONLY, environment: { RESTATE_LOGGING: 'ERROR' } })

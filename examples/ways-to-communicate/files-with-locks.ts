@@ -1,6 +1,6 @@
 /**
  * Two processes write into one file, each line by reading the whole file and writing it again. A lock on a second file lets only one of them
- * at a time do that; without it, lines would be lost. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/files-with-locks.ts`
+ * at a time do that; without it, lines would be lost. Run it: `node examples/ways-to-communicate/files-with-locks.ts`
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,6 +1,6 @@
 /**
  * Two processes that send each other messages over typed channels. A channel holds two messages at most, so a process that sends faster than the other
- * receives has to wait. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/messages.ts`
+ * receives has to wait. Run it: `node examples/ways-to-communicate/messages.ts`
  */
 import { Channel, Process } from 'cardumen/threads'
 

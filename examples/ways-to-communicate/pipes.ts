@@ -1,6 +1,6 @@
 /**
  * Two processes joined by pipes: one writes lines to the standard input of the other, and reads what that writes on its standard output.
- * The other one could be any program; here it is this file again. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/pipes.ts`
+ * The other one could be any program; here it is this file again. Run it: `node examples/ways-to-communicate/pipes.ts`
  */
 import { lines, popen } from 'cardumen/threads'
 

@@ -1,6 +1,6 @@
 /**
  * Two processes that take turns by two semaphores: each waits for its own, and releases the other one's. A semaphore has no owner, so one process
- * may release what another waits for. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/semaphores.ts`
+ * may release what another waits for. Run it: `node examples/ways-to-communicate/semaphores.ts`
  */
 import { Process, Semaphore } from 'cardumen/threads'
 

@@ -1,6 +1,6 @@
 /**
  * Two processes that count in one register of shared memory. A register is read by one access and written by another, so two that count at the same
- * time lose counts; Lamport's bakery, itself nothing but registers, admits one at a time. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/shared-memory.ts`
+ * time lose counts; Lamport's bakery, itself nothing but registers, admits one at a time. Run it: `node examples/ways-to-communicate/shared-memory.ts`
  */
 import { BakeryLock, Process, RegisterFile } from 'cardumen/threads'
 

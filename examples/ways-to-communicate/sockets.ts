@@ -1,6 +1,6 @@
 /**
  * Two processes joined by a socket: one listens, the other connects; they could as well be on two machines. A socket is a stream of bytes, so the
- * two agree on where a message ends: here, at the end of a line. Run it: `node scripts/with-node.mjs examples/ways-to-communicate/sockets.ts`
+ * two agree on where a message ends: here, at the end of a line. Run it: `node examples/ways-to-communicate/sockets.ts`
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'

@@ -7,9 +7,8 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statS
 import { join } from 'node:path'
 import process from 'node:process'
 import { after, afterEach, beforeEach, describe, it } from 'node:test'
-import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
-import { canRunMembers, canStoreInSqlite, isSqliteSound, nodeRange } from '../../src/os/node-version.ts'
+import { isSqliteSound, nodeRange } from '../../src/os/node-version.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -24,7 +23,7 @@ describe('the installation before a command', slow, () => {
   beforeEach(() => {
     checkout = temporaryFolder().path
     mkdirSync(join(checkout, 'scripts'))
-    for (const name of ['install.mjs', 'install-queue.mjs', 'node-version.mjs', 'with-node.mjs']) {
+    for (const name of ['install.ts', 'install-queue.ts', 'check-node.mjs', 'run.mjs']) {
       cpSync(join(root, 'scripts', name), join(checkout, 'scripts', name))
     }
     writeLockfile('1.0.0')
@@ -33,7 +32,7 @@ describe('the installation before a command', slow, () => {
   afterEach(() => rmSync(checkout, { recursive: true, force: true }))
 
   it('installs at the first run, and says so on stderr only', async () => {
-    const { code, stdout, stderr } = await run('install.mjs')
+    const { code, stdout, stderr } = await run('install.ts')
     assert.equal(code, 0, stderr)
     assert.equal(stdout, '')
     assert.match(stderr, /installing packages/)
@@ -41,26 +40,26 @@ describe('the installation before a command', slow, () => {
   })
 
   it('does nothing at the second run', async () => {
-    await run('install.mjs')
+    await run('install.ts')
     const before = statSync(stamp()).mtimeMs
-    const { code, stderr } = await run('install.mjs')
+    const { code, stderr } = await run('install.ts')
     assert.deepEqual({ code, stderr, stampedAt: statSync(stamp()).mtimeMs }, { code: 0, stderr: '', stampedAt: before })
   })
 
   it('installs again when the lockfile has changed', async () => {
-    await run('install.mjs')
+    await run('install.ts')
     writeLockfile('1.0.1')
-    assert.match((await run('install.mjs')).stderr, /installing packages/)
+    assert.match((await run('install.ts')).stderr, /installing packages/)
   })
 
   it('installs again when an earlier install was interrupted', async () => {
     mkdirSync(join(checkout, 'node_modules', 'half-a-package'), { recursive: true })
-    assert.match((await run('install.mjs')).stderr, /installing packages/)
+    assert.match((await run('install.ts')).stderr, /installing packages/)
     assert.ok(!existsSync(join(checkout, 'node_modules', 'half-a-package')))
   })
 
   it('installs once when several commands start at once, and leaves no queue behind', async () => {
-    const runs = await Promise.all([1, 2, 3].map(() => run('install.mjs')))
+    const runs = await Promise.all([1, 2, 3].map(() => run('install.ts')))
     assert.deepEqual(
       runs.map(({ code }) => code),
       [0, 0, 0],
@@ -73,13 +72,13 @@ describe('the installation before a command', slow, () => {
     const dead = await run('../exit.mjs', 'process.stdout.write(String(process.pid))')
     mkdirSync(join(checkout, '.install-queue'))
     writeFileSync(join(checkout, '.install-queue', `ticket-1-${dead.stdout}`), '')
-    assert.equal((await run('install.mjs')).code, 0)
+    assert.equal((await run('install.ts')).code, 0)
     assert.ok(existsSync(stamp()))
   })
 
   it('fails with a sentence when the lockfile is missing', async () => {
     rmSync(join(checkout, 'package-lock.json'))
-    const { code, stderr } = await run('install.mjs')
+    const { code, stderr } = await run('install.ts')
     assert.equal(code, 1)
     assert.match(stderr, /package-lock\.json is missing/)
   })
@@ -89,7 +88,7 @@ describe('the installation before a command', slow, () => {
     mkdirSync(other)
     writeFileSync(join(other, 'package-lock.json'), 'not JSON')
     cpSync(join(checkout, 'package.json'), join(other, 'package.json'))
-    const command = [join(checkout, 'scripts', 'install.mjs'), 'other']
+    const command = [join(checkout, 'scripts', 'install.ts'), 'other']
     const failed = await execute(command)
     assert.equal(failed.code, 1)
     assert.match(failed.stderr, /npm ci in .*other ended with code 1/)
@@ -101,8 +100,25 @@ describe('the installation before a command', slow, () => {
     assert.equal(stderr.match(/installing packages/g)?.length, 1)
   })
 
-  function writeLockfile(version: string): void {
-    writeFileSync(join(checkout, 'package.json'), JSON.stringify({ name: 'small', version }))
+  it('installs the folders that a command names, and then runs its script', async () => {
+    for (const name of ['package.json', 'package-lock.json'])
+      cpSync(join(checkout, name), join(checkout, 'other', name))
+    writeFileSync(join(checkout, 'script.ts'), "console.log('ran')")
+    const { code, stdout, stderr } = await execute([join(checkout, 'scripts', 'run.mjs'), '--with=other', 'script.ts'])
+    assert.deepEqual({ code, stdout }, { code: 0, stdout: 'ran\n' })
+    assert.equal(stderr.match(/installing packages/g)?.length, 2)
+  })
+
+  it('neither installs nor runs anything on a Node that is too old', async () => {
+    writeLockfile('1.0.0', { node: '>=100.2' })
+    const { code, stderr } = await execute([join(checkout, 'scripts', 'run.mjs'), 'script.ts'])
+    assert.equal(code, 1)
+    assert.match(stderr, /^cardumen needs Node 100\.2 or later; this is Node [^\n]+\n$/)
+    assert.ok(!existsSync(stamp()))
+  })
+
+  function writeLockfile(version: string, engines = { node: nodeRange }): void {
+    writeFileSync(join(checkout, 'package.json'), JSON.stringify({ name: 'small', version, type: 'module', engines }))
     writeFileSync(join(checkout, 'package-lock.json'), JSON.stringify(lockfile(version)))
   }
 
@@ -117,38 +133,10 @@ describe('the installation before a command', slow, () => {
 })
 
 describe('the oldest Node', () => {
-  const versions = {
-    '22.24.0': false,
-    '24.14.9': false,
-    '24.15.0': true,
-    '25.8.2': false,
-    '25.9.0': true,
-    '26.0.0': true,
-  }
-
-  it('is older for members that do not use SQLite', () => {
-    const tried = ['20.20.2', '22.17.1', '22.18.0', '23.11.1', '24.0.0', '25.0.0']
-    assert.deepEqual(tried.filter(canRunMembers), ['22.18.0', '24.0.0', '25.0.0'])
-  })
-
-  it('is newer for SQLite', () => {
-    for (const [version, isEnough] of Object.entries(versions))
-      assert.equal(canStoreInSqlite(version), isEnough, version)
-  })
-
-  it('is the same for the checkout, its own Node packages, the package and a new project', async () => {
-    const { isNodeNewEnough } = (await import(pathToFileURL(join(root, 'scripts', 'node-version.mjs')).href)) as {
-      isNodeNewEnough: (version: string) => boolean
-    }
-    assert.deepEqual(Object.keys(versions).filter(isNodeNewEnough), ['26.0.0'])
+  it('is the same for the checkout, the package and a new project', () => {
     assert.partialDeepStrictEqual(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), {
       engines: { node: nodeRange },
     })
-    const packages = JSON.parse(readFileSync(join(root, 'scripts', 'node', 'package.json'), 'utf8')) as {
-      optionalDependencies: Record<string, string>
-    }
-    for (const [name, version] of Object.entries(packages.optionalDependencies))
-      assert.ok(isNodeNewEnough(version), name)
   })
 
   it('of the members has a SQLite that keeps their state', () => {
@@ -162,8 +150,8 @@ describe('the oldest Node', () => {
   })
 })
 
-describe('the command that chooses a Node', () => {
-  const withNode = join(root, 'scripts', 'with-node.mjs')
+describe('the command that runs a script', () => {
+  const runner = join(root, 'scripts', 'run.mjs')
   const folder = temporaryFolder().path
   const script = join(folder, 'script.mjs')
 
@@ -171,7 +159,7 @@ describe('the command that chooses a Node', () => {
 
   it('passes arguments through unchanged, and ends with the code of the script', async () => {
     writeFileSync(script, 'console.log(JSON.stringify(process.argv.slice(2))); process.exitCode = 7')
-    const { code, stdout } = await execute([withNode, script, '--flag', 'two words', '--', '-x'])
+    const { code, stdout } = await execute([runner, script, '--flag', 'two words', '--', '-x'])
     assert.deepEqual(
       { code, list: JSON.parse(stdout) as unknown },
       { code: 7, list: ['--flag', 'two words', '--', '-x'] },
@@ -183,7 +171,7 @@ describe('the command that chooses a Node', () => {
     onlyIf(process.platform !== 'win32', 'with POSIX signals'),
     async () => {
       writeFileSync(script, "process.kill(process.pid, 'SIGKILL'); setTimeout(() => undefined, 10_000)")
-      assert.equal((await execute([withNode, script])).signal, 'SIGKILL')
+      assert.equal((await execute([runner, script])).signal, 'SIGKILL')
     },
   )
 
@@ -195,7 +183,7 @@ describe('the command that chooses a Node', () => {
         script,
         "process.on('SIGTERM', () => process.exit(9)); setTimeout(() => undefined, 10_000); console.log('ready')",
       )
-      const { code, signal } = await execute([withNode, script], 'SIGTERM')
+      const { code, signal } = await execute([runner, script], 'SIGTERM')
       assert.deepEqual({ code, signal }, { code: 9, signal: null })
     },
   )
@@ -208,15 +196,15 @@ describe('the command that chooses a Node', () => {
         script,
         "process.on('SIGTERM', () => { console.log('told'); process.exit() }); setTimeout(() => undefined, 30_000); console.log('ready')",
       )
-      assert.equal(await orphaned(withNode, script), 'ready\ntold\n')
+      assert.equal(await orphaned(runner, script), 'ready\ntold\n')
     },
   )
 })
 
-/** A shell that runs with-node as npm does, and dies without a word to it. */
-async function orphaned(withNode: string, script: string): Promise<string> {
+/** A shell that starts `run.mjs` as npm does, and dies without a word to it. */
+async function orphaned(runner: string, script: string): Promise<string> {
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, npm_lifecycle_event: 'start' }
-  const line = `"${process.execPath}" "${withNode}" "${script}"; true`
+  const line = `"${process.execPath}" "${runner}" "${script}"; true`
   const shell = spawn('sh', ['-c', line], { env, timeout: timeoutMs, stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
   for await (const chunk of shell.stdout.setEncoding('utf8')) {

@@ -52,7 +52,7 @@ export class PlantedTree implements Disposable {
   async test(bug: Bug | undefined, { file, title }: TestChoice): Promise<string | undefined> {
     using _ = bug && this.#plant(bug)
     const selection = title === undefined ? [] : [`--test-name-pattern=${RegExp.escape(title)}`]
-    const list = [importOf(this.#folder, 'scripts/untracked-promises.ts'), '--test-reporter=tap', ...selection, file]
+    const list = ['--test-reporter=tap', ...selection, file]
     const effort = { THOROUGH: '', SLOW: title === undefined ? '' : '1' }
     return failedTestOf(await ended(list, this.#folder, this.#signal, testMsMax, effort))
   }

@@ -1,7 +1,7 @@
 /**
  * Lets each WebDAV client store, list, copy, move and read many files and a large one, and prints the gateway's peak memory.
  *
- *     node scripts/with-node.mjs test/files/dav/at-scale.ts [--files 10000] [--mebibytes 2048] [rclone] [cadaver] [davfs2]
+ *     node test/files/dav/at-scale.ts [--files 10000] [--mebibytes 2048] [rclone] [cadaver] [davfs2]
  *
  * It needs Linux and room for five times the large file in the temporary folder, and removes all that it writes.
  */

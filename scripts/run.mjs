@@ -1,23 +1,30 @@
 /**
- * Runs a script of this checkout with a suitable Node: `node scripts/with-node.mjs <script.ts> [arguments...]`.
+ * Runs a script of this checkout: `node scripts/run.mjs [--with=bench,site] <script> [arguments...]`. Every command of package.json starts here.
  *
- * It uses the machine's Node if that is new enough, otherwise the one in scripts/node. Arguments and standard streams are passed on unchanged, and
- * this process ends as the script does: with its exit code, or by its signal. The compile cache is on for the script and everything that it starts,
- * in a default folder unless the environment names one. Written in plain JavaScript, because it runs on Node 20.
+ * It first installs the missing packages of the checkout, and of the folders that `--with` names. Arguments and standard streams are passed on
+ * unchanged, and this process ends as the script does: with its exit code, or by its signal. The compile cache is on for the script and everything
+ * that it starts, in a default folder unless the environment names one. This file is plain JavaScript for the sake of `check-node.mjs`.
  */
+import './check-node.mjs'
 import { spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import process from 'node:process'
-import { fileURLToPath } from 'node:url'
-import { nodeForSources } from './node-version.mjs'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const parentPollMs = 200
-const [script, ...scriptArguments] = process.argv.slice(2)
+const given = process.argv.slice(2)
+const folders = given[0]?.startsWith('--with=') ? given.shift().slice('--with='.length).split(',') : []
+const [script, ...scriptArguments] = given
 
-if (script === undefined) fail('usage: node scripts/with-node.mjs <script> [arguments...]')
-else run(resolve(root, script), scriptArguments)
+try {
+  if (script === undefined) throw new Error('usage: node scripts/run.mjs [--with=bench,site] <script> [arguments...]')
+  const { installMissing } = await import('./install.ts')
+  await installMissing(folders)
+  run(resolve(root, script), scriptArguments)
+} catch (error) {
+  fail(error.message)
+}
 
 function run(path, list) {
   const env = {
@@ -26,17 +33,10 @@ function run(path, list) {
   }
   // Tests, benches and campaigns make systems of their own, and must not join the developer's.
   if (!script.startsWith('src/cli/')) Reflect.deleteProperty(env, 'CARDUMEN_ENGINE')
-  let node
-  try {
-    node = nodeForSources()
-  } catch (error) {
-    fail(error.message)
-    return
-  }
-  const child = spawn(node, [path, ...list], { stdio: 'inherit', env })
+  const child = spawn(process.execPath, [path, ...list], { stdio: 'inherit', env })
   const release = passSignals(child)
   endWithNpm(child)
-  child.once('error', (error) => fail(`${node} did not start: ${error.message}`))
+  child.once('error', (error) => fail(`${script} did not start: ${error.message}`))
   child.once('exit', (code, signal) => {
     release()
     if (signal === null) process.exitCode = code ?? 1

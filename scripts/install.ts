@@ -1,44 +1,34 @@
 /**
- * Installs the packages that a command needs: `node scripts/install.mjs [folder...]`.
+ * Installs the packages that a command needs. `run.mjs` does so before every command; `node scripts/install.ts [folder...]` does nothing else.
  *
- * Written in plain JavaScript for Node 20 and npm 10, since it runs before anything else is installed. It installs the packages of this folder and of
- * the folders given as arguments (`bench`). If the machine's Node is too old for the sources, it also installs a Node for this checkout (scripts/node);
- * with `--only-node`, only that, for when npm has installed the rest. All output goes to stderr, so that `npm run --silent x > file` stays clean.
+ * It runs before anything is installed, so it imports only Node's own modules. All output goes to stderr, so that `npm run --silent x > file` stays clean.
  *
  * A stamp file in node_modules contains the hash of the lockfile; if it matches, nothing is installed. npm empties node_modules first, and the stamp is
  * written last, so an interrupted installation leaves no stamp and is repeated.
  */
 import { spawn } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
-import { fileURLToPath } from 'node:url'
-import { withLock } from './install-queue.mjs'
-import { isNodeNewEnough } from './node-version.mjs'
+import { type ShareLock, withLock } from './install-queue.ts'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const names = process.argv.slice(2)
-const folders = names[0] === '--only-node' ? [] : [root, ...names.map((name) => join(root, name))]
-if (!isNodeNewEnough(process.versions.node)) folders.push(join(root, 'scripts', 'node'))
+const root = dirname(import.meta.dirname)
 
-try {
-  if (!folders.every(isInstalled))
-    await withLock(join(root, '.install-queue'), (share) => installMissing(folders, share))
-} catch (error) {
-  process.stderr.write(`cardumen: ${error instanceof Error ? error.message : String(error)}\n`)
-  process.exitCode = 1
+/** Installs the packages of the checkout, and of these folders in it, unless they are there. */
+export async function installMissing(names: readonly string[]): Promise<void> {
+  const folders = [root, ...names.map((name) => join(root, name))]
+  if (folders.every(isInstalled)) return
+  await withLock(join(root, '.install-queue'), async (share) => {
+    // The process that this one waited for has usually installed everything.
+    const missing = folders.filter((folder) => !isInstalled(folder))
+    // Each npm unpacks on one core, so they run side by side. The lock is held until all have ended.
+    const outcomes = await Promise.allSettled(missing.map((folder) => install(folder, share)))
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  })
 }
 
-/** Checks again under the lock, because the process that was waited for has usually installed everything. */
-async function installMissing(all, share) {
-  const missing = all.filter((folder) => !isInstalled(folder))
-  // Each npm unpacks on one core, so they run side by side. The lock is held until all have ended.
-  const outcomes = await Promise.allSettled(missing.map((folder) => install(folder, share)))
-  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
-}
-
-async function install(folder, share) {
+async function install(folder: string, share: ShareLock): Promise<void> {
   const stamp = stampOf(folder)
   process.stderr.write(`cardumen: installing packages in ${folder}\n`)
   await installCleanly(folder, share)
@@ -46,24 +36,23 @@ async function install(folder, share) {
   writeFileSync(stampFile(folder), stamp)
 }
 
-function isInstalled(folder) {
+function isInstalled(folder: string): boolean {
   return existsSync(stampFile(folder)) && readFileSync(stampFile(folder), 'utf8') === stampOf(folder)
 }
 
-function stampFile(folder) {
+function stampFile(folder: string): string {
   return join(folder, 'node_modules', '.cardumen-installed')
 }
 
 /** Includes the platform, because a checkout shared between two systems needs native packages for each. */
-function stampOf(folder) {
+function stampOf(folder: string): string {
   const lockfile = join(folder, 'package-lock.json')
   if (!existsSync(lockfile)) throw new Error(`${lockfile} is missing: this checkout is incomplete, clone it again`)
-  const hash = createHash('sha256').update(readFileSync(lockfile))
-  return `${hash.digest('hex')} ${process.platform} ${process.arch}\n`
+  return `${hash('sha256', readFileSync(lockfile))} ${process.platform} ${process.arch}\n`
 }
 
 /** Runs `npm ci` with the npm that started this script, or the one on the path. */
-function installCleanly(folder, share) {
+function installCleanly(folder: string, share: ShareLock): Promise<void> {
   const options = [
     'ci',
     '--ignore-scripts',
@@ -84,11 +73,12 @@ function installCleanly(folder, share) {
       stdio: ['ignore', 2, 2],
     })
     if (child.pid !== undefined) share(child.pid)
-    const stop = (signal) => child.kill(signal)
+    const stop = (signal: NodeJS.Signals): boolean => child.kill(signal)
     process.once('SIGINT', stop).once('SIGTERM', stop)
     child.once('error', reject)
     child.once('exit', (code, signal) => {
-      if (code === 0) resolve(undefined)
+      process.off('SIGINT', stop).off('SIGTERM', stop)
+      if (code === 0) resolve()
       else
         reject(
           new Error(
@@ -100,9 +90,18 @@ function installCleanly(folder, share) {
 }
 
 /** Removes variables in which an outer npm describes its own folder and script, so that the inner npm finds its own. */
-function environmentFor(folder) {
+function environmentFor(folder: string): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^npm_(package_|lifecycle_|config_local_prefix$|config_prefix$)/i.test(name),
   )
   return { ...Object.fromEntries(inherited), INIT_CWD: folder }
+}
+
+if (import.meta.main) {
+  try {
+    await installMissing(process.argv.slice(2))
+  } catch (error) {
+    process.stderr.write(`cardumen: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.exitCode = 1
+  }
 }

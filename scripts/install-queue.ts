@@ -10,16 +10,19 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
 
+/** Keeps the lock until that process has ended too, even if this one is killed first. */
+export type ShareLock = (pid: number) => void
+
+type Ticket = { readonly name: string; readonly number: number; readonly pid: number }
+type Waiter = { readonly isChoosing: boolean; readonly number: number; readonly pid: number }
+
 const pollMs = 100
 const waitMsMax = 15 * 60_000
 
-/**
- * Runs the task under the lock, and releases the lock even if the task fails. Rejects after waiting for a quarter of an hour.
- * The task is called with `share(pid)`: it keeps the lock until that process has ended too, even if this one is killed first.
- */
-export async function withLock(folder, task) {
+/** Runs the task under the lock, and releases the lock even if the task fails. Rejects after waiting for a quarter of an hour. */
+export async function withLock(folder: string, task: (share: ShareLock) => Promise<void>): Promise<void> {
   const ticket = takeTicket(folder)
-  const forget = () => leave(folder, ticket)
+  const forget = (): void => leave(folder, ticket)
   process.once('exit', forget)
   try {
     const deadline = Date.now() + waitMsMax
@@ -35,7 +38,7 @@ export async function withLock(folder, task) {
   }
 }
 
-function takeTicket(folder) {
+function takeTicket(folder: string): Ticket {
   const choosing = `choosing-0-${process.pid}`
   write(folder, choosing)
   const number = 1 + Math.max(0, ...waiting(folder).map((other) => other.number))
@@ -45,53 +48,51 @@ function takeTicket(folder) {
   return { name, number, pid: process.pid }
 }
 
-function mustWait(folder, ticket) {
+function mustWait(folder: string, ticket: Ticket): boolean {
   return waiting(folder).some((other) => {
     if (other.pid === ticket.pid) return false
     return (
-      other.kind === 'choosing' ||
-      other.number < ticket.number ||
-      (other.number === ticket.number && other.pid < ticket.pid)
+      other.isChoosing || other.number < ticket.number || (other.number === ticket.number && other.pid < ticket.pid)
     )
   })
 }
 
 /** The waiting processes that are alive; removes the files of dead ones. */
-function waiting(folder) {
-  const living = []
+function waiting(folder: string): Waiter[] {
+  const living: Waiter[] = []
   for (const name of readdirSync(folder)) {
     const match = /^(choosing|ticket)-(\d+)-(\d+)$/.exec(name)
     if (match === null) continue
     const pid = Number(match[3])
-    if (isAlive(pid)) living.push({ kind: match[1], number: Number(match[2]), pid })
+    if (isAlive(pid)) living.push({ isChoosing: match[1] === 'choosing', number: Number(match[2]), pid })
     else rmSync(join(folder, name), { force: true })
   }
   return living
 }
 
-function isAlive(pid) {
+function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
     return true
   } catch (error) {
-    return error.code === 'EPERM'
+    return (error as NodeJS.ErrnoException).code === 'EPERM'
   }
 }
 
 /** Retries, because a leaving process may remove the empty folder just before the file is written. */
-function write(folder, name) {
+function write(folder: string, name: string): void {
   for (;;) {
     mkdirSync(folder, { recursive: true })
     try {
       writeFileSync(join(folder, name), '')
       return
     } catch (error) {
-      if (error.code !== 'ENOENT') throw error
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     }
   }
 }
 
-function leave(folder, ticket) {
+function leave(folder: string, ticket: Ticket): void {
   rmSync(join(folder, ticket.name), { force: true })
   try {
     waiting(folder)
