@@ -53,16 +53,13 @@ const leaseThread = 'src/engines/postgres/lease-thread.ts'
 const readable = /^(?:chunks\/(?!cli-)|engines\/|(?!lease-thread)[^/]+\.js$)/
 const lineCharactersMin = 160
 
-const newerBuiltIns = join(root, 'src/base/newer-built-ins.ts')
 const realms = join(root, 'src/os/realms.ts')
-/** What Node 22 lacks, and the export that stands in for it. */
-const substitutes: Record<string, [string, string]> = {
-  AsyncDisposableStack: [newerBuiltIns, 'AsyncStack'],
-  DisposableStack: [newerBuiltIns, 'Stack'],
-  SuppressedError: [newerBuiltIns, 'Suppressed'],
-  'Error.isError': [newerBuiltIns, 'isError'],
-  'Promise.try': [newerBuiltIns, 'promiseTry'],
-}
+
+/**
+ * This compiles `using` away. The file tracer of Next.js 16.5 with webpack cannot parse it, and would silently leave our files
+ * out of a standalone build. An older Node must also parse all modules before it reaches `src/check-node.ts`.
+ */
+const target = 'es2024'
 
 const ownUrl = 'import.meta.url'
 const reading: InputOptions = {
@@ -71,7 +68,7 @@ const reading: InputOptions = {
   makeAbsoluteExternalsRelative: false,
   external: /^(?:node:|@noble\/|@opentelemetry\/|acorn$|commander$|croner$|pg$)/,
   tsconfig: join(root, 'tsconfig.base.json'),
-  transform: { target: 'es2024', inject: substitutes },
+  transform: { target },
   checks: { pluginTimings: false },
 }
 
@@ -155,9 +152,8 @@ export async function bundleCommonJs(folder: string, entryPoints: readonly strin
     // @noble/hashes has only ES modules.
     external: /^(?:node:|@opentelemetry\/|acorn$|croner$|pg$)/,
     transform: {
-      ...reading.transform,
+      target,
       inject: {
-        ...substitutes,
         ofEitherRealm: [realms, 'ofEitherRealm'],
         'Object.getPrototypeOf': [realms, 'prototypeOf'],
       },
@@ -245,7 +241,7 @@ function minified(path: string, source: string): string {
   const keepNames = { function: true, class: true }
   const options = {
     module: path.endsWith('.js'),
-    compress: { keepNames, target: 'es2024' },
+    compress: { keepNames, target },
     mangle: { keepNames, toplevel: true },
   }
   const { code, errors } = minifySync(path, source, options)

@@ -101,7 +101,6 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/package/sql-libraries.test.ts': "Each SQL library's transactions; the gate runs those of pg.",
   'test/package/ways-to-install.test.ts': 'The package from git and from a folder; the gate installs the tarball.',
   'test/platforms/first-minute.test.ts': 'Older Nodes, Bun and Deno.',
-  'test/platforms/oldest-node.test.ts': 'The types of the oldest Node.',
   'test/threads/matrix-kills.test.ts': 'Random kills in further primitives; the gate has those of matrix-death.',
 }
 
@@ -419,9 +418,9 @@ export const parts: Readonly<Record<string, Part>> = {
   },
   'older-node': {
     about: 'the short suite on Node 22.18 and 24.0, and the README on older Nodes, Bun and Deno',
-    areas: ['test/platforms/', 'src/check-node', 'src/base/newer-built-ins.ts', 'src/os/'],
+    areas: ['test/platforms/', 'src/check-node', 'src/os/'],
     stages: ['22.18.0', '24.0.0'].map((version) => script('test:installed', `--node=${version}`)),
-    tests: ['test/platforms/oldest-node', 'test/platforms/first-minute'],
+    tests: ['test/platforms/first-minute'],
   },
   windows: {
     about: "the short suite on Windows' Node, under Wine",

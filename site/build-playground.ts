@@ -34,8 +34,6 @@ const styleSheets = [
   'src/console/page/space-time/space-time.css',
   'site/playground/playground.css',
 ]
-/** Node 24 has this function, but a student's browser may be a few years old. */
-const polyfill = 'Error.isError ??= (value) => value instanceof Error;'
 
 export async function buildPlayground(output: string): Promise<void> {
   mkdirSync(join(output, 'algorithms'), { recursive: true })
@@ -81,10 +79,10 @@ export async function buildPlayground(output: string): Promise<void> {
     for (const each of exercises)
       write(`${language}/exercise/${each.name}.json`, JSON.stringify(sheetOf(each, language)))
   }
-  await bundle(join(folder, 'grader-worker.ts'), { dir: output, format: 'iife', intro: polyfill })
-  await bundle(join(folder, 'lab-worker.ts'), { dir: output, intro: polyfill })
+  await bundle(join(folder, 'grader-worker.ts'), { dir: output, format: 'iife' })
+  await bundle(join(folder, 'lab-worker.ts'), { dir: output })
   const all = generated('virtual:originals', originals.join('\n'))
-  await bundle(join(folder, 'sandbox-worker.ts'), { dir: output, format: 'iife', intro: polyfill }, all)
+  await bundle(join(folder, 'sandbox-worker.ts'), { dir: output, format: 'iife' }, all)
 }
 
 /** Everything that the pure files of the lab export. */
@@ -121,7 +119,6 @@ async function bundle(input: string, output: BuildOptions['output'], ...plugins:
     platform: 'browser',
     tsconfig: false,
     transform: {
-      target: 'es2023',
       jsx: { runtime: 'automatic', importSource: 'preact' },
       // The console speaks the browser's language, and the playground that of its page.
       define: { 'navigator.languages': '[document.documentElement.lang]' },
