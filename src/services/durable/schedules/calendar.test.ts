@@ -33,6 +33,8 @@ describe('a calendar', () => {
     ['ends a gap on the next day', '30 23 * * SAT', 'America/Nuuk', '03-22T00:00 03-28T01:00 04-04T00:30'],
     ['finds that gap from months before', '0 23 * 3 6L', 'America/Nuuk', '01-01T00:00 03-28T01:00'],
     ['keeps an interval in that gap', '30 * * * *', 'America/Nuuk', '03-28T00:30 03-28T01:30'],
+    ['reads a name that only Intl knows', '0 9 * * *', 'JST', '01-01T00:00 01-02T00:00'],
+    ['reads a zone of System V', '30 2 * * *', 'SystemV/EST5EDT', '04-24T07:30 04-25T07:00 04-26T06:30'],
   ] as const
   for (const [fact, pattern, timeZone, times] of cases)
     it(fact, async () => {

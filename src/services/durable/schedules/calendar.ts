@@ -1,5 +1,5 @@
 /** The instants of an interval, or of a cron pattern in a time zone. croner only computes here: it sets no timer and reads no clock. */
-import type { Cron, CronDate } from 'croner'
+import type { Cron } from 'croner'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { MissedInstants } from './interface.ts'
@@ -86,15 +86,16 @@ export async function calendarOf(timing: Timing, loaded?: CronClass): Promise<Ca
   checkTexts(timing)
   const { pattern, timeZone } = timing
   const Parser = loaded ?? (await import('croner')).Cron
-  const cron = parse(Parser, pattern, timeZone)
-  const calendar = instantsOf(cron, timeZone)
-  if (timeZone === 'UTC') return calendar
+  const calendar = instantsOf(parse(Parser, pattern, timeZone), timeZone)
+  // Temporal lacks the zones of System V. Their rules never change, and their gaps end on the same day.
+  if (timeZone === 'UTC' || /^SystemV\//i.test(timeZone)) return calendar
   const times = numericFields(pattern).slice(0, 3)
   if (times[2] === '*') return calendar
-  const offsetMsAt = (atMs: number): number => localTimeOf(cron, atMs) - Math.floor(atMs / 1_000) * 1_000
+  const zone = new Zone(timeZone)
+  const offsetMsAt = (atMs: number): number => zone.offsetMsAt(atMs)
   if (/[*/]/.test(times.join())) return Object.assign(calendar, { offsetMsAt })
   const localTimes = instantsOf(parse(Parser, pattern, 'UTC'), 'UTC')
-  return Object.assign(withSkippedTimes(calendar, localTimes, cron), { offsetMsAt })
+  return Object.assign(withSkippedTimes(calendar, localTimes, zone), { offsetMsAt })
 }
 
 export function zoneOffsetOf({ offsetMsAt }: Calendar, atMs: number): ZoneOffset | undefined {
@@ -124,36 +125,53 @@ function counterpartOf(calendar: Calendar, plannedMs: number): number {
 
 /**
  * croner moves a skipped time to the end of the gap only if that is on the same day. In America/Nuuk it is not.
- * @param localTimes - the times of the pattern, counted as `localTimeOf` does.
+ * @param localTimes - the times of the pattern, counted as `Zone.localTimeOf` does.
  */
-function withSkippedTimes(calendar: Calendar, localTimes: Calendar, cron: Cron): Calendar {
+function withSkippedTimes(calendar: Calendar, localTimes: Calendar, zone: Zone): Calendar {
   return (afterMs) => {
     const foundMs = calendar(afterMs)
-    const untilMs = foundMs === Infinity ? Infinity : localTimeOf(cron, foundMs)
+    const untilMs = foundMs === Infinity ? Infinity : zone.localTimeOf(foundMs)
     // Each time that croner has passed over is either skipped or occurs for the second time.
-    for (let localMs = localTimes(localTimeOf(cron, afterMs)); localMs < untilMs; localMs = localTimes(localMs)) {
-      const atMs = instantOfReaching(cron, localMs)
-      if (localTimeOf(cron, atMs) > localMs) return atMs
+    for (let localMs = localTimes(zone.localTimeOf(afterMs)); localMs < untilMs; localMs = localTimes(localMs)) {
+      const atMs = zone.instantOfSkipping(localMs)
+      if (atMs !== undefined) return atMs
     }
     return foundMs
   }
 }
 
-/** Bisects for an instant at which the zone's clocks reach a local time, or jump over it. */
-function instantOfReaching(cron: Cron, localMs: number): number {
-  let [beforeMs, atMs] = [localMs - dayMs, localMs + dayMs]
-  while (atMs - beforeMs > 1_000) {
-    const middleMs = Math.floor((beforeMs + atMs) / 2_000) * 1_000
-    if (localTimeOf(cron, middleMs) < localMs) beforeMs = middleMs
-    else atMs = middleMs
-  }
-  return atMs
-}
+/** The rules of a time zone. They are looked up at their first use, as croner does. */
+class Zone {
+  readonly #name: string
+  #resolvedName: string | undefined
 
-/** What the clocks of the pattern's zone show at an instant, in whole seconds, as if that were a time in UTC. */
-function localTimeOf(cron: Cron, atMs: number): number {
-  const { year, month, day, hour, minute, second } = cron['_patternDate'](atMs) as CronDate
-  return dateOf(0).setUTCFullYear(year, month, day) + ((hour * 60 + minute) * 60 + second) * 1_000
+  constructor(name: string) {
+    this.#name = name
+  }
+
+  offsetMsAt(atMs: number): number {
+    return Temporal.Instant.fromEpochMilliseconds(Math.floor(atMs)).toZonedDateTimeISO(this.#id).offsetNanoseconds / 1e6
+  }
+
+  /** What the zone's clocks show at an instant, as if that were a time in UTC. */
+  localTimeOf(atMs: number): number {
+    return atMs + this.offsetMsAt(atMs)
+  }
+
+  /** The instant at which the zone's clocks jump over a local time. Undefined if they show that time. */
+  instantOfSkipping(localMs: number): number | undefined {
+    const local = Temporal.Instant.fromEpochMilliseconds(localMs).toZonedDateTimeISO('UTC').toPlainDateTime()
+    const earlier = local.toZonedDateTime(this.#id, { disambiguation: 'earlier' })
+    return earlier.toPlainDateTime().equals(local)
+      ? undefined
+      : earlier.getTimeZoneTransition('next')?.epochMilliseconds
+  }
+
+  /** croner takes every name that `Intl` knows, such as "JST". Temporal needs the name of the place. */
+  get #id(): string {
+    // oxlint-disable-next-line no-restricted-globals -- The name of a zone does not depend on the locale.
+    return (this.#resolvedName ??= new Intl.DateTimeFormat('en', { timeZone: this.#name }).resolvedOptions().timeZone)
+  }
 }
 
 function instantsOf(cron: Cron, timeZone: string): Calendar {
