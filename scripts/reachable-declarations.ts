@@ -41,8 +41,7 @@ export function reachableDeclarations(
   for (const { path, name } of uses) {
     const text = texts.get(path)
     if (text === undefined) continue
-    const statements = files.get(path) ?? statementsOf(path, text)
-    files.set(path, statements)
+    const statements = files.getOrInsertComputed(path, () => statementsOf(path, text))
     for (const part of statements.flatMap(({ parts }) => parts)) {
       const isUsed = name === everyName || part.name === undefined || part.name === name
       if (!isUsed || kept.has(part)) continue

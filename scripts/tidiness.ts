@@ -17,7 +17,7 @@ const silencers = ['oxlint-dis', 'eslint-dis', 'biome-ig', '@ts-ig', '@ts-noch']
 )
 
 const newInNode =
-  /^import \{[^}]*\b(hash|registerHooks|flushCompileCache|enableCompileCache|findPackageJSON|DatabaseSync)\b[^}]*\} from 'node:/m
+  /^import \{[^}]*\b(registerHooks|flushCompileCache|enableCompileCache|findPackageJSON|DatabaseSync)\b[^}]*\} from 'node:/m
 
 /** Words that the source no longer uses, each with its replacement and the files that must keep it. */
 const retiredWords: readonly { readonly word: RegExp; readonly use: string; readonly except?: RegExp }[] = [
@@ -98,7 +98,7 @@ const rules: Readonly<Record<string, Rule>> = {
     const read = /\btags(?:\?\.)?\[(?:'\w+'|\w+Tag)\]/.exec(withoutComments(file.text))
     return read === null ? undefined : `reads ${read[0]}, which a program may set: use roleOf or productTagsOf`
   },
-  'nothing imported by name that Node 18 lacks': (file) => {
+  'nothing imported by name that Node 20 lacks': (file) => {
     // On an old Node, such an import fails before the package can say which Node it needs (src/check-node.ts).
     if (!file.path.startsWith('src/') || file.path.startsWith('src/cli/') || isTest(file.path)) return undefined
     const name = newInNode.exec(file.text)?.[1]

@@ -55,8 +55,7 @@ function sectionOf(name: string, definition: CommandDefinition, explainedAt: Map
   const links: string[] = []
   for (const input of shown) {
     const row = [`\`${termOf(input)}\``, meaningOf(input)]
-    const first = explainedAt.get(row.join()) ?? name
-    explainedAt.set(row.join(), first)
+    const first = explainedAt.getOrInsert(row.join(), name)
     if (input instanceof Argument || input.mandatory || first === name) rows.push(row)
     else links.push(`[\`${input.long}\`](#cardumen-${first.replaceAll(' ', '-')})`)
   }

@@ -55,12 +55,9 @@ export function termsOf(text: string): readonly string[] {
 
 /** Porter's rules for English also remove Spanish plurals. British and American spellings get one stem. */
 function stemOf(word: string): string {
-  let stem = stems.get(word)
-  if (stem === undefined) {
-    stem = stemmer(word.replace(/(?<=.{3})is(?=e[ds]?$|ing$|ation|ab)/, 'iz'))
+  return stems.getOrInsertComputed(word, () =>
+    stemmer(word.replace(/(?<=.{3})is(?=e[ds]?$|ing$|ation|ab)/, 'iz'))
       .replace(/(?<=.{4})li$/, '')
-      .replace(/y$/, 'i')
-    stems.set(word, stem)
-  }
-  return stem
+      .replace(/y$/, 'i'),
+  )
 }

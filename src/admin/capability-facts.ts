@@ -4,7 +4,6 @@
  */
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { rightsText } from '../kernel/capabilities/rights.ts'
-import { toHex } from '../base/bytes.ts'
 import type { Directory } from '../services/naming/directory/client.ts'
 
 export interface CapabilityFacts {
@@ -35,7 +34,7 @@ export function objectLabel({ port, object }: { readonly port?: string; readonly
 export function factsOf(capability: Capability): CapabilityFacts {
   const { port, object, generation, caveats } = Capability.partsOf(capability)
   const lists = caveats.flatMap((caveat) => (caveat.kind === 'operations' ? [caveat.names] : []))
-  const holders = caveats.flatMap((caveat) => (caveat.kind === 'holder' ? [toHex(caveat.publicKey)] : []))
+  const holders = caveats.flatMap((caveat) => (caveat.kind === 'holder' ? [caveat.publicKey.toHex()] : []))
   const { expiresAtMs } = capability
   return {
     port,

@@ -11,6 +11,12 @@ test('a full map evicts only its oldest entry, and none for a key that it has', 
   assert.deepEqual(Object.fromEntries(map.set('c', 4)), { b: 2, c: 4 })
 })
 
+test('a map keeps its bound when a lookup inserts', () => {
+  const map = new BoundedMap<string, number>(2).set('a', 1).set('b', 2)
+  assert.deepEqual([map.getOrInsert('a', 9), map.getOrInsert('c', 3), map.getOrInsertComputed('d', () => 4)], [1, 3, 4])
+  assert.deepEqual(Object.fromEntries(map), { c: 3, d: 4 })
+})
+
 test('a bounded map and evictOldest keep the same entries, whatever is set, deleted and cleared', async () => {
   const step = fc.tuple(fc.nat(9), fc.nat(12))
   await fc.assert(

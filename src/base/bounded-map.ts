@@ -16,6 +16,18 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
     return this
   }
 
+  /** The built-in would insert without `set`, and so exceed the bound. The same holds for `getOrInsertComputed`. */
+  override getOrInsert(key: Key, value: Value): Value {
+    return this.getOrInsertComputed(key, () => value)
+  }
+
+  override getOrInsertComputed(key: Key, compute: (key: Key) => Value): Value {
+    if (this.has(key)) return this.get(key) as Value
+    const value = compute(key)
+    this.set(key, value)
+    return value
+  }
+
   /** Drops the iterator, as `clear` does: while it rests, it retains every table that the map replaces. */
   override delete(key: Key): boolean {
     this.#oldest = undefined

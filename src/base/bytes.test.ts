@@ -2,11 +2,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../test/support/seeded-properties.ts'
-import { fromHex, packBytes, toHex, unpackBytes } from './bytes.ts'
+import { fromHex, packBytes, unpackBytes } from './bytes.ts'
 
 describe('bytes', () => {
   it('come back from their hexadecimal digits', async () => {
-    await fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(fromHex(toHex(bytes)), bytes)))
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(fromHex(bytes.toHex()), bytes)))
+  })
+
+  it('have only one hexadecimal spelling', () => {
+    for (const text of ['0A', 'a', '0g', '0a ', '0x0a']) assert.equal(fromHex(text), undefined, text)
   })
 
   it('come back as they were packed, a character for each', async () => {

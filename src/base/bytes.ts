@@ -5,30 +5,10 @@
  */
 /** Bytes passed as arguments of one `String.fromCharCode` call. */
 const packedAtOnce = 4_096
-const digits = '0123456789abcdef'
-const hexOfByte: readonly string[] = Array.from(
-  { length: 256 },
-  (_, byte) => `${digits[byte >> 4]}${digits[byte & 15]}`,
-)
 
-export function toHex(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) text += hexOfByte[byte]
-  return text
-}
-
-/** Undefined if the text is not an even number of lowercase hexadecimal digits. */
+/** Undefined if the text is not an even number of lowercase hexadecimal digits, so that bytes have only one spelling. */
 export function fromHex(text: string): Uint8Array | undefined {
-  if (text.length % 2 !== 0 || !/^[0-9a-f]*$/.test(text)) return undefined
-  const bytes = new Uint8Array(text.length / 2)
-  for (let index = 0; index < bytes.length; index++)
-    bytes[index] = (digitOf(text.charCodeAt(index * 2)) << 4) | digitOf(text.charCodeAt(index * 2 + 1))
-  return bytes
-}
-
-/** "0" is 0x30, and "a" is 0x61. */
-function digitOf(code: number): number {
-  return (code & 15) + 9 * (code >> 6)
+  return text.length % 2 === 0 && /^[0-9a-f]*$/.test(text) ? Uint8Array.fromHex(text) : undefined
 }
 
 /** Packs bytes into a string, one character per byte. Saves memory for many small, long-lived pieces. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../test/support/seeded-properties.ts'
-import { equalBytes, toHex } from './bytes.ts'
+import { equalBytes } from './bytes.ts'
 
 /** Bytes that count how often one of them is read. */
 function counted(bytes: Uint8Array): { readonly bytes: Uint8Array; readonly reads: () => number } {
@@ -20,7 +20,7 @@ describe('equal bytes', () => {
   it('are those of the same length that are the same everywhere', async () => {
     await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 40 }), (left, right) => {
-        assert.equal(equalBytes(left, right), toHex(left) === toHex(right))
+        assert.equal(equalBytes(left, right), left.toHex() === right.toHex())
         assert.ok(equalBytes(left, left.slice()))
       }),
     )

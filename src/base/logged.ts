@@ -25,9 +25,7 @@ export function functionsByName(text: string, make: (name: string) => unknown): 
       if (typeof name === 'symbol') return Reflect.get(target, name) as unknown
       // `await`, and returning this object from an async function, read the property `then`.
       if (name === 'then') return undefined
-      let one = made.get(name)
-      if (one === undefined) made.set(name, (one = make(name)))
-      return one
+      return made.getOrInsertComputed(name, make)
     },
   })
 }

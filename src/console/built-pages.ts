@@ -19,9 +19,7 @@ const outputBytesMax = 16 * 1024 * 1024
 const built = new Map<PageName, BuiltPage>()
 
 export function builtPage(name: PageName): BuiltPage {
-  const page = built.get(name) ?? bundle(name)
-  built.set(name, page)
-  return page
+  return built.getOrInsertComputed(name, bundle)
 }
 
 function bundle(name: PageName): BuiltPage {

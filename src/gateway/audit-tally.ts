@@ -27,8 +27,11 @@ export class AuditTally {
   /** @param counts - by labels from a fixed set, never ones that a partner chose. */
   add(note: AuditNote, counts: Readonly<Record<string, number>>): void {
     const key = `${note.what} ${note.branch}`
-    const tally = this.#tallies.get(key) ?? { note, counts: new Map(), dueAtMs: Number.NEGATIVE_INFINITY }
-    this.#tallies.set(key, tally)
+    const tally = this.#tallies.getOrInsertComputed(key, () => ({
+      note,
+      counts: new Map(),
+      dueAtMs: Number.NEGATIVE_INFINITY,
+    }))
     addTo(tally, Object.entries(counts))
     if (tally.dueAtMs <= this.#now()) this.#write(tally)
   }

@@ -241,9 +241,7 @@ class Gateway implements ServedGateway {
     })
     if (row === undefined || !isSecretOf(row.value, authorization))
       throw new CardumenError('capability-refused', 'The gateway does not know this invitation; it may be revoked.')
-    const served = this.#grants.get(row.entry.key) ?? new ServedGrant(this.#system, row.value, this.#tally)
-    this.#grants.set(row.entry.key, served)
-    return served
+    return this.#grants.getOrInsertComputed(row.entry.key, () => new ServedGrant(this.#system, row.value, this.#tally))
   }
 
   /** Drops the oldest, which is the most likely to be dead or idle. */

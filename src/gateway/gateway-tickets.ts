@@ -5,7 +5,7 @@
  * *carrier*: it has the form of a capability, with the ticket and the limits as its caveats, and opens nothing. The partner's gateway
  * gives its programs a *proxy*, a capability of its own with those caveats.
  */
-import { createCipheriv, createDecipheriv, createHash, createHmac } from 'node:crypto'
+import { createCipheriv, createDecipheriv, createHmac, hash } from 'node:crypto'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { port } from '../base/identifiers.ts'
 import { attempt } from '../base/thrown.ts'
@@ -113,7 +113,7 @@ function ticketIn(capability: Capability): Buffer {
 
 /** Each ticket has an object number of its own, by which the partner can revoke its proxies. */
 function objectOf(ticket: Buffer): number {
-  return 1 + Number(createHash('sha256').update(ticket).digest().readBigUInt64BE() >> 12n)
+  return 1 + Number(hash('sha256', ticket, 'buffer').readBigUInt64BE() >> 12n)
 }
 
 function caveatsOf(capability: Capability): readonly Caveat[] {

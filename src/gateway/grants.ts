@@ -6,7 +6,7 @@
  *
  * A gateway resolves the path from the granter's root and not from its own, so a grant never gives more than its maker had.
  */
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
+import { hash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { checkName } from '../base/name.ts'
 import { checkOptionNames } from '../base/option-checks.ts'
@@ -211,5 +211,5 @@ export function noteOf(system: System, what: AuditAct, { id, partner, path }: Gr
 }
 
 function hashOf(secret: string): Buffer {
-  return createHash('sha256').update(secret).digest()
+  return hash('sha256', secret, 'buffer')
 }

@@ -1,5 +1,5 @@
 /** The credentials of a request: a shared token, or the text of a capability, in `Authorization: Bearer`. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
@@ -26,7 +26,7 @@ export function bearerOf({ headers }: IncomingMessage): string | undefined {
 
 /** Compare secrets by their hashes, so that the time of a comparison tells nothing about them. */
 export function hashOf(secret: string): string {
-  return createHash('sha256').update(secret).digest('base64')
+  return hash('sha256', secret, 'base64')
 }
 
 /**

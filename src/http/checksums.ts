@@ -47,8 +47,7 @@ export class Checksums {
 
   /** Call this after the last `update`. Undefined for an algorithm that was not added. */
   hexOf(algorithm: Algorithm): string | undefined {
-    if (!this.#results.has(algorithm)) this.#results.set(algorithm, this.#running.get(algorithm)?.digest('hex'))
-    return this.#results.get(algorithm)
+    return this.#results.getOrInsertComputed(algorithm, () => this.#running.get(algorithm)?.digest('hex'))
   }
 }
 

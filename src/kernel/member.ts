@@ -13,7 +13,6 @@ import type { TraceEvent } from '../platform/trace.ts'
 import type { Tracer } from '../platform/tracer.ts'
 import type { BrokenInvariant } from '../base/assert.ts'
 import { BackgroundErrors } from '../base/background-errors.ts'
-import { toHex } from '../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { address, type Address, incarnationOf, type MemberId, memberId, memberOf } from '../base/identifiers.ts'
 import { LamportClock } from '../base/lamport-time.ts'
@@ -180,7 +179,7 @@ export class Member implements AsyncDisposable {
 
   /** @throws CardumenError `name-taken`, `name-invalid`, and any error of the engine or the network. */
   static async join(platform: MemberPlatform, options: MemberOptions = {}): Promise<Member> {
-    const id = memberId(options.name ?? `member-${toHex(platform.crypto.randomBytes(4))}`)
+    const id = memberId(options.name ?? `member-${platform.crypto.randomBytes(4).toHex()}`)
     checkName(id)
     const ttlMs = options.leaseTtlMs ?? leaseTtlMsDefault
     const lease = await platform.engine.grantLease({ ttlMs })

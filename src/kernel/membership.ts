@@ -9,7 +9,7 @@ import { BoundedMap } from '../base/bounded-map.ts'
 import type { Change, Condition, Engine, Entry, Lease, LeaseId } from '../platform/engine.ts'
 import { type Endpoint, volumeScheme } from '../platform/network.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
-import { equalBytes, fromHex, toHex } from '../base/bytes.ts'
+import { equalBytes, fromHex } from '../base/bytes.ts'
 import {
   address,
   type Address,
@@ -161,7 +161,7 @@ export class Membership {
     const row: Row = {
       ...rest,
       container: this.#options.container,
-      publicKey: toHex(publicKey),
+      publicKey: publicKey.toHex(),
       joinedMs: this.#options.clock.wallMs(),
       level: ownLevel,
     }

@@ -5,7 +5,6 @@
  * The text between two paths has a *separator*, which is percent-encoded in the value before it, as is "%". So a filled
  * pattern can be read in only one way. The last value is never encoded. Keys are stored, so this must never change.
  */
-import { toHex } from '../base/bytes.ts'
 import type { Refusal } from '../base/option-checks.ts'
 import { toUtf8 } from '../base/text.ts'
 import { checkOptions, tagsMax } from './job-options.ts'
@@ -87,7 +86,7 @@ export function hasSeveralPaths({ group = '', key = '', tags = [] }: FromArgumen
 }
 
 function escaped(text: string, separator: string): string {
-  const code = toHex(toUtf8(separator)).toUpperCase().replace(/../g, '%$&')
+  const code = toUtf8(separator).toHex().toUpperCase().replace(/../g, '%$&')
   return text.replaceAll('%', '%25').replaceAll(separator, code)
 }
 

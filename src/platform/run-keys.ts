@@ -8,7 +8,6 @@
  * A derived key is its own key too, so that whatever a handle or a list shows finds the run.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex } from '@noble/hashes/utils.js'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { toUtf8 } from '../base/text.ts'
 
@@ -38,5 +37,5 @@ function fits(what: string, text: unknown): boolean {
 /** 160 bits as 49 digits. JSON keeps lone surrogates apart, which UTF-8 would not. */
 function hashOf(text: string): string {
   const hash = sha256(toUtf8(JSON.stringify(text))).subarray(0, 20)
-  return String(BigInt(`0x${bytesToHex(hash)}`)).padStart(49, '0')
+  return String(BigInt(`0x${hash.toHex()}`)).padStart(49, '0')
 }

@@ -7,7 +7,6 @@
  * older. If the process dies, the members hear of the row from their engine objects.
  */
 import { reportAs } from '../base/background-errors.ts'
-import { toHex } from '../base/bytes.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { chunksOf } from '../base/chunks.ts'
 import type { Signal } from '../base/signal.ts'
@@ -169,7 +168,7 @@ export class StagedWrites {
 
   #rowOf(partition: string, write: StagedWrite): StagedRow {
     const { clock, crypto } = this.#parts.member
-    const id = `${Math.floor(clock.wallMs()).toString(36).padStart(9, '0')}-${toHex(crypto.randomBytes(10))}`
+    const id = `${Math.floor(clock.wallMs()).toString(36).padStart(9, '0')}-${crypto.randomBytes(10).toHex()}`
     return { id, partition, value: encodeRow(write) }
   }
 

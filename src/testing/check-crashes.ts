@@ -102,7 +102,7 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
   using _ = watchUnrecordedInputs((text) => {
     if (trustedPackages.includes(packageOf(text))) return
     const run = currentRun() ?? {}
-    unrecorded.set(run, (unrecorded.get(run) ?? new Set<string>()).add(text))
+    unrecorded.getOrInsertComputed(run, () => new Set<string>()).add(text)
   })
   const pinned = new Map<string, unknown>()
   const mocks = new Mocks(options.steps)

@@ -1,6 +1,6 @@
 /** `system.exec` with real executables, on members of one host. */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { getPriority } from 'node:os'
 import { join as joinPath } from 'node:path'
@@ -113,7 +113,7 @@ describe('an executable', () => {
     const bytes = 20_000_000
     const source = await bash(`head -c ${bytes} /dev/zero`, { on: 'm1' })
     const sum = await system.exec('sha256sum', { stdin: source.stdout, on: 'm2' })
-    assert.equal((await sum.stdout.text()).slice(0, 64), createHash('sha256').update(Buffer.alloc(bytes)).digest('hex'))
+    assert.equal((await sum.stdout.text()).slice(0, 64), hash('sha256', Buffer.alloc(bytes)))
   })
 
   it('waits while its output is not read, and so does its input', slow, async () => {

@@ -171,9 +171,7 @@ class QueueClaim {
 
 export function queueOf({ queues }: ModelState, id: string): ModelQueue {
   const unchanged = { limits: {}, groupLimits: new Map(), pausedUntilMs: 0, heldUntilMs: 0, starts: new Map() }
-  const queue = queues.get(id) ?? unchanged
-  queues.set(id, queue)
-  return queue
+  return queues.getOrInsert(id, unchanged)
 }
 
 /** Names the runs that share a turn. */

@@ -44,8 +44,7 @@ export class RunStoreModel {
       assert(input !== undefined)
       this.#put({ key, version, facts: put.facts, details: put.details, input })
     }
-    const stored = this.#parts.get(key) ?? new Map<string, RunPart>()
-    this.#parts.set(key, stored)
+    const stored = this.#parts.getOrInsertComputed(key, () => new Map<string, RunPart>())
     for (const { name, value } of parts) {
       assert(value === undefined || version > this.partVersion(key, name), `the version of ${name} has not grown`)
       if (value === undefined) stored.delete(name)

@@ -1,7 +1,7 @@
 /** The bytes of files on real disks: through kill -9, a full disk, backups and damage. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { globSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
@@ -25,7 +25,7 @@ import { filesOn } from './fixtures/large-run.ts'
 const killedWriter = fileURLToPath(new URL('./fixtures/killed-writer.ts', import.meta.url))
 
 function referenceOf(bytes: Uint8Array): ContentReference {
-  return { digest: createHash('sha256').update(bytes).digest('hex'), sizeBytes: bytes.length }
+  return { digest: hash('sha256', bytes), sizeBytes: bytes.length }
 }
 
 async function assertHas({ internals: { contents } }: System, bytes: Uint8Array): Promise<void> {

@@ -235,10 +235,9 @@ function isShown(cell: string, tests: Tests): boolean {
 function hasTest(file: string, name: string): boolean {
   const path = join(root, file)
   if (!file.endsWith('.test.ts') || !existsSync(path)) return false
-  const pattern = name.split('…').map(escaped).join('\\$\\{.+\\}')
+  const pattern = name
+    .split('…')
+    .map((part) => RegExp.escape(part))
+    .join('\\$\\{.+\\}')
   return new RegExp(`(['"\`])${pattern}\\1`).test(readFileSync(path, 'utf8'))
-}
-
-function escaped(text: string): string {
-  return text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 }

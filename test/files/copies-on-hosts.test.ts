@@ -1,6 +1,6 @@
 /** `verify`, `copies` and `drain` on three real hosts. Daemons repair at the same time, so only end states are asserted. */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, globSync, rmSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import { after, before, describe, test } from 'node:test'
@@ -13,7 +13,7 @@ const timeoutMs = 60_000
 const large = 'large'.repeat(300_000)
 
 function copyOn({ stateFolder }: Machine, text: string): string | undefined {
-  return globSync(joinPath(stateFolder, 'contents/*', createHash('sha256').update(text).digest('hex')))[0]
+  return globSync(joinPath(stateFolder, 'contents/*', hash('sha256', text)))[0]
 }
 
 describe('files on three hosts', slowWithEtcd, () => {

@@ -1,7 +1,7 @@
 /** Two mounts of one system, used by this process and by real programs. `PROPERTY_SEED` draws other operations. */
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { appendFile, readdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { constants } from 'node:os'
@@ -39,8 +39,7 @@ function outcomeOf(work: () => unknown): unknown {
 function contentsOf(path: string): unknown {
   const stats = fs.lstatSync(path)
   if (stats.isSymbolicLink()) return fs.readlinkSync(path)
-  if (stats.isFile())
-    return [stats.size, stats.nlink, stats.mode & 0o777, createHash('md5').update(fs.readFileSync(path)).digest('hex')]
+  if (stats.isFile()) return [stats.size, stats.nlink, stats.mode & 0o777, hash('md5', fs.readFileSync(path))]
   return Object.fromEntries(fs.readdirSync(path).map((name) => [name, contentsOf(`${path}/${name}`)]))
 }
 
@@ -62,7 +61,7 @@ function operate(root: string, open: number[], dice: Buffer, renameFile: typeof 
     () => fs.fstatSync(file()).size,
     () => {
       const buffer = bytes()
-      return [fs.readSync(file(), buffer, { position: size() }), createHash('md5').update(buffer).digest('hex')]
+      return [fs.readSync(file(), buffer, { position: size() }), hash('md5', buffer)]
     },
     () => open.length > 2 && fs.closeSync(open.shift() as number),
     () => renameFile(path(), path()),
@@ -121,7 +120,7 @@ describe('a mount', slow.skip === false ? onlyIf(canMount(), 'with FUSE and the 
       const open: [number[], number[]] = [[], []]
       for (let step = 0; step < 400; step++) {
         const where = `seed ${process.env['PROPERTY_SEED'] ?? 1}, round ${round}, step ${step}`
-        const dice = createHash('sha256').update(where).digest()
+        const dice = hash('sha256', where, 'buffer')
         const [actual, expected] = [
           outcomeOf(() => operate(root, open[0], dice, fs.renameSync)),
           outcomeOf(() => operate(local, open[1], dice, renameAsInMount)),

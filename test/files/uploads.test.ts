@@ -1,6 +1,6 @@
 /** Files from a real disk and from streams, and uploads that continue. */
 import assert from 'node:assert/strict'
-import { createHash, randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import { appendFileSync, createReadStream, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -9,7 +9,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const mebibyte = 1_048_576
 const bytes = randomBytes(3 * mebibyte + 5)
-const digestOf = (of: Uint8Array): string => createHash('sha256').update(of).digest('hex')
+const digestOf = (of: Uint8Array): string => hash('sha256', of)
 
 describe('an upload', () => {
   let folder: string

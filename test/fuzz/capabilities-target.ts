@@ -5,7 +5,6 @@
  * secret. Everything else must be refused. The first byte of an input selects bytes or text.
  */
 import { Capability } from '../../src/kernel/capabilities/capability.ts'
-import { toHex } from '../../src/base/bytes.ts'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
 import { fromUtf8, toUtf8 } from '../../src/base/text.ts'
 import { someCapability } from './codec-target.ts'
@@ -38,7 +37,7 @@ function ofText(text: string): Verdict {
 
 function flawOf(capability: Capability): Verdict {
   if (!Capability.parse(Capability.toText(capability)).equals(capability)) return 'a capability does not match its text'
-  const secret = toHex(Capability.toBytes(capability).slice(-tailBytes))
+  const secret = Capability.toBytes(capability).slice(-tailBytes).toHex()
   if (`${capability.toString()}${JSON.stringify(capability)}`.includes(secret))
     return 'a capability displays its secret'
   return narrowingFlaw(capability)

@@ -1,6 +1,6 @@
 /** `cardumen lend` on enrolled hosts. A file on each says how long its owner has been away. */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, renameSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
@@ -81,7 +81,7 @@ describe('lend', slowWithEtcd, () => {
     // A file that is written on a workstation has its only counted copy on the server.
     await c.output(['put', c.write('note', 'from c'), '/note', '--copies', '1'])
     await a.output(['put', a.write('memo', 'from a'), '/memo', '--copies', '3'])
-    const digest = createHash('sha256').update('from a').digest('hex').slice(-32)
+    const digest = hash('sha256', 'from a').slice(-32)
     const hasMemo = ({ stateFolder }: Machine): boolean =>
       readdirSync(stateFolder, { recursive: true, encoding: 'utf8' }).some((path) => path.includes(digest))
     assert.deepEqual([a, b, c].map(hasMemo), [true, false, false])

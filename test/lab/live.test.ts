@@ -33,9 +33,7 @@ describe('over real links', { ...slow, concurrency: 3 }, () => {
       sandbox.use(system)
       return system
     }
-    const system = joined.get(name) ?? joinNow()
-    joined.set(name, system)
-    return system
+    return joined.getOrInsertComputed(name, () => joinNow())
   }
 
   for (const algorithm of subjects.flatMap(({ algorithms }) => sample(algorithms)))

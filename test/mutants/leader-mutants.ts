@@ -16,7 +16,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     breaks: 'A name that is removed and created again has a second leader.',
     file: 'src/services/naming/resources/creation.ts',
     find: 'toUtf8(text)',
-    replace: 'toUtf8(text + toHex(crypto.randomBytes(4)))',
+    replace: 'toUtf8(text + crypto.randomBytes(4).toHex())',
   },
   {
     name: 'leaders-released-before-work-ends',

@@ -104,7 +104,7 @@ class Walk {
 
   #give(name: string, path: string, whole: Type | undefined, depth: number): void {
     for (const type of this.#partsOf(whole)) {
-      if (type.flags & TypeFlags.Number) this.#found.set(name, (this.#found.get(name) ?? new Set<string>()).add(path))
+      if (type.flags & TypeFlags.Number) this.#found.getOrInsertComputed(name, () => new Set<string>()).add(path)
       if (!type.isObjectType() || depth === nestingMax || (type.getSymbol()?.flags ?? 0) & SymbolFlags.Class) continue
       for (const callback of this.#checker.getSignaturesOfType(type, SignatureKind.Call))
         for (const parameter of callback.getParameters())

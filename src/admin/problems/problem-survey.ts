@@ -107,7 +107,7 @@ export class Surveyor implements AsyncDisposable {
         if (!isCardumenError(error)) throw error
         why = error.message
       }
-      failures.set(why, [...(failures.get(why) ?? []), part])
+      failures.getOrInsert(why, []).push(part)
       return undefined
     }
     const inSystem = <Result>(part: string, find: (system: System, nowMs: number) => Promise<Result>) =>

@@ -1,21 +1,21 @@
 /** Frames as bytes, and the room for extensions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { concatBytes, fromHex, toHex } from '../bytes.ts'
+import { concatBytes, fromHex } from '../bytes.ts'
 import { afterExtensions, readU48, writeU48 } from './frame.ts'
 import { FrameWriter } from './frame-writer.ts'
 
 test('a frame is its length, kind, flags, time and payload', () => {
   const writer = new FrameWriter()
   writer.append(0x21, 0x0102_0304_0506, Uint8Array.of(0xaa, 0xbb), 1, Uint8Array.of(0xcc))
-  assert.equal(toHex(concatBytes(writer.take())), '0000000a' + '21' + '00' + '010203040506' + 'aa' + 'cc')
+  assert.equal(concatBytes(writer.take()).toHex(), '0000000a' + '21' + '00' + '010203040506' + 'aa' + 'cc')
 })
 
 test('a cell is a frame with the id, kind and size of its message before its part', () => {
   const writer = new FrameWriter()
   writer.appendCell(1, 5, 0x21, 300, Uint8Array.of(0xaa), Uint8Array.of(0xcc))
   assert.equal(
-    toHex(concatBytes(writer.take())),
+    concatBytes(writer.take()).toHex(),
     '00000014' + '04' + '00' + '000000000001' + '00000005' + '21' + '00' + '0000012c' + 'aa' + 'cc',
   )
 })

@@ -5,7 +5,7 @@
  * The partial file is named after the target and the contents, so that a later `get` of the same contents continues it.
  * Below the target that the user named, no symbolic link is followed: it could lead out of the target.
  */
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { constants, type Stats } from 'node:fs'
 import { type FileHandle, lstat, mkdir, open, readlink, realpath, rename, rm, stat, symlink } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
@@ -106,7 +106,7 @@ async function replace(files: Files, job: Job, path: string, mode: number | unde
   const { digest, sizeBytes, modifiedMs } = job.file
   const isContinuable = digest !== undefined && sizeBytes >= continuedBytesMin
   const key = isContinuable ? `${basename(path)}/${digest}` : randomUUID()
-  const name = `.cardumen-${createHash('sha256').update(key).digest('hex').slice(0, 24)}.part`
+  const name = `.cardumen-${hash('sha256', key).slice(0, 24)}.part`
   const partial = pathWithin(dirname(path), name)
   // The umask applies to a new file, as with cp. Its owner must be able to continue the partial file.
   const wanted = job.file.mode ?? 0o666
@@ -134,18 +134,18 @@ async function replace(files: Files, job: Job, path: string, mode: number | unde
 /** Writes the file from `start` on, and says whether the whole has the right SHA-256. */
 async function fill(files: Files, job: Job, handle: FileHandle, start: number): Promise<boolean> {
   const { file, signal } = job
-  const hash = await hashOf(handle, start, job)
+  const running = await hashOf(handle, start, job)
   let position = start
   for await (const piece of files.stream(file.capability, { offset: start, signal })) {
     signal.throwIfAborted()
-    hash.update(piece)
+    running.update(piece)
     for (let at = 0; at < piece.length;)
       at += (await handle.write(piece, at, piece.length - at, position + at)).bytesWritten
     position += piece.length
     job.onProgress(position)
   }
   if (start > 0) await handle.truncate(position)
-  return file.digest === undefined || hash.digest('hex') === file.digest
+  return file.digest === undefined || running.digest('hex') === file.digest
 }
 
 function setTime(handle: FileHandle, modifiedMs: number): Promise<void> {

@@ -4,7 +4,7 @@
  * A target is left as it is only if its SHA-256 is that of the source: equal sizes and times do not prove equal contents.
  * The name of an upload follows from the state of its source, so a later `put` continues it only if that has not changed.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { type BigIntStats, constants, createReadStream, openSync, statSync } from 'node:fs'
 import { type FileHandle, open, readlink } from 'node:fs/promises'
 import { Socket } from 'node:net'
@@ -40,7 +40,7 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
   if (job.file === 'stream') return await putStream(files, job, streamOf(source), options)
   if (job.file === 'link') {
     const bytes = await readlink(source, 'buffer')
-    const digest = createHash('sha256').update(bytes).digest('hex')
+    const digest = hash('sha256', bytes)
     if (present?.kind === 'file' && present.isSymbolicLink === true && present.digest === digest)
       return { ...present, isUnchanged: true }
     return await files.put(target, bytes, { ...options, isSymbolicLink: true })
@@ -70,9 +70,7 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
   const put = (upload?: string): Promise<FileStat> =>
     files.put(target, whole ?? piecesFrom, { ...options, modifiedMs: Number(stats.mtimeMs), mode, upload })
   if (sizeBytes < continuedBytesMin || canContinue === false) return { ...(await put()), continuedBytes }
-  const name = createHash('sha256')
-    .update(`${stateOf(stats)} ${target}`)
-    .digest('hex')
+  const name = hash('sha256', `${stateOf(stats)} ${target}`)
   const stored = await put(name).catch((error: unknown) => {
     // The same command, run at the same time, has taken the upload over.
     if (isCardumenError(error, 'closed') && error.executed === 'no') return put()

@@ -3,7 +3,7 @@
  * starts at boot and outlasts the user's logins.
  */
 import { execFile } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -161,7 +161,7 @@ function wantedService(folder: string, given: StartOptions, { isRepeated, isChan
 
 /** Each state folder has its own unit. */
 function unitOf(folder: string): { readonly name: string; readonly path: string } {
-  const name = `cardumen-${createHash('sha256').update(folder).digest('hex').slice(0, 8)}.service`
+  const name = `cardumen-${hash('sha256', folder).slice(0, 8)}.service`
   return { name, path: join(process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config'), 'systemd/user', name) }
 }
 

@@ -92,8 +92,7 @@ async function gradedFile(submission: Submission, options: GradeOptions, languag
     const path = join(replays, `${cause.replace(/[^\w-]/g, '.')}.trace.jsonl`)
     // With `--step` the command shows the saved events, and runs no code of a student.
     const command = `${commandWord} simulate --replay ${shellWord(path)} --step`
-    if (!commands.has(trace)) commands.set(trace, save(path, trace) ? command : undefined)
-    return commands.get(trace)
+    return commands.getOrInsertComputed(trace, () => (save(path, trace) ? command : undefined))
   }
   const lines = checks.map(({ flaw, ...check }) => ({
     ...check,

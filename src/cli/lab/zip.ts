@@ -1,4 +1,9 @@
-/** Reads a zip in memory. Nothing is extracted, and an entry is inflated only on demand, up to its declared size. */
+/**
+ * Reads a zip in memory. Nothing is extracted, and an entry is inflated only on demand, up to its declared size.
+ *
+ * Node's `zlib.ZipEntry` is missing before 26.8, and prints a warning that it is experimental. It also reads the names that
+ * Windows writes as code page 437, which has no "Á".
+ */
 import { isUtf8 } from 'node:buffer'
 import { crc32, inflateRawSync } from 'node:zlib'
 

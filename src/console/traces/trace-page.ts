@@ -2,7 +2,7 @@
  * A trace as one HTML file, with the picture of the console. It can be sent by mail and opened from disk: it loads
  * nothing, and its content security policy lets only its own script and style run.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { escaped, plainText } from '../../simulator/traces/plain-text.ts'
 import { eventsOf, type TraceWindow } from '../../simulator/traces/trace-window.ts'
 import { builtPage } from '../built-pages.ts'
@@ -40,5 +40,5 @@ export function tracePage(trace: OpenedTrace, title: string): string {
 
 /** A browser turns CRLF into LF before it computes the hash. */
 function hashOf(text: string): string {
-  return `'sha256-${createHash('sha256').update(text.replaceAll('\r\n', '\n')).digest('base64')}'`
+  return `'sha256-${hash('sha256', text.replaceAll('\r\n', '\n'), 'base64')}'`
 }

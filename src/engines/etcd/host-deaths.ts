@@ -5,7 +5,7 @@
  * processes as the embedded engine does (`../death-watch.ts`). Processes of an earlier boot are dead. Those of another PID
  * namespace cannot be seen; their leases expire.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -158,5 +158,5 @@ function hostKeyOf(user: string | undefined, { bootId }: WatchedHolder): string 
   const files = ['/etc/machine-id', ...cards.map((name) => `${net}/${name}/address`)]
   const contents = files.map((path) => attempt(() => readFileSync(path, 'latin1')) ?? '').sort()
   const facts = JSON.stringify([user, hostname(), bootId === '', contents])
-  return createHash('sha256').update(facts).digest('hex').slice(0, 24)
+  return hash('sha256', facts).slice(0, 24)
 }

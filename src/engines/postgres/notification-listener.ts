@@ -4,7 +4,7 @@
  * Each NOTIFY wakes every server process of the database that listens, whatever its channel. So a member has only one, and it
  * is the one that a woken worker needs next, for its claim. A notification that comes during a write arrives with its answer.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { News } from '../engine-thread.ts'
 import type { Database, QueryOptions, Session } from './connection/database.ts'
 import { channelPrefix } from './runs/run-wake-hashes.ts'
@@ -113,7 +113,7 @@ export class Listener {
     const [writer, topics = '', wakeHashes = '', after, upTo, signature = ''] = payload.split(':')
     if (Number(writer) === this.#parts.writer) return
     const signed = payload.slice(0, -signature.length) + this.#parts.systemId
-    const isOurs = signature === createHash('sha256').update(signed).digest('base64')
+    const isOurs = signature === hash('sha256', signed, 'base64')
     this.#parts.onCommit({
       topics: topics.split(',').map((hex) => uncut(Buffer.from(hex, 'hex').toString())),
       wakeHashes,

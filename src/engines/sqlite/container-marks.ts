@@ -44,8 +44,7 @@ export class ContainerMarks implements Disposable {
 
   /** Dispose of each result once. @param container - equal for processes that have the same outer locks. */
   static open(stateFolder: string, container: string): ContainerMarks {
-    const marks = opened.get(stateFolder) ?? new ContainerMarks(stateFolder, container)
-    opened.set(stateFolder, marks)
+    const marks = opened.getOrInsertComputed(stateFolder, () => new ContainerMarks(stateFolder, container))
     marks.#references++
     marks.beat(tickMs)
     marks.#file.createIfAbsent()

@@ -1,5 +1,5 @@
 /** What must hold before a request is executed: HTTP's conditions, WebDAV's `If` header, and the tokens of locks. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { Stat } from '../../services/files/interface.ts'
 import { Refusal } from '../http-failure.ts'
 import { type Exchange, FailedCondition, headerOf } from './dav-exchange.ts'
@@ -27,11 +27,7 @@ interface List {
 export function etagOf(stat: Stat | undefined): string | undefined {
   if (stat?.kind !== 'file') return undefined
   // The capability of an exported file names one version, also after a change that keeps its size and time.
-  const digest =
-    stat.digest ??
-    createHash('sha256')
-      .update(`${idOf(stat)} ${stat.sizeBytes} ${stat.modifiedMs}`)
-      .digest('hex')
+  const digest = stat.digest ?? hash('sha256', `${idOf(stat)} ${stat.sizeBytes} ${stat.modifiedMs}`)
   return `"${digest.slice(0, 32)}"`
 }
 

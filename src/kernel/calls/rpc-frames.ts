@@ -14,7 +14,6 @@
  * undefined for a malformed message, which is then dropped and counted.
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { toHex } from '../../base/bytes.ts'
 import { messageBytesMax } from '../../base/frames/cells.ts'
 import {
   extensionIn,
@@ -243,7 +242,7 @@ function portAt(bytes: Uint8Array, at: number): Port {
   const known = knownPorts.get(key)
   if (known !== undefined && isSame(known.bytes, bytes, at)) return known.port
   const own = bytes.slice(at, at + portBytes)
-  const made = port(toHex(own))
+  const made = port(own.toHex())
   knownPorts.set(key, { bytes: own, port: made })
   return made
 }

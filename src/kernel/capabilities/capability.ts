@@ -12,7 +12,7 @@
  */
 import { warnOfNumber } from '../../base/option-checks.ts'
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
-import { concatBytes, equalBytes, packBytes, toHex, unpackBytes } from '../../base/bytes.ts'
+import { concatBytes, equalBytes, packBytes, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { crc32 } from '../../base/crc32.ts'
 import { type Port, port } from '../../base/identifiers.ts'
@@ -145,7 +145,7 @@ export class Capability {
     if (!(#port in (capability as object))) return Capability.portOf(new Capability(Capability.toBytes(capability)))
     if (capability.#port !== undefined) return capability.#port
     const packed = capability.#packed.slice(1, objectStart)
-    if (packed !== lastPort?.packed) lastPort = { packed, port: port(toHex(unpackBytes(packed))) }
+    if (packed !== lastPort?.packed) lastPort = { packed, port: port(unpackBytes(packed).toHex()) }
     capability.#port = lastPort.port
     return lastPort.port
   }

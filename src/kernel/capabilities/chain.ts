@@ -9,7 +9,6 @@
  * Each use of the function has its own domain prefix, so that no step can stand in for another. The functions are pure
  * and synchronous, because a holder narrows a capability without sending a message.
  */
-import { toHex } from '../../base/bytes.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { keyedHash, keyedHashBytes, keyedHashOf } from './keyed-hash.ts'
 
@@ -48,5 +47,5 @@ export function nextTail(tail: Uint8Array, caveat: Uint8Array): Uint8Array {
  * It grants no access.
  */
 export function branchOf(tail: Uint8Array): string {
-  return toHex(keyedHash(tail, [domains.branch]).subarray(0, branchBytes))
+  return keyedHash(tail, [domains.branch]).subarray(0, branchBytes).toHex()
 }

@@ -6,7 +6,7 @@
  * identifier of the key and in the tail, so it has the same length and can be replaced in place.
  */
 import { fromBase64Url } from '../../base/base64url.ts'
-import { concatBytes, equalBytes, toHex } from '../../base/bytes.ts'
+import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import type { Port } from '../../base/identifiers.ts'
 import { Capability, capabilityBytesMax, caveatsIn, encodeHeader, headerBytes, objectStart } from './capability.ts'
@@ -127,7 +127,7 @@ export function* capabilitiesIn(bytes: Uint8Array, ports: { has(port: string): b
           replaceIn: (copy, reissued) => copy.set(toUtf8(Capability.toText(reissued)), at),
         }
     } else if (bytes[at] === 1 && standsAt(bytes, at + objectStart, zeros)) {
-      const capability = ports.has(toHex(bytes.subarray(at + 1, at + objectStart))) ? bytesAt(bytes, at) : undefined
+      const capability = ports.has(bytes.subarray(at + 1, at + objectStart).toHex()) ? bytesAt(bytes, at) : undefined
       if (capability !== undefined)
         yield { capability, isText: false, replaceIn: (copy, reissued) => copy.set(Capability.toBytes(reissued), at) }
     }

@@ -67,8 +67,12 @@ export class Refusals {
   /** @param peer - undefined if the other side has not proved its identity. */
   onRefused(peer: Address | undefined, reason: RefusalReason): void {
     if (peer !== undefined) this.#countFor(peer, (ofCapabilities as readonly RefusalReason[]).includes(reason))
-    const known = this.#reasons.get(reason) ?? { count: 0, untold: 0, lastPeer: undefined, cancel: undefined }
-    this.#reasons.set(reason, known)
+    const known = this.#reasons.getOrInsertComputed(reason, () => ({
+      count: 0,
+      untold: 0,
+      lastPeer: undefined,
+      cancel: undefined,
+    }))
     known.count++
     known.untold++
     known.lastPeer = peer

@@ -140,11 +140,7 @@ export class Revocations {
   }
 
   #branchesOf(object: number): Map<string, number> {
-    const known = this.#branches.get(object)
-    if (known !== undefined) return known
-    const made = new Map<string, number>()
-    this.#branches.set(object, made)
-    return made
+    return this.#branches.getOrInsertComputed(object, () => new Map<string, number>())
   }
 
   /** Returns the forgotten branches, so that their rows can be deleted. */

@@ -8,7 +8,6 @@
  * The machine does not know about proofs: the driver adds one to each outgoing HEREIS, and checks it in each incoming
  * one before the machine sees it (`port-proof.ts`). Decoding returns undefined for malformed or unknown messages.
  */
-import { toHex } from '../../base/bytes.ts'
 import { port } from '../../base/identifiers.ts'
 import type { Message } from '../../protocols/locate/messages.ts'
 import { readU48, writeU48 } from '../../base/frames/frame.ts'
@@ -56,7 +55,7 @@ export function decodeLocate(kind: number, bytes: Uint8Array, start: number, end
   if (name === undefined) return undefined
   const length = end - start
   if (length !== (name === 'HEREIS' ? hereIsBytes : bytesOf({ kind: name }))) return undefined
-  const of = port(toHex(bytes.subarray(start, start + portBytes)))
+  const of = port(bytes.subarray(start, start + portBytes).toHex())
   if (name === 'NOTHERE') return { message: { kind: name, port: of }, notes: undefined }
   const message = { kind: name, port: of, search: readU48(bytes, start + portBytes) }
   if (name === 'LOCATE') return { message, notes: undefined }

@@ -13,7 +13,7 @@
  *     | public half of the get-port 32 | public key of the member 32 | signature 64 |
  */
 import type { Crypto, Signer } from '../../platform/crypto.ts'
-import { concatBytes, equalBytes, toHex } from '../../base/bytes.ts'
+import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { type Address, type Port, port } from '../../base/identifiers.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { portBytes } from '../capabilities/capability.ts'
@@ -27,7 +27,7 @@ export const portProofBytes = keysBytes + signatureBytes
 /** The function F: computes the put-port from the public key of a get-port. */
 export function putPortOf(crypto: Pick<Crypto, 'sha256'>, publicKey: Uint8Array): Port {
   const image = crypto.sha256(concatBytes([toUtf8('cardumen put-port\n'), publicKey]))
-  return port(toHex(image.subarray(0, portBytes)))
+  return port(image.subarray(0, portBytes).toHex())
 }
 
 /** The claimed address of a port. */
@@ -61,5 +61,5 @@ export function isPortProof(crypto: Crypto, location: PortLocation, memberKey: U
 }
 
 function statement({ systemId, port: ofPort, address }: PortLocation, memberKey: Uint8Array): Uint8Array {
-  return toUtf8(JSON.stringify(['cardumen port', systemId, ofPort, address, toHex(memberKey)]))
+  return toUtf8(JSON.stringify(['cardumen port', systemId, ofPort, address, memberKey.toHex()]))
 }

@@ -146,8 +146,7 @@ export class Names {
 
   onChanged(name: string, listener: () => void): () => void {
     this.#read(name)
-    const listeners = this.#listeners.get(name) ?? new Listeners(this.#options.clock)
-    this.#listeners.set(name, listeners)
+    const listeners = this.#listeners.getOrInsertComputed(name, () => new Listeners(this.#options.clock))
     const stop = listeners.add(listener)
     return () => {
       stop()
@@ -327,7 +326,7 @@ function nameIn(key: string): string {
 }
 
 function addTo<Key, Item>(sets: Map<Key, Set<Item>>, key: Key, item: Item): void {
-  sets.set(key, (sets.get(key) ?? new Set<Item>()).add(item))
+  sets.getOrInsertComputed(key, () => new Set<Item>()).add(item)
 }
 
 function removeFrom<Key, Item>(sets: Map<Key, Set<Item>>, key: Key, item: Item): void {

@@ -10,7 +10,7 @@
  * so it may come back after it vanishes. The serial number distinguishes servers that one member has run on the same
  * port. These are pure functions; `server-entries.ts` writes the rows.
  */
-import { fromHex, toHex } from '../../base/bytes.ts'
+import { fromHex } from '../../base/bytes.ts'
 import { type Address, memberOf, type Port } from '../../base/identifiers.ts'
 import { isName } from '../../base/name.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
@@ -57,11 +57,11 @@ export function inUseMark(feature: string): Operation {
 }
 
 export function encodePortRow({ address, proof, isKept, serial }: PortRow): Uint8Array {
-  return toUtf8(`${address} ${toHex(proof)} ${lifetimes[isKept ? 1 : 0]} ${serial}`)
+  return toUtf8(`${address} ${proof.toHex()} ${lifetimes[isKept ? 1 : 0]} ${serial}`)
 }
 
 export function encodeNameRow(row: NameRow): Uint8Array {
-  return toUtf8(`${toHex(Capability.toBytes(row.capability))} ${fromUtf8(encodePortRow(row)) ?? ''}`)
+  return toUtf8(`${Capability.toBytes(row.capability).toHex()} ${fromUtf8(encodePortRow(row)) ?? ''}`)
 }
 
 /** Returns undefined if the value is not a valid port row. */

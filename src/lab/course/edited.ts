@@ -7,7 +7,12 @@ export type Edit = readonly [passage: string, replacement: string]
 /** Replaces the first occurrence of each passage in turn. */
 export function edited(original: string, edits: readonly Edit[]): string {
   return edits.reduce((text, [passage, replacement]) => {
-    const pattern = new RegExp(passage.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&').replaceAll('…', '[^]*?'))
+    const pattern = new RegExp(
+      passage
+        .split('…')
+        .map((part) => RegExp.escape(part))
+        .join('[^]*?'),
+    )
     assert(pattern.test(text), `the text has no passage "${passage}"`)
     return text.replace(pattern, () => replacement)
   }, original)

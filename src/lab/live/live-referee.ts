@@ -127,7 +127,7 @@ export class LiveReferee {
     const asked = this.#lastCalls.get(member)
     if (asked === undefined || this.#tally.clients[member]?.position === position) return
     const kind = kindOf(asked.call)
-    this.#delaysMs.set(kind, [...(this.#delaysMs.get(kind) ?? []), atMs - asked.atMs])
+    this.#delaysMs.getOrInsert(kind, []).push(atMs - asked.atMs)
     this.progressAtMs = atMs
   }
 

@@ -19,8 +19,7 @@ const located = new WeakMap<object, string | undefined>()
 
 /** Where a function begins. */
 export function locationOfFunction(code: object): string | undefined {
-  if (!located.has(code)) located.set(code, askDebugger(code))
-  return located.get(code)
+  return located.getOrInsertComputed(code, askDebugger)
 }
 
 /** The session stays inside this thread, and answers at once. */

@@ -79,9 +79,9 @@ export class HostedMachine implements Machine<HostedState, unknown, unknown, unk
   }
 
   #setupOf(life: Address): Setup {
-    const setup = this.#setups.get(life) ?? setupOf(this.#variant, this.#members, memberOf(life), incarnationOf(life))
-    this.#setups.set(life, setup)
-    return setup
+    return this.#setups.getOrInsertComputed(life, () =>
+      setupOf(this.#variant, this.#members, memberOf(life), incarnationOf(life)),
+    )
   }
 }
 

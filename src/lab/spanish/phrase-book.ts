@@ -8,6 +8,11 @@
 
 /** Longer lines are data, and would make the patterns slow. */
 const lineLengthMax = 600
+const wildcards = new Map([
+  ['#', '(\\S+)'],
+  ['*', '(.+?)'],
+  ['~', '.+'],
+])
 
 export function phraseBook(lines: string): (text: string) => string {
   const phrases = lines
@@ -15,10 +20,7 @@ export function phraseBook(lines: string): (text: string) => string {
     .split('\n')
     .map((line) => {
       const [english = '', spanish = ''] = line.split(' => ')
-      const source = english
-        .replace(/[.+?^$()|[\]{}\\]/g, '\\$&')
-        .replace(/[#*]/g, (mark) => (mark === '#' ? '(\\S+)' : '(.+?)'))
-        .replaceAll('~', '.+')
+      const source = english.replace(/[#*~]|[^#*~]+/g, (part) => wildcards.get(part) ?? RegExp.escape(part))
       return { pattern: new RegExp(`^${source}$`), spanish, weight: english.replace(/[#*~]/g, '').length }
     })
     // The phrase with the most words of its own fits best.

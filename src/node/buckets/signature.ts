@@ -1,5 +1,5 @@
 /** AWS Signature Version 4, for requests to S3. It is shorter than the options of a library that has it. */
-import { createHash, createHmac } from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 import type { Credentials } from './bucket-credentials.ts'
 
 interface Unsigned {
@@ -39,9 +39,7 @@ export function signedHeaders(request: Unsigned, credentials: Credentials): Reco
   const lines = Object.entries(headers).map(([name, value]) => `${name}:${value}`)
   const canonical = [method, url.pathname, url.search.slice(1), ...lines, '', names, bodyDigest].join('\n')
   const scope = [time.slice(0, 8), region, 's3', 'aws4_request']
-  const signed = ['AWS4-HMAC-SHA256', time, scope.join('/'), createHash('sha256').update(canonical).digest('hex')].join(
-    '\n',
-  )
+  const signed = ['AWS4-HMAC-SHA256', time, scope.join('/'), hash('sha256', canonical)].join('\n')
   let key = Buffer.from(`AWS4${credentials.secret}`)
   for (const text of [...scope, signed]) key = createHmac('sha256', key).update(text).digest()
   const fields = `Credential=${credentials.id}/${scope.join('/')}, SignedHeaders=${names}, Signature=${key.toString('hex')}`

@@ -6,7 +6,7 @@
  *                                                 one use of it by a member: the temporary folder of the sent code,
  *                                                 or a bundle that is being unpacked or removed
  */
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { existsSync, renameSync, statSync, utimesSync } from 'node:fs'
 import { mkdir, readdir, realpath, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ import { engineVariable } from '../local/state-folder.ts'
 import { filesOf, unpack, verified } from './unpacked.ts'
 
 export const bundleUnusedMsMax = 3_600_000
-const copyName = createHash('sha256').update(ownFolder).digest('hex').slice(0, 8)
+const copyName = hash('sha256', ownFolder).slice(0, 8)
 
 export class BundleFolder implements BundleFiles {
   readonly #host: HostPaths
@@ -52,9 +52,9 @@ export class BundleFolder implements BundleFiles {
       const folder = join(await realpath(this.#path), `${digest}-${copyName}`)
       scratch = useOf(folder)
       await mkdir(scratch, { mode: 0o700 })
-      const unpacking =
-        this.#unpacking.get(digest) ?? intact(folder, digest, fetch).finally(() => this.#unpacking.delete(digest))
-      this.#unpacking.set(digest, unpacking)
+      const unpacking = this.#unpacking.getOrInsertComputed(digest, () =>
+        intact(folder, digest, fetch).finally(() => this.#unpacking.delete(digest)),
+      )
       const index = await unpacking
       const { addon } = index
       if (addon !== undefined && addon.platform !== thisPlatform)
@@ -72,7 +72,7 @@ export class BundleFolder implements BundleFiles {
     const { addon } = readHead(archive).index
     if (addon !== undefined)
       return { obstacle: `${addon.path} is a native addon, which may not load on the hosts of a later release.` }
-    return { digest: createHash('sha256').update(archive).digest('hex'), bytes: await promisify(gzip)(archive) }
+    return { digest: hash('sha256', archive), bytes: await promisify(gzip)(archive) }
   }
 
   openPinned(digest: string, fetch: () => Promise<Uint8Array>): Promise<OpenBundle> {

@@ -8,7 +8,7 @@
  *
  * Nothing is synced. Instead, the digest is computed again from the folder before each use.
  */
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import { mkdir, readFile, realpath, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type ArchiveIndex, damagedBundle, readHead } from './archive.ts'
@@ -28,7 +28,7 @@ export function filesOf(folder: string): string {
  * @throws CardumenError `state-damaged` before anything is written; the errors of the file system.
  */
 export async function unpack(archive: Uint8Array, digest: string, folder: string, finalFolder = folder): Promise<void> {
-  if (createHash('sha256').update(archive).digest('hex') !== digest) throw damagedBundle(`its hash is not ${digest}`)
+  if (hash('sha256', archive) !== digest) throw damagedBundle(`its hash is not ${digest}`)
   const { index, headBytes } = readHead(archive)
   const root = filesOf(folder)
   let end = headBytes
@@ -61,15 +61,15 @@ export async function verified(folder: string, digest: string): Promise<ArchiveI
   try {
     const head = await readFile(join(folder, 'head'))
     const { index } = readHead(head)
-    const hash = createHash('sha256').update(head)
+    const running = createHash('sha256').update(head)
     for (let start = 0; start < index.files.length; start += filesAtOnce) {
       const some = index.files.slice(start, start + filesAtOnce)
       for (const bytes of await Promise.all(some.map(({ path }) => readFile(join(filesOf(folder), path)))))
-        hash.update(bytes)
+        running.update(bytes)
     }
     JSON.parse(await readFile(join(folder, 'package.json'), 'utf8'))
     await realpath(join(folder, ownLink))
-    return hash.digest('hex') === digest ? index : undefined
+    return running.digest('hex') === digest ? index : undefined
   } catch {
     return undefined
   }

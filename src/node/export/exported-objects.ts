@@ -4,7 +4,7 @@
  * A number is a keyed hash. So an entry that was forgotten gets its number back at the next look-up, a folder that links
  * lead to has only one number, and the numbers of an earlier export mean nothing.
  */
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { HostEntry } from './host-folder.ts'
 
@@ -26,9 +26,7 @@ export class ExportedObjects {
   }
 
   numberOf(entry: HostEntry): number {
-    const digest = createHash('sha256')
-      .update([this.#key, entry.path, entry.isFolder ? '' : entry.stamp].join('\0'))
-      .digest('hex')
+    const digest = hash('sha256', [this.#key, entry.path, entry.isFolder ? '' : entry.stamp].join('\0'))
     // Object 0 is the server, and a number has 53 bits.
     const object = 1 + Number.parseInt(digest.slice(0, 13), 16)
     const recent = entry.isFolder ? this.#folders : this.#files

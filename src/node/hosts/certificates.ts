@@ -8,10 +8,10 @@
  * an authority that has no intermediates.
  */
 import {
-  createHash,
   createPrivateKey,
   createPublicKey,
   generateKeyPairSync,
+  hash,
   type KeyObject,
   randomBytes,
   sign,
@@ -110,7 +110,7 @@ export function issueLeaf(issuer: Credentials, subject: LeafSubject): Credential
 
 /** The SHA-256 of a certificate (PEM or DER), as 64 hexadecimal digits. */
 export function fingerprintOf(certificate: string | Uint8Array): string {
-  return createHash('sha256').update(new X509Certificate(certificate).raw).digest('hex')
+  return hash('sha256', new X509Certificate(certificate).raw)
 }
 
 export function validityOf(certificate: string | Uint8Array): Validity {
@@ -190,7 +190,7 @@ function publicKeyInfo(key: KeyObject): Buffer {
 }
 
 function identifierOf(key: KeyObject): Buffer {
-  return createHash('sha256').update(publicKeyInfo(key)).digest().subarray(0, 20)
+  return hash('sha256', publicKeyInfo(key), 'buffer').subarray(0, 20)
 }
 
 /** RFC 5280 requires two digits for years before 2050, and four from then on. */

@@ -2,7 +2,6 @@
  * The one member that all jobs of a thread share. It joins at its first use, and again after it has ended, for example
  * because the thread was blocked for longer than its lease.
  */
-import { toHex } from '../../base/bytes.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { hostClock } from '../../os/host-clock.ts'
@@ -120,7 +119,7 @@ export class ThreadMember {
   }
 
   #ownName(): string {
-    return (this.#name ??= `thread-${toHex(hostCrypto.randomBytes(4))}`)
+    return (this.#name ??= `thread-${hostCrypto.randomBytes(4).toHex()}`)
   }
 
   #capabilities(): CapabilitySet | undefined {

@@ -2,7 +2,7 @@
  * A server that belongs to one path of the directory. Its identity follows from the path, so only one member serves it at
  * a time, and it recognises the row that an earlier server of that path has left.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Directory } from '../../services/naming/directory/client.ts'
@@ -11,7 +11,7 @@ type Found = Awaited<ReturnType<Directory['lookup']>>
 
 export function identityAt(kind: string, directory: Directory, names: readonly string[]): string {
   const key = [Capability.partsOf(directory.capability).object, ...names].join('/')
-  return `${kind}.${createHash('sha256').update(key).digest('hex').slice(0, 32)}`
+  return `${kind}.${hash('sha256', key).slice(0, 32)}`
 }
 
 /** Creates missing directories. The row of an earlier server keeps its masks. @throws CardumenError `name-exists`. */

@@ -156,8 +156,7 @@ export class FileSystem implements AsyncDisposable {
 
   async #statfs(): Promise<Answer> {
     const { internals } = this.#system
-    const space = this.#spaces.get(internals) ?? new Space(internals)
-    this.#spaces.set(internals, space)
+    const space = this.#spaces.getOrInsertComputed(internals, () => new Space(internals))
     const figures = await space.figures()
     if (figures === undefined) {
       const { blocks, bfree, bavail, files, ffree, bsize } = statfsSync(this.#system.stateFolder)

@@ -84,7 +84,7 @@ export class ContentFolder implements ContentFiles {
 
   /** Systems in etcd can share a state folder, and must not collect each other's files. */
   constructor(stateFolder: string, systemId: string, { parent = contentsPath(stateFolder), subfolder = '' } = {}) {
-    this.path = join(parent, nodeCrypto.createHash('sha256').update(systemId).digest('hex').slice(0, 16), subfolder)
+    this.path = join(parent, nodeCrypto.hash('sha256', systemId).slice(0, 16), subfolder)
   }
 
   isUsed(): boolean {

@@ -33,8 +33,7 @@ export async function joinShared(site: JoinSite, options: string, join: () => Pr
 
 function ordinalOf({ version, position, isRepeated }: JoinSite, options: string): number {
   const key = `${version} ${options}`
-  const known = positions.get(key) ?? []
-  positions.set(key, known)
+  const known = positions.getOrInsertComputed(key, () => [])
   if (!isRepeated || !known.includes(position)) known.push(position)
   return known.lastIndexOf(position)
 }

@@ -1,5 +1,5 @@
 /** Finds out at which local paths a caller sees the files of its system. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { realpath } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -73,7 +73,7 @@ export async function isOwnSystem({ stateFolder }: SystemFolder, ownFolder: stri
 }
 
 export function rootDigestOf(root: Capability): string {
-  return createHash('sha256').update(Capability.toBytes(root)).digest('hex').slice(0, 16)
+  return hash('sha256', Capability.toBytes(root)).slice(0, 16)
 }
 
 /** A mount without a digest has the default root, which a shell with a chosen root does not have. */

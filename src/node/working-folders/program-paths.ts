@@ -58,7 +58,7 @@ export function translated(text: string, folder: SystemFolder, { base, hasCaller
   if (hasCallerPaths === true) return text
   let result = text
   for (const { mountPoint, mountedPath } of mountsOf(folder)) {
-    const literal = mountPoint.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+    const literal = RegExp.escape(mountPoint)
     // A path begins a word, or follows an option as in `-I/mnt/include`.
     const start = new RegExp(`(?=/)(?<=(?:^|[\\s"'=:,;(<>|&@])(?:-[a-zA-Z]+)?)${literal}(?=$|[/\\s"'=:,;)<>|&])`, 'g')
     result = result.replace(start, () => resolve(base + mountedPath))

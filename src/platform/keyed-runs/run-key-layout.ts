@@ -2,7 +2,7 @@
  * The keys of the store on ordered keys. `docs/reference/engine-keys.md` describes each. A text within a key is quoted
  * as JSON, unless it ends the key.
  */
-import { fromHex, toHex } from '../../base/bytes.ts'
+import { fromHex } from '../../base/bytes.ts'
 import { fromUtf8Lenient, toUtf8 } from '../../base/text.ts'
 import { attempt } from '../../base/thrown.ts'
 import { ageOf, type Candidate, isFinished, isHolder, isInLine, type LineName, lineOf } from '../claims/lines.ts'
@@ -80,7 +80,7 @@ export type TimeIndex = 'atMs' | 'newest' | 'deadlineMs' | 'expiresMs'
 
 /** Keys can be listed in only one direction, so `newest` inverts both the time and the run's key. */
 export function timeKeyOf(index: TimeIndex, ms: number, key: string): string {
-  return `${timePrefixOf(index, ms)}/${index === 'newest' ? `${toHex(inverted(toUtf8(key)))}~` : key}`
+  return `${timePrefixOf(index, ms)}/${index === 'newest' ? `${inverted(toUtf8(key)).toHex()}~` : key}`
 }
 
 export function timePrefixOf(index: TimeIndex, ms: number): string {
@@ -120,7 +120,7 @@ const numberView = new DataView(numberBytes.buffer)
 /** The bits of a number, changed so that they sort like the numbers. */
 function sortable(value: number): string {
   numberView.setFloat64(0, -Math.abs(value))
-  return toHex(value < 0 ? inverted(numberBytes) : numberBytes)
+  return (value < 0 ? inverted(numberBytes) : numberBytes).toHex()
 }
 
 function inverted(bytes: Uint8Array): Uint8Array {

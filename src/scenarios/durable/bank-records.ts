@@ -86,8 +86,7 @@ export class BankRecords {
 
   /** Makes one attempt. An order with a key may have several, also at the same time. */
   async attempt(order: Order, teller: Teller): Promise<readonly AccountState[]> {
-    const outcome = this.#outcomes.get(order) ?? { startedAt: ++this.#events, isInDoubt: false }
-    this.#outcomes.set(order, outcome)
+    const outcome = this.#outcomes.getOrInsertComputed(order, () => ({ startedAt: ++this.#events, isInDoubt: false }))
     const lengthsBefore = new Map(this.#replicaLengths)
     const { life, states } = await teller(order).catch((error: unknown) => {
       outcome.isInDoubt ||= !isCardumenError(error) || error.executed !== 'no'

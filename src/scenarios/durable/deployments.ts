@@ -149,8 +149,7 @@ class DeploymentsRun extends SystemRun {
       return await step('ship', () => key)
     }
     const sign = (key: string): string => {
-      const first = this.#pins.get(key) ?? release
-      this.#pins.set(key, first)
+      const first = this.#pins.getOrInsert(key, release)
       this.world.expect(first === release, 'pin-holds', `${key} began on release ${first}, and went on on ${release}`)
       if (bundled !== undefined) this.count('from a bundle')
       return key

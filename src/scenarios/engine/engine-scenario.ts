@@ -196,8 +196,9 @@ class EngineRun extends SystemRun<EngineVariant> {
 
   #on<Result>(member: string, run: (engine: Engine, system: System) => Promise<Result>): Promise<Result> {
     return this.world.on(member, (system) => {
-      const known = this.#engines.get(system) ?? engineOf(system.internals.member.engine, this.variant)
-      this.#engines.set(system, known)
+      const known = this.#engines.getOrInsertComputed(system, () =>
+        engineOf(system.internals.member.engine, this.variant),
+      )
       return run(known, system)
     })
   }

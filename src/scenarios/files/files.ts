@@ -6,7 +6,7 @@
  * A file is changed by one client at a time, and never again after a change in doubt, which may still happen later.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { equalBytes, toHex } from '../../base/bytes.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { allWantedCopies, collect, repair, setGraceMs } from '../../services/files/client.ts'
@@ -99,7 +99,7 @@ class FilesRun extends SystemRun {
     const number = this.#contents.length
     const sizeBytes = this.world.random.below(400) === 0 ? blockBytes + 100 : 8 + number
     const bytes = new Uint8Array(sizeBytes).fill(number)
-    const content = { bytes, digest: toHex(sha256(bytes)), copyCounts }
+    const content = { bytes, digest: sha256(bytes).toHex(), copyCounts }
     this.#contents.push(content)
     return content
   }

@@ -98,8 +98,7 @@ class NamesRun extends SystemRun<NamesVariant> {
     const members = system.members().map((entry) => entry.address)
     const ids = new Set(members.map(memberOf))
     world.expect(ids.size === members.length, 'members', `${system.name} lists a member twice: ${members.join(', ')}`)
-    const newest = this.#newest.get(system) ?? new Map<string, number>()
-    this.#newest.set(system, newest)
+    const newest = this.#newest.getOrInsertComputed(system, () => new Map<string, number>())
     for (const address of members) this.#expectNewest(system, newest, address)
   }
 

@@ -64,8 +64,7 @@ class RejoiningRun extends SystemRun {
       isLeading: false,
     }
     this.#programs.set(system, program)
-    const consumed = this.#consumed.get(name) ?? new Set()
-    this.#consumed.set(name, consumed)
+    const consumed = this.#consumed.getOrInsertComputed(name, () => new Set())
     // An error of these loops is not caught, and fails the run.
     void (async () => {
       for await (const message of system.subscribe(News, { as: name, attempts: Infinity })) consumed.add(message)

@@ -214,8 +214,7 @@ class SharedMemoryRun extends SystemRun<Variant> {
       this.#generations.push(segment.generation)
       if (this.#generations.length > 1) this.count('restored')
     }
-    const residentBytesMax = this.#budgets.get(system) ?? this.pick(budgets)
-    this.#budgets.set(system, residentBytesMax)
+    const residentBytesMax = this.#budgets.getOrInsertComputed(system, () => this.pick(budgets))
     const protection = system.internals.member.id === reader ? 'read' : 'read-write'
     const region = await system.map(segment, { protection, residentBytesMax, ...limits })
     const mapped = { segment, region, residentBytesMax }
@@ -296,8 +295,7 @@ class SharedMemoryRun extends SystemRun<Variant> {
     const write = this.#writes.get(value)
     if (write?.generation === generation) return value
     const key = `${generation}/${cell}`
-    const first = this.#firstValues.get(key) ?? value
-    this.#firstValues.set(key, first)
+    const first = this.#firstValues.getOrInsert(key, value)
     const isKnown = value === first && (value === 0 || write?.cell === cell)
     this.world.expect(isKnown, 'integrity', `Cell ${cell} began with ${first}, and later had the older value ${value}.`)
     const earlier = this.#generations.slice(0, this.#generations.indexOf(generation))

@@ -54,8 +54,6 @@ export class CallMachineWatch {
 
   #sentOn(from: Address, to: Address): Map<string, number> {
     const way = `${from} ${to}`
-    const known = this.#sent.get(way) ?? new Map<string, number>()
-    this.#sent.set(way, known)
-    return known
+    return this.#sent.getOrInsertComputed(way, () => new Map<string, number>())
   }
 }

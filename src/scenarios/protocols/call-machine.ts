@@ -132,13 +132,12 @@ export class CallMachineRun extends MachineRun<State, Message, Timer, Call, Outc
 
   /** Listens with the same limits each time, because calls that run or wait under higher limits are not withdrawn. */
   #listen(self: Address): void {
-    const listen: CallOf<'listen'> = this.#listens.get(self) ?? {
+    const listen: CallOf<'listen'> = this.#listens.getOrInsertComputed(self, () => ({
       kind: 'listen',
       port: servedPort,
       concurrency: 1 + this.#kernel.below(3),
       mailboxMax: this.#kernel.below(4),
-    }
-    this.#listens.set(self, listen)
+    }))
     this.world.submit(self, listen)
   }
 

@@ -139,14 +139,10 @@ export class LocateLedger {
   }
 
   #knowledgeOf(member: Address): Knowledge {
-    const known = this.#known.get(member) ?? { locations: new Map(), begunMs: new Map() }
-    this.#known.set(member, known)
-    return known
+    return this.#known.getOrInsertComputed(member, () => ({ locations: new Map(), begunMs: new Map() }))
   }
 
   #servedOf(port: Port): Served[] {
-    const known = this.#served.get(port) ?? []
-    this.#served.set(port, known)
-    return known
+    return this.#served.getOrInsertComputed(port, () => [])
   }
 }

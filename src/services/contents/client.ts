@@ -6,7 +6,6 @@
  * otherwise to the hosts' disks. Reads try both places, since a system may have changed its store.
  */
 import { reportAs } from '../../base/background-errors.ts'
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
 import { incarnationOf } from '../../base/identifiers.ts'
 import { Lazy } from '../../base/lazy.ts'
@@ -489,7 +488,7 @@ export class Contents {
   }
 
   #openLocalDraft(id?: string): Promise<Draft> {
-    return Draft.open(this.local, id ?? toHex(this.#member.crypto.randomBytes(16)), id === undefined)
+    return Draft.open(this.local, id ?? this.#member.crypto.randomBytes(16).toHex(), id === undefined)
   }
 
   #canWriteDrafts(): Promise<boolean> {

@@ -3,7 +3,6 @@
  * more than one part.
  */
 import { reportAs } from '../../base/background-errors.ts'
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { anyOutage } from '../../base/temporary-errors.ts'
@@ -53,7 +52,7 @@ export class Upload {
   /** @param prefix - the start of the object's name. */
   constructor(parts: UploadParts, store: ObjectStore, prefix: string, signal: Signal | undefined, digest?: string) {
     this.store = store
-    this.object = prefix + toHex(parts.crypto.randomBytes(16)).slice(prefix.length)
+    this.object = prefix + parts.crypto.randomBytes(16).toHex().slice(prefix.length)
     this.#parts = parts
     this.#signal = signal
     this.#hash = digest ?? parts.hashes.newHash()

@@ -1,6 +1,6 @@
 /** The bytes of files in a simulated world: m1 and m4 run on h1, m2 on h2, m3 on h3; h2 is alone in its site. */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { describe, it } from 'node:test'
 import { firstCaseOnly, notQuick, slow } from '../../../test/support/effort.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -24,7 +24,7 @@ const oneHost = { members: 2, hosts: 1, sites: 1 }
 const twoHosts = { members: 2, hosts: 2 }
 
 function referenceOf(bytes: Uint8Array): ContentReference {
-  return { digest: createHash('sha256').update(bytes).digest('hex'), sizeBytes: bytes.length }
+  return { digest: hash('sha256', bytes), sizeBytes: bytes.length }
 }
 
 function commit(world: World, bytes: Uint8Array, options: Partial<CommitOptions> = {}): Promise<ContentReference> {

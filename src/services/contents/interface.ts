@@ -9,7 +9,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import type { Crypto } from '../../platform/crypto.ts'
 import { unmarked } from '../../base/codec/buffer-marks.ts'
-import { equalBytes, toHex } from '../../base/bytes.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { toUtf8 } from '../../base/text.ts'
@@ -175,7 +175,7 @@ export function referenceToValue(
   crypto: Pick<Crypto, 'sha256'>,
 ): ContentReference {
   const plain = unmarked(bytes)
-  return plain === bytes ? reference : { ...reference, unmarkedDigest: toHex(crypto.sha256(plain)) }
+  return plain === bytes ? reference : { ...reference, unmarkedDigest: crypto.sha256(plain).toHex() }
 }
 
 export function isSameValue(left: StoredValue, right: StoredValue): boolean {
@@ -296,5 +296,5 @@ export async function readGraceMs(engine: Engine): Promise<number> {
 }
 
 function hashOf(text: string): string {
-  return toHex(sha256(toUtf8(text)).subarray(0, ownerBytes))
+  return sha256(toUtf8(text)).subarray(0, ownerBytes).toHex()
 }

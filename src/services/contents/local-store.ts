@@ -10,7 +10,7 @@
  * the collector settles those that are old.
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { fromHex, toHex } from '../../base/bytes.ts'
+import { fromHex } from '../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { type ContentFiles, digestInName, type OpenFile } from '../../platform/content-files.ts'
@@ -226,7 +226,7 @@ export class LocalStore {
     if (!(bytes instanceof Uint8Array) || bytes.length <= digestBytes || bytes.length % 4 !== 0) return undefined
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     if (view.getUint32(bytes.length - 4) !== this.files.checksumOf(bytes.subarray(0, -4))) return undefined
-    if (toHex(bytes.subarray(0, digestBytes)) !== digest) return undefined
+    if (bytes.subarray(0, digestBytes).toHex() !== digest) return undefined
     return Array.from({ length: (bytes.length - digestBytes) / 4 - 1 }, (_, index) =>
       view.getUint32(digestBytes + 4 * index),
     )

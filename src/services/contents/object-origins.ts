@@ -11,7 +11,7 @@
  * Anything else is a copy, or a failover or a restore that has replaced the original. Only a person knows which. Until one
  * says so, the database writes under a new prefix, and keeps the rows of the inherited objects.
  */
-import { equalBytes, toHex } from '../../base/bytes.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import type { Crypto } from '../../platform/crypto.ts'
@@ -218,7 +218,7 @@ function movedTo(database: DatabaseIdentity, { prefix, sweeps }: Origin): Origin
 }
 
 function drawPrefix(crypto: Crypto): string {
-  return toHex(crypto.randomBytes(prefixBytes))
+  return crypto.randomBytes(prefixBytes).toHex()
 }
 
 function counterName(marker: string, prefix: string): string {

@@ -1,5 +1,4 @@
 /** Gives members of other hosts access to this host's contents. Callers never choose a file's name. */
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Handlers } from '../../kernel/service.ts'
 import type { Condition } from '../../platform/engine.ts'
@@ -20,7 +19,7 @@ export function contentHandlers(contents: Contents): Handlers<typeof contentOper
     async getContent(asked) {
       if (asked.length !== digestBytes)
         throw new CardumenError('input-refused', `A digest has ${digestBytes} bytes, not ${asked.length}.`)
-      const digest = toHex(asked)
+      const digest = asked.toHex()
       const { sizeBytes } = (await files.stat(digest)) ?? {}
       if (sizeBytes !== undefined && sizeBytes > contentBytesMax) return nothing
       const bytes = await local.readWhole(digest, sizeBytes)

@@ -13,7 +13,7 @@
  * A copy of the database has the same rows. `object-origins.ts` says which objects a database may remove or rely on.
  */
 import { reportAs } from '../../base/background-errors.ts'
-import { equalBytes, toHex } from '../../base/bytes.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import type { Signal } from '../../base/signal.ts'
@@ -120,7 +120,7 @@ export class SharedStore {
       const before = this.#choiceIn(entry)
       const known = before.buckets.find(({ name }) => name === current)
       if (before.current === current && (store === undefined || known?.address === address)) return undefined
-      const marker = known?.marker ?? `cardumen-${toHex(crypto.randomBytes(8))}`
+      const marker = known?.marker ?? `cardumen-${crypto.randomBytes(8).toHex()}`
       if (known === undefined) await store?.put(marker, markerBytes)
       if (store !== undefined) await checkMarker(store, marker)
       if (store !== undefined && before.buckets.length === 0) await this.origins.begin()

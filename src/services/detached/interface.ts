@@ -5,7 +5,6 @@
  *
  * `Program`, `Plan`, `Sweep`, `Command`, `Outcome` and `Status` are stored: fields may be added, never renamed.
  */
-import { toHex } from '../../base/bytes.ts'
 import type { Address } from '../../base/identifiers.ts'
 import type { Member } from '../../kernel/member.ts'
 import {
@@ -226,5 +225,5 @@ export function supervisorAt(
 
 /** The id of an attempt, a command or a round. */
 export function drawId({ crypto }: Member): string {
-  return toHex(crypto.randomBytes(16))
+  return crypto.randomBytes(16).toHex()
 }

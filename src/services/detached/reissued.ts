@@ -7,7 +7,6 @@
  * This gives nothing to the holder of a leaked capability: only a member can read these rows, and it can read the root too.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../base/bytes.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { isOfReplacedKey, withCurrentRoot } from '../naming/directory/client.ts'
@@ -20,7 +19,7 @@ export const reissuedPrefix = 'reissued/'
 export class ReplacedRootError extends Error {}
 
 export function reissuedKeyOf(capability: Capability): string {
-  return reissuedPrefix + toHex(sha256(Capability.toBytes(capability)))
+  return reissuedPrefix + sha256(Capability.toBytes(capability)).toHex()
 }
 
 /**

@@ -1,5 +1,4 @@
 /** Stores the contents of a new file, and commits its record together with a reference to each of them. */
-import { toHex } from '../../base/bytes.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Operation } from '../../platform/engine.ts'
 import { encodeIndex } from '../contents/client.ts'
@@ -70,7 +69,7 @@ export class FileWriter {
     const before = file.original?.record
     const plan = await this.#plan(assembly, before, options)
     const { shared, written } = plan
-    const id = isWhole(plan, sizeBytes) ? undefined : `${toHex(member.crypto.randomBytes(16))}-layers`
+    const id = isWhole(plan, sizeBytes) ? undefined : `${member.crypto.randomBytes(16).toHex()}-layers`
     const recordWith = (layers: readonly Layer[]): FileRecord =>
       file.recordOf(
         id === undefined ? { digest: (layers[0] as Layer).digest, sizeBytes } : { digest: id, sizeBytes, layers },

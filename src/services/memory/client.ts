@@ -1,6 +1,5 @@
 /** `system.segments` and `system.map`. As with locks, the member checks a capability itself, at most a second before each use. */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkCount, checkOneOf } from '../../base/option-checks.ts'
 import { defaultTimeoutMs } from '../../kernel/calls/calls.ts'
@@ -284,7 +283,7 @@ export class SharedMemory implements Segments {
   }
 
   #draw(): string {
-    return toHex(this.#parts.member.crypto.randomBytes(8))
+    return this.#parts.member.crypto.randomBytes(8).toHex()
   }
 }
 

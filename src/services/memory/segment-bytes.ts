@@ -4,7 +4,6 @@
  * A stored block never changes, and counts for other members only once the head names it. So changed pages that outgrow
  * the budget can be stored early, and the last flush stays whole. Only reads may run beside another call.
  */
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
@@ -166,7 +165,7 @@ export class SegmentBytes {
       const former = version.blocks[unit] ?? null
       blocks[unit] = former
       if (!version.changed.touches(range)) continue
-      const holder = blockPrefixOf(id) + toHex(member.crypto.randomBytes(8))
+      const holder = blockPrefixOf(id) + member.crypto.randomBytes(8).toHex()
       await owned.commit({ then: [{ kind: 'put', key: holder, value: new Uint8Array(0) }] })
       const bytes = await this.#copy(version, range)
       const block = { holder, value: await contents.store(bytes, holder) }

@@ -48,9 +48,9 @@ export class BlockCache {
 
   #load(file: FileStat, offset: number): Promise<Uint8Array> {
     const key = keyOf(file, offset)
-    const loading = this.#loading.get(key) ?? this.#fetch(file, offset).finally(() => this.#loading.delete(key))
-    this.#loading.set(key, loading)
-    return loading
+    return this.#loading.getOrInsertComputed(key, () =>
+      this.#fetch(file, offset).finally(() => this.#loading.delete(key)),
+    )
   }
 
   async #fetch(file: FileStat, offset: number): Promise<Uint8Array> {

@@ -252,8 +252,7 @@ export class Locks {
   async #request<Result>(file: FileInode, { family }: Lock, work: (table: Table) => Promise<Result>): Promise<Result> {
     pinLockName(file)
     const id = `${family}-${file.lockName}`
-    const table = this.#tables.get(id) ?? emptyTable(id, pathOf(file))
-    this.#tables.set(id, table)
+    const table = this.#tables.getOrInsertComputed(id, () => emptyTable(id, pathOf(file)))
     table.requests++
     try {
       return await work(table)

@@ -12,7 +12,6 @@
  *
  * A file with hard links has one inode, under one of its names. The kernel looks each of them up at every use.
  */
-import { toHex } from '../../base/bytes.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { settlesWithin, sleep } from '../../kernel/sleep.ts'
@@ -222,7 +221,7 @@ export class Inodes {
 
   #freeNumberFor(text: string): number {
     const hash = this.#system.internals.member.crypto.sha256(toUtf8(text))
-    let number = Number.parseInt(toHex(hash.subarray(0, 6)), 16)
+    let number = Number.parseInt(hash.subarray(0, 6).toHex(), 16)
     while (this.#numbers.has(number)) number++
     return number
   }

@@ -2,7 +2,6 @@
  * The bytes of the small files that a mount is likely to read: those that it has just stored, and those beside one that
  * it reads. They are kept by their SHA-256, so they are never out of date.
  */
-import { toHex } from '../../base/bytes.ts'
 import { chunksBySize } from '../../base/chunks.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { MemoryCache, type SeenPage } from '../files/client.ts'
@@ -52,7 +51,7 @@ export class SmallFiles {
     const bytes = new Uint8Array(changes.sizeBytes)
     changes.readInto(bytes, 0)
     const { digest = '' } = stored
-    if (toHex(this.#system.internals.member.crypto.sha256(bytes)) === digest) this.#keep(digest, bytes)
+    if (this.#system.internals.member.crypto.sha256(bytes).toHex() === digest) this.#keep(digest, bytes)
   }
 
   /** Undefined if the file has no group that is still to be fetched. */

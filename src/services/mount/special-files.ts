@@ -5,7 +5,6 @@
  * empty file.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../base/bytes.ts'
 import { toUtf8 } from '../../base/text.ts'
 import type { FileStat } from '../files/interface.ts'
 import { fileTypes } from './interface.ts'
@@ -16,7 +15,7 @@ export const specialTargets: ReadonlyMap<number, string> = new Map([
   [fileTypes.socket, '/dev/null/cardumen-socket'],
 ])
 
-const typesByDigest = new Map(Array.from(specialTargets, ([type, target]) => [toHex(sha256(toUtf8(target))), type]))
+const typesByDigest = new Map(Array.from(specialTargets, ([type, target]) => [sha256(toUtf8(target)).toHex(), type]))
 
 export function typeOf({ isSymbolicLink, digest = '' }: FileStat): number {
   return isSymbolicLink === true ? (typesByDigest.get(digest) ?? fileTypes.symbolicLink) : fileTypes.file

@@ -1,5 +1,4 @@
 /** Begins, ends and recovers a mount's sets of changes, and gives each its stamp. */
-import { toHex } from '../../base/bytes.ts'
 import { attempt } from '../../base/thrown.ts'
 import type { Crypto } from '../../platform/crypto.ts'
 import { Changes, type Facts } from './unsaved-changes.ts'
@@ -56,7 +55,7 @@ export class Spool {
   }
 
   #newWriter(): string {
-    const writer = toHex(this.#crypto.randomBytes(6))
+    const writer = this.#crypto.randomBytes(6).toHex()
     this.#ownWriters.add(writer)
     return writer
   }

@@ -1,6 +1,5 @@
 /** What mounts record with each version, so that they can tell a changed file from a replaced one. */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../base/bytes.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { attempt } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
@@ -63,5 +62,5 @@ export function identityOf(capability: Capability): string {
 }
 
 export function shortHashOf(text: string): string {
-  return toHex(sha256(toUtf8(text)).subarray(0, 8))
+  return sha256(toUtf8(text)).subarray(0, 8).toHex()
 }

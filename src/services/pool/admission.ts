@@ -7,7 +7,6 @@
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { assert } from '../../base/assert.ts'
-import { toHex } from '../../base/bytes.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
@@ -269,5 +268,7 @@ function supervisorsOf(member: Member): string {
 }
 
 function digestOf(value: unknown): string {
-  return toHex(sha256(toUtf8(JSON.stringify(value)))).slice(0, digestCharacters)
+  return sha256(toUtf8(JSON.stringify(value)))
+    .toHex()
+    .slice(0, digestCharacters)
 }

@@ -211,7 +211,7 @@ function firstChangeOfMind(
     const clockAt = (node: Node): Clock => clocks.get(node) ?? node.clock
     const unchecked = new Set(own.filter(isRead))
     const order = (earlier: Node, later: Node): void => {
-      laterWrites.set(earlier, [...(laterWrites.get(earlier) ?? []), later])
+      laterWrites.getOrInsert(earlier, []).push(later)
       const known = clockAt(earlier) ?? []
       for (let open = [later], node = open.pop(); node !== undefined; node = open.pop()) {
         if (covers(clockAt(node), earlier) || !covers(own.at(-1)?.clock, node)) continue

@@ -66,8 +66,7 @@ export class HistoryRecorder {
     decide: (error: unknown) => Completion = completionOf,
   ): Promise<Result> {
     this.#begin(client)
-    const process = this.#processes.get(client) ?? this.#nextProcess++
-    this.#processes.set(client, process)
+    const process = this.#processes.getOrInsertComputed(client, () => this.#nextProcess++)
     const write = (type: HistoryEvent['type'], value: Json = asked.value ?? null): void => {
       this.#time = Math.max(this.#time, this.#nowMs())
       const event = { index: this.#events.length, time: this.#time, process, client: String(client), type, f: asked.f }

@@ -219,9 +219,7 @@ function kindsOf(unknown: readonly Operation[], model: Model): readonly number[]
   const numbers = new Map<string, number>()
   return unknown.map((each) => {
     const text = `${each.f} ${textOf(each.value)} ${model.name === 'lock' ? textOf(each.process) : ''}`
-    const number = numbers.get(text) ?? numbers.size
-    numbers.set(text, number)
-    return number
+    return numbers.getOrInsert(text, numbers.size)
   })
 }
 

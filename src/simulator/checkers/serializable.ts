@@ -66,8 +66,7 @@ function listsOf(transactions: readonly TransactionRecord[]): readonly List[] {
   for (const transaction of transactions)
     for (const access of transaction.accesses) {
       const { key } = access
-      const list: List = lists.get(key) ?? { key, writers: new Map(), reads: [], longest: [] }
-      lists.set(key, list)
+      const list: List = lists.getOrInsertComputed(key, () => ({ key, writers: new Map(), reads: [], longest: [] }))
       if (access.kind === 'append') {
         if (list.writers.has(access.value))
           throw new CardumenError('option-invalid', `${access.value} is appended to ${key} twice: use unique values.`)

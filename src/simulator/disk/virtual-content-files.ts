@@ -4,7 +4,6 @@
  * A flipped bit affects one read and not the file, since no program could survive the loss of its only copy.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { crc32 } from '../../base/crc32.ts'
 import type { Clock } from '../../platform/clock.ts'
@@ -66,10 +65,10 @@ export function virtualContentFiles(
   }
   return {
     isUsed: () => files.size > 0,
-    digestOf: (bytes) => pass().then(() => toHex(sha256(bytes))),
+    digestOf: (bytes) => pass().then(() => sha256(bytes).toHex()),
     newHash() {
       const state = sha256.create()
-      return { update: (bytes) => void state.update(bytes), digest: () => toHex(state.clone().digest()) }
+      return { update: (bytes) => void state.update(bytes), digest: () => state.clone().digest().toHex() }
     },
     checksumOf: crc32,
     async freeBytes() {
@@ -87,8 +86,7 @@ export function virtualContentFiles(
     open: (name) => withFile(name, opened),
     async create(name) {
       await findRoom()
-      const file = files.get(name) ?? { bytes: new Uint8Array(0), modifiedMs: clock.wallMs() }
-      files.set(name, file)
+      const file = files.getOrInsertComputed(name, () => ({ bytes: new Uint8Array(0), modifiedMs: clock.wallMs() }))
       return opened(file)
     },
     async write(name, bytes, options) {

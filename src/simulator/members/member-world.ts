@@ -93,9 +93,7 @@ export class MemberWorld {
   contentsOf(name: string, folder: 'contents' | 'cache' = 'contents'): Map<string, VirtualFile> {
     const { layout } = this.options
     const host = layout.hasHosts ? layout.locationOf(name).host : ''
-    const files = this.#contents.get(`${host}/${folder}`) ?? new Map<string, VirtualFile>()
-    this.#contents.set(`${host}/${folder}`, files)
-    return files
+    return this.#contents.getOrInsertComputed(`${host}/${folder}`, () => new Map<string, VirtualFile>())
   }
 
   nextPid(): number {

@@ -1,6 +1,6 @@
 /** Hashes, keys and signatures of virtual members. */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import { toUtf8 } from '../../base/text.ts'
@@ -16,7 +16,7 @@ function flipped(bytes: Uint8Array): Uint8Array {
 
 test('hashes are real SHA-256', () => {
   const crypto = new VirtualCrypto(seededRandom(1), new VirtualKeys())
-  assert.equal(Buffer.from(crypto.sha256(message)).toString('hex'), createHash('sha256').update(message).digest('hex'))
+  assert.equal(Buffer.from(crypto.sha256(message)).toString('hex'), hash('sha256', message))
 })
 
 test('a signature passes at every member of the world, and nothing that differs in one bit does', () => {

@@ -9,7 +9,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Crypto, Signer } from '../../platform/crypto.ts'
-import { concatBytes, equalBytes, toHex } from '../../base/bytes.ts'
+import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 
 /** The number of keys kept by one world. Beyond it the oldest is forgotten, and its signatures no longer verify. */
@@ -21,11 +21,11 @@ export class VirtualKeys {
   readonly #secrets = new BoundedMap<string, Uint8Array>(keysMax)
 
   add(publicKey: Uint8Array, secret: Uint8Array): void {
-    this.#secrets.set(toHex(publicKey), secret)
+    this.#secrets.set(publicKey.toHex(), secret)
   }
 
   secretOf(publicKey: Uint8Array): Uint8Array | undefined {
-    return this.#secrets.get(toHex(publicKey))
+    return this.#secrets.get(publicKey.toHex())
   }
 }
 

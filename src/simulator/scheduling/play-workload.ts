@@ -63,7 +63,7 @@ function arrivals(workload: Workload, processes: readonly string[]): ReadonlyMap
   const arriving = new Map<number, ComputerTask[]>()
   tasks.forEach(({ arriveMs, bursts, priority, process, tickets }, task) => {
     const added = { task, process: processes.indexOf(process), priority, tickets, bursts, isLengthKnown }
-    arriving.set(arriveMs, [...(arriving.get(arriveMs) ?? []), added])
+    arriving.getOrInsert(arriveMs, []).push(added)
   })
   return arriving
 }

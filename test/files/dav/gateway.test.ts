@@ -1,6 +1,6 @@
 /** What litmus does not ask of a WebDAV gateway: credentials, several gateways, bad input and failures. */
 import assert from 'node:assert/strict'
-import { createHash, randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, rename, utimes, writeFile } from 'node:fs/promises'
 import { Agent, type ClientRequest, createServer, type IncomingMessage, request } from 'node:http'
@@ -296,7 +296,7 @@ describe('a WebDAV gateway', () => {
 
   it('keeps the old version unless an upload is whole, and has the length and checksums that it claims', async () => {
     const sumOf = (algorithm: string, body: string, as: 'hex' | 'base64' = 'base64'): string =>
-      createHash(algorithm).update(body).digest(as)
+      hash(algorithm, body, as)
     const claimsFor = (body: string): readonly Headers[] => [
       { 'x-expected-entity-length': body.length },
       { 'oc-total-length': body.length },
@@ -333,7 +333,7 @@ describe('a WebDAV gateway', () => {
       put: () => put('/summed', 'put'),
     })) {
       await store()
-      const [sha1, md5] = ['sha1', 'md5'].map((algorithm) => createHash(algorithm).update(content).digest('hex'))
+      const [sha1, md5] = ['sha1', 'md5'].map((algorithm) => hash(algorithm, content))
       assert.match(
         (await client.send('PROPFIND', '/summed', {}, askingChecksums)).body,
         new RegExp(`>SHA1:${sha1} MD5:${md5}<`),
@@ -355,7 +355,7 @@ describe('a WebDAV gateway', () => {
       await writeFile(join(folder, 'next'), content)
       await utimes(join(folder, 'next'), 1, 1)
       await rename(join(folder, 'next'), join(folder, 'a'))
-      const md5 = createHash('md5').update(content).digest('hex')
+      const md5 = hash('md5', content)
       const isListed = async () =>
         (await client.send('PROPFIND', '/exported/', { depth: 1 }, askingChecksums)).body.includes(md5)
       await until(isListed, 'the checksum is listed')

@@ -1,7 +1,6 @@
 /** Members of neighbouring releases link; others are told why they cannot. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { toHex } from '../../../src/base/bytes.ts'
 import type { Address } from '../../../src/base/identifiers.ts'
 import { fromUtf8 } from '../../../src/base/text.ts'
 import {
@@ -45,7 +44,11 @@ test('the handshake of the previous release is still understood', () => {
   const hello = decodeHello(Uint8Array.from(Buffer.from(recorded, 'hex'))) ?? assert.fail()
   const [versions, self] = [protocolVersions, 'b#2' as Address]
   assert.equal(refusalOf(hello, { versions, self, systemId: 's', peer: undefined }), undefined)
-  assert.ok(toHex(encodeHello({ ...hello, versions })).startsWith(recorded))
+  assert.ok(
+    encodeHello({ ...hello, versions })
+      .toHex()
+      .startsWith(recorded),
+  )
   const nonce = `[${hello.nonce.join()}]`
   assert.equal(
     fromUtf8(proofMessage('dialler', hello, { ...hello, versions, from: self })),

@@ -95,8 +95,9 @@ export function layOut(
     const arrow = { message, content, fromLane, toLane, fromRow, side, track: 0, isAgain } satisfies Arrow
     const start = rows[fromRow ?? -1]
     if (fromRow === undefined || start === undefined) return arrow
-    const free = freeFrom.get(2 * fromLane + Math.max(0, side)) ?? Array.from({ length: tracksMax }, () => 0)
-    freeFrom.set(2 * fromLane + Math.max(0, side), free)
+    const free = freeFrom.getOrInsertComputed(2 * fromLane + Math.max(0, side), () =>
+      Array.from({ length: tracksMax }, () => 0),
+    )
     // Messages of one step share a track, as a broadcast does.
     const found = start.tracks[side] > 0 ? start.tracks[side] - 1 : free.findIndex((row) => row <= fromRow)
     arrow.track = found === -1 ? tracksMax - 1 : found
@@ -183,8 +184,7 @@ function concerns(event: TraceEvent, member: string): boolean {
 const searchedTexts = new WeakMap<TraceEvent, string>()
 
 function searchedText(event: TraceEvent): string {
-  const text =
-    searchedTexts.get(event) ?? `${describeEvent(event, 1_000)} ${accessText(event.input) ?? ''}`.toLowerCase()
-  searchedTexts.set(event, text)
-  return text
+  return searchedTexts.getOrInsertComputed(event, () =>
+    `${describeEvent(event, 1_000)} ${accessText(event.input) ?? ''}`.toLowerCase(),
+  )
 }

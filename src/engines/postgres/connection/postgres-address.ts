@@ -4,7 +4,7 @@
  * Providers print their URLs for libpq, and `pg` interprets `sslmode` differently, so we parse the URL ourselves. No
  * message quotes a part of the URL that could belong to the password.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { homedir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -113,7 +113,7 @@ export function parsePostgresAddress(
   for (const warning of [...warnings, ...(tls.tlsSource.defaultIdentity ? [] : halfIdentityOf(get, tls.sslMode))])
     warnOnce('CARDUMEN_URL_PARAMETER', `The address of PostgreSQL ${warning}`, () => `It selects ${label}.`)
   const login = JSON.stringify([given.get('password'), given.get('sslpassword')])
-  const loginId = password === undefined ? createHash('sha256').update(login).digest('base64').slice(0, 16) : undefined
+  const loginId = password === undefined ? hash('sha256', login, 'base64').slice(0, 16) : undefined
   return { servers, found: new Int32Array(new SharedArrayBuffer(4)), config, schema, label, loginId }
 }
 

@@ -1,5 +1,5 @@
 /** Converts between runs and the rows of their tables. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { compareCodePoints } from '../../../base/text.ts'
 import { isInLine } from '../../../platform/claims/lines.ts'
@@ -204,10 +204,10 @@ function packLane(packer: Packer, facts: RunFacts): void {
   packer.rawByte(Number(facts.state === 'waiting'))
   packer.rawByte(Number(!isExempt && facts.group !== ''))
   const name = `${module.length} ${route.length} ${module}${route}${isExempt ? '' : facts.queue}`
-  let hash = knownLanes.get(name)
-  if (hash === undefined) {
-    hash = createHash('sha256').update(name).digest().subarray(0, laneHashBytes)
-    knownLanes.set(name, hash)
+  let digest = knownLanes.get(name)
+  if (digest === undefined) {
+    digest = hash('sha256', name, 'buffer').subarray(0, laneHashBytes)
+    knownLanes.set(name, digest)
   }
-  packer.raw(hash)
+  packer.raw(digest)
 }

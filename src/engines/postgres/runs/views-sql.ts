@@ -5,7 +5,7 @@
  * They are not security barriers, which would keep an order or a join from using indexes. So the planner may apply a
  * reader's condition to a row that the view leaves out, and each expression must itself yield null for such a row.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { setCatalogPathSql } from '../../../platform/catalog-sql.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
 import { positionsPerPage, summarySizeDigits } from '../../../platform/step-summaries.ts'
@@ -182,7 +182,7 @@ end $views$;`
 export function viewsSchemaOf(schema: string): string {
   const name = `${schema}_views`
   if (name.length <= identifierBytesMax) return name
-  const ending = `_${createHash('sha256').update(schema).digest('hex').slice(0, 8)}_views`
+  const ending = `_${hash('sha256', schema).slice(0, 8)}_views`
   return schema.slice(0, identifierBytesMax - ending.length) + ending
 }
 

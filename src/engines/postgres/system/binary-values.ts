@@ -4,7 +4,7 @@
  * `pg` sends a Buffer as a binary parameter, so arrays are written in PostgreSQL's binary form. A function
  * returns one `bytea` of numbers (float8) and sized bytes (a length, -1 for none).
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { revision } from '../../../base/identifiers.ts'
 import type { Entry, LeaseId } from '../../../platform/engine.ts'
 import { indexedBytesMax, topicBytesMax } from './engine-sql.ts'
@@ -21,7 +21,7 @@ export function indexed(key: string): string | Buffer {
 /** A longer text becomes its first bytes and its SHA-256. */
 export function shortened(text: string, bytesMax: number): string | Buffer {
   if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text
-  return Buffer.concat([Buffer.from(text).subarray(0, bytesMax), createHash('sha256').update(text).digest()])
+  return Buffer.concat([Buffer.from(text).subarray(0, bytesMax), hash('sha256', text, 'buffer')])
 }
 
 /** A topic as the log has it. */

@@ -10,9 +10,7 @@ import type { Database, QueryOptions } from '../connection/database.ts'
 const times = new Map<string, SystemTime>()
 
 export function timeOfSystem(systemId: string): SystemTime {
-  const time = times.get(systemId) ?? newTime()
-  times.set(systemId, time)
-  return time
+  return times.getOrInsertComputed(systemId, newTime)
 }
 
 export function newTime(): SystemTime {

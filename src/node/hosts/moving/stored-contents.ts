@@ -4,7 +4,7 @@
  * The shared store keeps track of its objects in rows. Here it reads those from the snapshot, and the rows that it writes
  * are returned to the caller, who adds them to the copy.
  */
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { concatBytes } from '../../../base/bytes.ts'
 import { warnOnProcess } from '../../../os/process-warning.ts'
 import { BackgroundErrors } from '../../../base/background-errors.ts'
@@ -67,7 +67,7 @@ export class ContentReader {
   async whole(reference: ContentReference): Promise<Uint8Array> {
     for await (const pieces of this.copiesOf(reference)) {
       const bytes = concatBytes((await Array.fromAsync(pieces).catch(unlessLost)) ?? [])
-      if (createHash('sha256').update(bytes).digest('hex') === reference.digest) return bytes
+      if (hash('sha256', bytes) === reference.digest) return bytes
     }
     throw new CardumenError(
       'content-missing',

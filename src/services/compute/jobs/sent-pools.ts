@@ -40,13 +40,11 @@ export class SentPools {
   /** @throws what `open` throws; CardumenError `try-again` while `sentPoolsMax` others have jobs. */
   ticketFor(digest: string, open: () => Promise<PoolBundle>): number | Promise<number> {
     for (const [ticket, each] of this.#pools) if (each.digest === digest) return ticket
-    const opening =
-      this.#opening.get(digest) ??
+    return this.#opening.getOrInsertComputed(digest, () =>
       open()
         .then((bundle) => this.#add(digest, bundle))
-        .finally(() => this.#opening.delete(digest))
-    this.#opening.set(digest, opening)
-    return opening
+        .finally(() => this.#opening.delete(digest)),
+    )
   }
 
   poolOf(ticket: number): JobPool | undefined {

@@ -1,6 +1,6 @@
 /** Declares and steers kept services. Changes go to the engine alone, so no other member has to be alive. */
 import { reportAs } from '../../../base/background-errors.ts'
-import { equalBytes, toHex } from '../../../base/bytes.ts'
+import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { withColours, withoutColours } from '../../../base/colours.ts'
@@ -251,7 +251,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     const { member, resources } = this.#parts
     checkSettings(path, options)
     const module = urlOf(given)
-    const life = toHex(member.crypto.randomBytes(6))
+    const life = member.crypto.randomBytes(6).toHex()
     const { signal, timeoutMs } = options
     const declared = await this.#request(path, operation, { signal, timeoutMs }, async (resource, progress) => {
       const { id } = resource

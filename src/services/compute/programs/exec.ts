@@ -147,14 +147,12 @@ function placesOf(
 const followedDrains = new WeakMap<Member, Promise<DrainedHosts>>()
 
 function drainedHostsOf(member: Member): Promise<DrainedHosts> {
-  const followed =
-    followedDrains.get(member) ??
+  return followedDrains.getOrInsertComputed(member, () =>
     DrainedHosts.follow(member, () => undefined).then((drained) => {
       void member.ended.then(() => drained.close())
       return drained
-    })
-  followedDrains.set(member, followed)
-  return followed
+    }),
+  )
 }
 
 function queryOf(

@@ -198,8 +198,7 @@ export class Topics {
       join: async (listener, signal) => {
         const log = await this.#open(target, 'subscribe', { signal })
         key = `${log.resource.object}/${name}`
-        const feed = this.#feeds.get(key) ?? new Feed(this.#member, log, name)
-        this.#feeds.set(key, feed)
+        const feed = this.#feeds.getOrInsertComputed(key, () => new Feed(this.#member, log, name))
         feed.listeners.add(listener)
         return feed
       },

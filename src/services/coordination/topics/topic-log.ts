@@ -1,7 +1,6 @@
 /** The messages of one topic in the engine: finds them by number or time, and removes expired ones. */
 import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
-import { toHex } from '../../../base/bytes.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { pagesOf } from '../../../kernel/engine-rows.ts'
@@ -33,7 +32,7 @@ const warnEveryMs = 600_000
 const warningsKeptMax = 1_024
 
 export function drawToken({ crypto }: Member): string {
-  return toHex(crypto.randomBytes(tokenBytes))
+  return crypto.randomBytes(tokenBytes).toHex()
 }
 
 export class Log {

@@ -3,7 +3,6 @@
  * itself, so a worker's death or pause holds up only the tuples that it has taken.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { toHex } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { checkCount, warnOfUnknownOptions } from '../../../base/option-checks.ts'
@@ -455,7 +454,7 @@ export class TupleSpaces {
   #newName(): string {
     const { clock, crypto } = this.#member
     this.#lastTime = Math.max(this.#lastTime + 1, Math.floor(clock.wallMs()) * 1_000)
-    return sortableNumber(this.#lastTime) + toHex(crypto.randomBytes(8))
+    return sortableNumber(this.#lastTime) + crypto.randomBytes(8).toHex()
   }
 }
 

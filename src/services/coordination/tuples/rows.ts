@@ -13,7 +13,6 @@
  * first. A taken tuple keeps its other rows: when the lease ends, it is back without a write.
  */
 import { backoffMs } from '../../../base/backoff.ts'
-import { toHex } from '../../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
@@ -102,7 +101,10 @@ function termsOf(crypto: Crypto, fields: object): string[] {
       hint: 'Move those that no pattern asks for into a nested object.',
     })
   return terms.map(([field, value]) =>
-    toHex(crypto.sha256(toUtf8(JSON.stringify([field, typeof value, String(value)]))).subarray(0, termBytes)),
+    crypto
+      .sha256(toUtf8(JSON.stringify([field, typeof value, String(value)])))
+      .subarray(0, termBytes)
+      .toHex(),
   )
 }
 

@@ -6,7 +6,7 @@
  * fields pays for none of this in its changes.
  */
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
-import { equalBytes, toHex } from '../../../base/bytes.ts'
+import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { refused } from '../../../base/schema-check.ts'
@@ -345,7 +345,7 @@ function pathTexts(paths: readonly Path[]): string[] {
 }
 
 function textOf(value: unknown): string {
-  return toHex(unmarked(encode(value)))
+  return unmarked(encode(value)).toHex()
 }
 
 function childOf(parent: unknown, key: unknown): unknown {

@@ -6,7 +6,6 @@
  * After a failure, a receipt without a result keeps out the attempts of former owners, whose fence is lower.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, hexToBytes } from '@noble/hashes/utils.js'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
@@ -63,7 +62,7 @@ export async function attemptWithReceipt(step: TransactionStep, context: StepCon
   const facts = Reflect.get(context, attemptFactsKey) as AttemptFacts
   const { systemId, startedAtMs, startId = '', fence } = facts.origin
   // A run's key may be used again, so the step's key is not enough.
-  const id = bytesToHex(sha256(toUtf8(`${systemId} ${startedAtMs} ${startId} ${context.key}`)))
+  const id = sha256(toUtf8(`${systemId} ${startedAtMs} ${startId} ${context.key}`)).toHex()
   // Escape to ASCII, which every database encoding can store.
   const run = JSON.stringify([facts.runKey, startedAtMs, facts.generation]).replace(
     /[^ -~]/g,
@@ -174,7 +173,7 @@ async function storeResult(query: Query, claim: TextRow, result: Uint8Array): Pr
     `with stored as (update ${table} set result = decode($2::text, 'hex')
        where id = $1::text and xmin = pg_current_xact_id()::xid returning id)
      select ${commitColumns}, ${setIdentity(3)} from stored`,
-    [claim['id'] as string, bytesToHex(result), ...identityOf(ofBody)],
+    [claim['id'] as string, result.toHex(), ...identityOf(ofBody)],
   )
   return row
 }
@@ -190,7 +189,7 @@ function setIdentity(first: number): string {
 
 async function resultOf(query: Query, id: string): Promise<Uint8Array | undefined> {
   const [row] = await query(`select encode(result, 'hex') as result from ${table} where id = $1::text`, [id])
-  return typeof row?.['result'] === 'string' ? hexToBytes(row['result']) : undefined
+  return typeof row?.['result'] === 'string' ? Uint8Array.fromHex(row['result']) : undefined
 }
 
 /** Creates the table at a database's first step, and now and then removes receipts. */

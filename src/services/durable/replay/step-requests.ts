@@ -2,7 +2,6 @@
  * Checks the calls of `step` and turns them into requests to the replayer.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex } from '@noble/hashes/utils.js'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -268,7 +267,7 @@ export function stepKey(runKey: string, { name, occurrence, repeats }: StepIdent
 export function keyBelow(runKey: string, generation: number, step: string): string {
   const key = `${encodeURI(runKey.toWellFormed())}${generation === 0 ? '' : `/@${generation + 1}`}/${step}`
   if (key.length <= keyLengthMax) return key
-  const digest = bytesToHex(sha256(toUtf8(key)))
+  const digest = sha256(toUtf8(key)).toHex()
   return `${key.slice(0, keyLengthMax - digest.length - 1)}#${digest}`
 }
 
@@ -292,7 +291,7 @@ export function descendantPrefixesOf(runKey: string): string[] {
 
 /** Tells the steps apart that await one shared child. It follows from the step's id, since a replay may ask in another order. */
 export function callNumberOf(id: string): number {
-  return 1 + Number.parseInt(bytesToHex(sha256(toUtf8(id)).subarray(0, 6)), 16)
+  return 1 + Number.parseInt(sha256(toUtf8(id)).subarray(0, 6).toHex(), 16)
 }
 
 /** Names a step in a message. */

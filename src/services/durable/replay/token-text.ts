@@ -4,7 +4,6 @@
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { fromBase64Url, toBase64Url } from '../../../base/base64url.ts'
-import { toHex } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { fromUtf8, toUtf8 } from '../../../base/text.ts'
 
@@ -42,6 +41,6 @@ export function parseToken(text: unknown): Token | undefined {
   const keyBytes = fromBase64Url(parts?.[1] ?? '')
   const runKey = keyBytes && fromUtf8(keyBytes)
   if (parts === null || runKey === undefined) return undefined
-  const id = toHex(sha256(toUtf8(parts[0])).subarray(0, idBytes))
+  const id = sha256(toUtf8(parts[0])).subarray(0, idBytes).toHex()
   return { id, runKey, expiresAtMs: parts[2] === 'never' ? Infinity : Number(parts[2]), messageName: `token ${id}` }
 }

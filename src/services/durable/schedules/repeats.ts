@@ -5,7 +5,6 @@
  * of the latest such declaration for each release. Any declaration with another digest is a change, and so is one by a
  * process that has already set the schedule.
  */
-import { toHex } from '../../../base/bytes.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { isSameRelease } from '../runs/client.ts'
@@ -49,7 +48,10 @@ function digestOf(crypto: Crypto, declaration: ScheduleDeclaration): string {
   const { missed, overlap, endAtMs, runsMax, template } = declaration
   const call = [template.functionName, template.input, ...givenOptionsOf(declaration)]
   const fields = [timing, timeZone, missed, overlap, endAtMs, runsMax, ...call]
-  return toHex(crypto.sha256(encode(fields.map((each) => each ?? null))).subarray(0, digestBytes))
+  return crypto
+    .sha256(encode(fields.map((each) => each ?? null)))
+    .subarray(0, digestBytes)
+    .toHex()
 }
 
 /** The options of its runs, if they can be told from defaults. Those may differ between two starts of one release. */

@@ -5,7 +5,6 @@
  * directory: its id follows from the folder's object and the name, so it is the same under every path to the folder
  * and leaves no row behind.
  */
-import { toHex } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { hasRights, rights } from '../../../kernel/capabilities/rights.ts'
@@ -44,7 +43,10 @@ export async function openFile(
       throw new CardumenError('right-missing', `Changing ${path} needs the right modify in its folder.`)
     if (isCentral) {
       const { signal, timeoutMs = waitMsDefault } = options
-      const id = toHex(member.crypto.sha256(toUtf8(`${identityOf(capability)}/${path.split('/').at(-1)}`))).slice(0, 32)
+      const id = member.crypto
+        .sha256(toUtf8(`${identityOf(capability)}/${path.split('/').at(-1)}`))
+        .toHex()
+        .slice(0, 32)
       const name = { id, path, kind: 'semaphore', units: centralReadersMax } as const
       hold = await queues().acquire(name, { signal, timeoutMs, count: mayWrite ? centralReadersMax : 1 })
     }

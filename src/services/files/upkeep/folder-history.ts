@@ -91,8 +91,7 @@ export class History {
     const asked = new WeakSet<WalkedFolder>()
     const sizeOf = async (folder: WalkedFolder): Promise<FolderSize> => {
       const shown = `/${folder.names.slice(0, depth).join('/')}`
-      const size = sizes.get(shown) ?? { path: shown, presentBytes: 0, historyBytes: 0 }
-      sizes.set(shown, size)
+      const size = sizes.getOrInsertComputed(shown, () => ({ path: shown, presentBytes: 0, historyBytes: 0 }))
       if (folder.names.length <= depth && folder.removedMs === undefined && !asked.has(folder)) {
         asked.add(folder)
         size.historyBytesMax = (await readFolderRow(member.engine, 'bound', folder.number))?.historyBytesMax

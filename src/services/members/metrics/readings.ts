@@ -39,8 +39,9 @@ export class Readings {
   }
 
   async of(entry: MemberEntry): Promise<Reading> {
-    const peer = this.#peers.get(entry.address) ?? this.#member.open(MemberService, memberServiceName(entry.id))
-    this.#peers.set(entry.address, peer)
+    const peer = this.#peers.getOrInsertComputed(entry.address, () =>
+      this.#member.open(MemberService, memberServiceName(entry.id)),
+    )
     // At most once: a repeated call could reach a later member of the same name.
     const options = { timeoutMs: measureTimeoutMs, semantics: 'at-most-once' } as const
     try {

@@ -5,7 +5,6 @@
  * and no handler of a system that may be stuck has to wait for another.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
-import { toHex } from '../../../base/bytes.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { MemberEntry } from '../../../kernel/membership.ts'
 import type { Client } from '../../../kernel/service.ts'
@@ -43,7 +42,7 @@ export async function findWaits(asker: Member, { members, timeoutMs, pause }: Wa
   )
   const waits = members.flatMap(({ id }, index) => lists[index]?.waits.map((wait) => ({ ...wait, member: id })) ?? [])
 
-  let probes = firstProbes(waits, toHex(asker.crypto.randomBytes(8)))
+  let probes = firstProbes(waits, asker.crypto.randomBytes(8).toHex())
   let confirms: Confirm[] = []
   while (probes.length > 0) {
     const next = await deliver(probes)

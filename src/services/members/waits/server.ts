@@ -30,8 +30,7 @@ export function waitHandlers(member: Member, read: () => Waits): Handlers<typeof
       return { waits: listed, isCut: waits.length > itemsMax }
     },
     chase(input, { caller }) {
-      const passed: Passed = passedByCaller.get(caller) ?? new Map()
-      passedByCaller.set(caller, passed)
+      const passed: Passed = passedByCaller.getOrInsertComputed(caller, () => new Map())
       if (passed.size > passedMax) passed.clear()
       const probes: Probe[] = []
       const confirms: Confirm[] = []
@@ -106,9 +105,7 @@ class TaskGraph {
   edgesFrom(node: string): readonly WaitEdge[] {
     const holds = this.#holds.get(node)
     if (holds === undefined) return []
-    const edges = this.#edges.get(node) ?? holds.flatMap((hold) => this.#edgesOf(hold))
-    this.#edges.set(node, edges)
-    return edges
+    return this.#edges.getOrInsertComputed(node, () => holds.flatMap((hold) => this.#edgesOf(hold)))
   }
 
   waitBehind(node: string, edgeId: string): TaskWait | undefined {
@@ -117,8 +114,7 @@ class TaskGraph {
 
   #edgesOf({ task, node, path, sinceMs }: TaskHold): WaitEdge[] {
     const all = this.#waits.get(task) ?? []
-    const targets = this.#targets.get(task) ?? this.#targetsOf(all)
-    this.#targets.set(task, targets)
+    const targets = this.#targets.getOrInsertComputed(task, () => this.#targetsOf(all))
     this.pairs += all.length
     const isLater = (wait: TaskWait): boolean => wait.sinceMs >= sinceMs
     const awaited = targets.filter(({ waits }) => waits.some(isLater))
@@ -143,8 +139,11 @@ class TaskGraph {
       for (const to of wait.on) {
         const key = `${to.member} ${to.node}`
         const hold = to.member === this.#self && wait.task === undefined ? this.#holds.get(to.node)?.[0] : undefined
-        const target = targets.get(key) ?? { to, own: hold?.task === undefined ? hold : undefined, waits: [] }
-        targets.set(key, target)
+        const target = targets.getOrInsertComputed(key, () => ({
+          to,
+          own: hold?.task === undefined ? hold : undefined,
+          waits: [],
+        }))
         target.waits.push(wait)
       }
     return [...targets.values()]

@@ -8,7 +8,6 @@
  *     replacement/<id>/          empty; the mark
  *     replacement/<id>/<part>    the caller, and the rows of one transaction
  */
-import { toHex } from '../../../base/bytes.ts'
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { decodeCopy, encode } from '../../../base/codec/codec.ts'
@@ -144,7 +143,7 @@ export class Replacements {
     required: readonly Condition[],
   ): Promise<boolean> {
     const { store, member } = this.#options
-    const mark = `${replacementsPrefix}${toHex(member.crypto.randomBytes(8))}/`
+    const mark = `${replacementsPrefix}${member.crypto.randomBytes(8).toHex()}/`
     await this.#markRoot()
     try {
       for (const [at, part] of parts.entries())

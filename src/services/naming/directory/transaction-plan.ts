@@ -187,8 +187,7 @@ export class Plan {
   #change({ location, row, head }: Target, kind: HeadChange['kind'], after: readonly number[], more: number): void {
     this.require(row.condition)
     const { directory, name } = location
-    const touched = this.#touched.get(directory) ?? { head, changes: [], count: head.value.count }
-    this.#touched.set(directory, touched)
+    const touched = this.#touched.getOrInsertComputed(directory, () => ({ head, changes: [], count: head.value.count }))
     this.#conditions.set(head.key, head.condition)
     touched.count += more
     touched.changes.push({ kind, name, before: row.value?.masks ?? [], after })

@@ -11,7 +11,6 @@ import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
 import { hasRights, rights } from '../../../kernel/capabilities/rights.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
-import { toHex } from '../../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { toUtf8 } from '../../../base/text.ts'
@@ -284,5 +283,5 @@ async function checkNotMoved(
 }
 
 function idOf(crypto: Crypto, text: string): string {
-  return toHex(crypto.sha256(toUtf8(text)).subarray(0, idBytes))
+  return crypto.sha256(toUtf8(text)).subarray(0, idBytes).toHex()
 }

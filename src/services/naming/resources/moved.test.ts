@@ -52,8 +52,10 @@ class Model {
 
   /** Undefined if the call must be refused. */
   add(folderName: string, name: string): number | undefined {
-    const folder = this.folders.get(folderName) ?? { firstName: folderName, names: new Map<string, Account>() }
-    this.folders.set(folderName, folder)
+    const folder = this.folders.getOrInsertComputed(folderName, () => ({
+      firstName: folderName,
+      names: new Map<string, Account>(),
+    }))
     const present = folder.names.get(name)
     if (present !== undefined) return ++present.count
     const firstPath = `${folder.firstName}/${name}`

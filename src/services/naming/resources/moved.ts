@@ -102,7 +102,7 @@ export async function movedAmong(
         const { port, object } = Capability.partsOf(capability)
         if (!directoryPorts.has(port) && !earlier.has(object)) continue
         const parent = directoryOfRow(entry.key)
-        children.set(parent, (children.get(parent) ?? new Set<number>()).add(object))
+        children.getOrInsertComputed(parent, () => new Set<number>()).add(object)
       }
     if (await isSettled()) return moved
   }

@@ -121,9 +121,7 @@ export class Owners<Ops extends Operations> {
   }
 
   #findOnce(id: string): Promise<Offer<Ops>> {
-    const finding = this.#finding.get(id) ?? this.#find(id).finally(() => this.#finding.delete(id))
-    this.#finding.set(id, finding)
-    return finding
+    return this.#finding.getOrInsertComputed(id, () => this.#find(id).finally(() => this.#finding.delete(id)))
   }
 
   async #find(id: string): Promise<Offer<Ops>> {

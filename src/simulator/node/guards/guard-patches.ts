@@ -59,8 +59,9 @@ function patchOf(
   const original: unknown = before.get === undefined ? before.value : before.get.call(holder)
   if (typeof original !== 'function') return undefined
   const fullName = name === '' ? key : `${name.startsWith('node:') ? `${name} ` : `${name}.`}${key}`
-  const guarded = watched.get(original) ?? watchedFunction(original as AnyFunction, () => watch(fullName, instead))
-  watched.set(original, guarded)
+  const guarded = watched.getOrInsertComputed(original, () =>
+    watchedFunction(original as AnyFunction, () => watch(fullName, instead)),
+  )
   const after: PropertyDescriptor =
     before.get === undefined ? { ...before, value: guarded } : { ...before, get: () => guarded }
   return { holder, key, before, after }

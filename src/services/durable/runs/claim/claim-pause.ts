@@ -58,8 +58,6 @@ export class ClaimPause {
   }
 
   #digestOf(key: string): string {
-    const digest = this.#digests.get(key) ?? digestOf(key)
-    this.#digests.set(key, digest)
-    return digest
+    return this.#digests.getOrInsertComputed(key, digestOf)
   }
 }

@@ -104,12 +104,11 @@ export class Versions {
     if (isSame && row.name === name && (row.url === url || row.host !== host)) return
     const version = `${digest} ${url} ${id}`
     const value = encode({ format, url, host, digest: isSame ? row.digest : digest, release, name } satisfies ModuleRow)
-    const written =
-      this.#writes.get(version) ??
+    const written = this.#writes.getOrInsertComputed(version, () =>
       this.#engine
         .transact({ then: [{ kind: 'put', key: modulePrefix + id, value }, inUseMark(durableFeature)] })
-        .finally(() => this.#writes.delete(version))
-    this.#writes.set(version, written)
+        .finally(() => this.#writes.delete(version)),
+    )
     await written
   }
 

@@ -52,7 +52,7 @@ export class Descendants {
       this.needsEndedRuns = true
       const digest = digestOfRun(run)
       for (const ancestor of ancestors)
-        this.#undecided.set(ancestor, (this.#undecided.get(ancestor) ?? new Set<string>()).add(digest))
+        this.#undecided.getOrInsertComputed(ancestor, () => new Set<string>()).add(digest)
     }
     return false
   }

@@ -40,8 +40,7 @@ export async function* discardRuns(member: Participant, isDryRun: boolean): Disc
   const { engine, clock } = member
   const declarations = new Map<string, ReturnType<typeof readDeclaration>>()
   const handlersOf = async (module: string): Promise<readonly DeclaredHandler[]> => {
-    const declaration = declarations.get(module) ?? readDeclaration(engine, module)
-    declarations.set(module, declaration)
+    const declaration = declarations.getOrInsertComputed(module, () => readDeclaration(engine, module))
     return (await declaration).row?.handlers ?? []
   }
   const discard = async (entry: RunEntry): Promise<Discarded[]> => {

@@ -97,7 +97,7 @@ async function readRelative(engine: Engine, key: string): Promise<Relative> {
   const peers = stored.map(sharesIn).flatMap((shares) => (shares?.journalId === journalId ? (shares?.peers ?? []) : []))
   const successesMs = new Map<string, number[]>()
   for (const record of run === undefined ? [] : await readableJournal(engine, run))
-    if (record.kind === 'done') successesMs.set(idOf(record), [...(successesMs.get(idOf(record)) ?? []), record.atMs])
+    if (record.kind === 'done') successesMs.getOrInsert(idOf(record), []).push(record.atMs)
   return { key, exists: entry !== undefined, run, rows, part, peers, successesMs }
 }
 

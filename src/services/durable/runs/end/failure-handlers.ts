@@ -5,7 +5,6 @@
  * repeats the start. `unhandled-failures.ts` finds the failures that were stored without their handler.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../../../base/bytes.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
@@ -45,7 +44,7 @@ export function asHandled(row: RunRow): RunRow {
 
 /** No step has such a key, since "@" is escaped in the names of steps. @param id - tells the run's failures apart. */
 export function handlerKeyOf(key: string, generation: number, id: string): string {
-  return keyBelow(key, generation, `${handlerStem}${toHex(sha256(toUtf8(id)).subarray(0, hashBytes))}`)
+  return keyBelow(key, generation, `${handlerStem}${sha256(toUtf8(id)).subarray(0, hashBytes).toHex()}`)
 }
 
 export function handlerPrefixOf(run: StoredRun): string {

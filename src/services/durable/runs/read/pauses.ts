@@ -25,9 +25,7 @@ export class Pauses {
   }
 
   #ofQueue(id: string, row: Pick<RunRow, 'job'>): Promise<string | undefined> {
-    const reading = this.#ofQueues.get(id) ?? this.#readQueue(id, row)
-    this.#ofQueues.set(id, reading)
-    return reading
+    return this.#ofQueues.getOrInsertComputed(id, () => this.#readQueue(id, row))
   }
 
   async #readQueue(id: string, row: Pick<RunRow, 'job'>): Promise<string | undefined> {

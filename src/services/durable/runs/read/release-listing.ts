@@ -53,7 +53,7 @@ export async function versionsInUse(
   const found = new Map<string, VersionInUse>()
   const useOf = (module: string, version: string): VersionInUse => {
     const { release, appearedAtMs } = knownOf(module, version) ?? {}
-    const use = found.get(`${version} ${module}`) ?? {
+    return found.getOrInsertComputed(`${version} ${module}`, () => ({
       module,
       version,
       release,
@@ -65,9 +65,7 @@ export async function versionsInUse(
       runs: 0,
       needed: 0,
       neededBy: [],
-    }
-    found.set(`${version} ${module}`, use)
-    return use
+    }))
   }
   const ofFormerNames = new Set<VersionInUse>()
   await workers.start()

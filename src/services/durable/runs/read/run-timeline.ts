@@ -147,8 +147,13 @@ export class Timeline {
     }
     const { name, member = this.#last?.member } = entry
     const id = idOf(entry)
-    const step = this.#steps.get(id) ?? { name, positions: [], omitted: 0, hasFailed: false, movedFrom: undefined }
-    this.#steps.set(id, step)
+    const step = this.#steps.getOrInsertComputed(id, () => ({
+      name,
+      positions: [],
+      omitted: 0,
+      hasFailed: false,
+      movedFrom: undefined,
+    }))
     if (step.positions.push(position) > recordsPerStepMax) step.omitted += step.positions.splice(0, 1).length
     step.hasFailed ||= kind === 'failed' || (kind === 'attempt' && entry.attempt > 0)
     if (member !== this.#last?.member) step.movedFrom = this.#last?.member

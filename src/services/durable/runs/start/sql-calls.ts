@@ -77,8 +77,9 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
       }
       const message = options.message && firstMessageOf(starts.planner, plan, { key: drawn, ...options.message })
       await markInUse()
-      const wait = waits.get(module) ?? untilDeclared(parts, module).finally(() => waits.delete(module))
-      waits.set(module, wait)
+      const wait = waits.getOrInsertComputed(module, () =>
+        untilDeclared(parts, module).finally(() => waits.delete(module)),
+      )
       await wait
       const template = templateFor(plan, { module, queueId: given.queue ? await queueIdOf(given.queue) : '' })
       const keyed = await starts.withFixedKey(plan, template)

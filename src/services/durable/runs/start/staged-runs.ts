@@ -4,7 +4,6 @@
  * A write that is bound to fail is refused before it is staged, so that the program can still roll back. A large value
  * stays in the staged row until the write is applied, so a rollback leaves nothing behind.
  */
-import { toHex } from '../../../../base/bytes.ts'
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { unmarked } from '../../../../base/codec/buffer-marks.ts'
 import type { Applier } from '../../../../store/absorber.ts'
@@ -178,7 +177,7 @@ async function wouldCreate(parts: Parts, claim: Claim, template: RunTemplate, ha
   // A repeated start need not read large arguments, which a thin client may be unable to.
   const isRepeat =
     !(input instanceof Uint8Array) &&
-    (input.unmarkedDigest ?? input.digest) === toHex(crypto.sha256(unmarked(template.input)))
+    (input.unmarkedDigest ?? input.digest) === crypto.sha256(unmarked(template.input)).toHex()
   await starts.checkSameCall(run.row, hasMessage || isRepeat ? { ...template, input } : template, claim, isCancelling)
   return false
 }

@@ -3,7 +3,6 @@
  * former key, which another run may have by now.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../../../base/bytes.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { foundPages, readableRunsAt, readableRunsOf, runIdOf, type RunRow, type StoredRun } from './rows.ts'
@@ -20,7 +19,12 @@ export function firstKeyOf({ key, row }: Run): string {
 
 /** @param id - the id of the run, or of the journal if only that moves. */
 export function movedKeyOf(firstKey: string, id: string): string {
-  return movedPrefixOf(firstKey) + toHex(sha256(toUtf8(`${firstKey} ${id}`)).subarray(0, hashBytes))
+  return (
+    movedPrefixOf(firstKey) +
+    sha256(toUtf8(`${firstKey} ${id}`))
+      .subarray(0, hashBytes)
+      .toHex()
+  )
 }
 
 export function movedPrefixOf(firstKey: string): string {

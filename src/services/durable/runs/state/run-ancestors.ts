@@ -5,7 +5,6 @@
  * *digest*: a hash of its key, followed by one of its id.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../../../base/bytes.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { tagsMax } from '../../../../platform/job-options.ts'
 import { firstKeyOf } from './moved-runs.ts'
@@ -71,5 +70,5 @@ function bothEndsOf<Item>(items: readonly Item[], count: number): readonly Item[
 }
 
 function hashOf(text: string, sizeBytes: number): string {
-  return toHex(sha256(toUtf8(text)).subarray(0, sizeBytes))
+  return sha256(toUtf8(text)).subarray(0, sizeBytes).toHex()
 }

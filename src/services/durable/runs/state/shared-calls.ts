@@ -8,7 +8,6 @@
  * `../claim/shared-outcomes.ts` delivers its outcome, and deletes each row in the commit of that delivery.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import { toHex } from '../../../../base/bytes.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { entriesBelow } from '../../../../kernel/engine-rows.ts'
@@ -93,5 +92,7 @@ function callsPrefixOf(child: string): string {
 }
 
 function hashOf(texts: readonly string[]): string {
-  return toHex(sha256(toUtf8(JSON.stringify(texts))).subarray(0, hashBytes))
+  return sha256(toUtf8(JSON.stringify(texts)))
+    .subarray(0, hashBytes)
+    .toHex()
 }

@@ -30,7 +30,7 @@ function diagram(): string {
     for (const edge of from.flatMap((source) =>
       to.map((target) => `${source === 'new' ? '[*]' : source} --> ${target}`),
     ))
-      labels.set(edge, [...(labels.get(edge) ?? []), name])
+      labels.getOrInsert(edge, []).push(name)
   const lines = [...labels].map(([edge, names]) => `  ${edge}: ${names.join(', ')}`)
   return ['```mermaid', 'stateDiagram-v2', ...lines.toSorted(), '```'].join('\n')
 }
