@@ -6,7 +6,6 @@ import { measureFunctions } from './functions.ts'
 import { measureIdle } from './idle.ts'
 import { measureIdleQueues } from './idle-queues.ts'
 import { measureJobs } from './jobs.ts'
-import { measureLock } from './lock.ts'
 import { measureMembers } from './members.ts'
 import { measureShortLife } from './short-life.ts'
 import { measureSqlStarts } from './sql-starts.ts'
@@ -21,7 +20,6 @@ export const postgresSuite: Suite = inParts(
   {
     functions: measureFunctions,
     jobs: measureJobs,
-    lock: measureLock,
     workflows: measureWorkflows,
     'lone-workflows': measureLoneWorkflows,
     members: measureMembers,

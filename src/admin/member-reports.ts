@@ -54,7 +54,7 @@ export interface MemberReport {
   readonly services: readonly string[]
   readonly nodeVersion?: string
   readonly removedNode?: string | undefined
-  /** The version of Cardumen; the first release does not report it. */
+  /** The version of Cardumen. */
   readonly version?: string | undefined
   readonly release?: ProcessStatus['release']
   readonly clock?: ProcessStatus['clock']

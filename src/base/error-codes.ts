@@ -86,8 +86,8 @@ export const errorCodes = {
   'state-unwritable': 'The state folder cannot be created, entered or written.',
   // Upgrade Cardumen, or use another state folder.
   'state-newer': 'The state folder, or the system in the engine, was written by a newer version of cardumen.',
-  // [Convert it](docs/guides/operations/upgrading.md#040-needs-a-short-stop). `join` does that by itself.
-  'state-older': 'A release before 0.4.0 has stored the system, and this command does not convert it.',
+  // [Convert it](docs/guides/operations/upgrading.md#the-procedure). `join` does that by itself.
+  'state-older': 'An earlier release has stored the system, and this command does not convert it.',
   // [Restore a backup](docs/guides/operations/back-up-and-restore.md). A single row of durable work can be
   // [removed](docs/reference/durable-work.md#damaged-rows). Otherwise, without a backup, move the state
   // folder away and join again; the system then starts empty.
@@ -100,8 +100,7 @@ export const errorCodes = {
   'state-in-use':
     'The state cannot be replaced or opened: members are running, it belongs to another system, or it has moved.',
   // Stop or upgrade the member that the message names; `cardumen status` lists all of them.
-  // [A few new features](docs/guides/operations/upgrading.md#roll-out-a-release) also wait for the members of the previous release.
-  // Skipping a release needs a stop of every member. So does [the upgrade to 0.4.0](docs/guides/operations/upgrading.md#040-needs-a-short-stop).
+  // Skipping a release needs a stop of every member, and so does [the upgrade to this one](docs/guides/operations/upgrading.md#the-procedure).
   'release-mismatch': 'A live member runs a release of Cardumen that cannot work beside this one.',
   // Make room; in etcd, with [`cardumen work runs --purge`](docs/guides/operations/run-in-production.md#space-in-etcd).
   // Existing data stays readable, and leases are still renewed.

@@ -25,7 +25,7 @@ export function keepStacksAside(): () => void {
   }
 }
 
-/** @param stack - the error's own stack. It is made well-formed, because members of version 0.1.0 cannot read it otherwise. */
+/** @param stack - the error's own stack. It is sent as well-formed text. */
 export function stackToSend(name: string, message: string, stack: string): string {
   if (worlds === 0) return stack.toWellFormed()
   if (message.length > messageCharactersMax) return ''

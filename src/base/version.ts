@@ -1,6 +1,7 @@
 /**
  * The releases of Cardumen. Each has a *level*, and live members work together if their levels are at most one apart.
- * The exception is 0.4.0, which works beside no earlier release.
+ * The exception is a release that raises the format of the system (`src/engines/system-format.ts`), which works beside
+ * no earlier one.
  *
  * Code that exists only for live members of the previous release says so in a comment, "Fallback for level N". A test
  * fails once that level has expired. Code that reads what an earlier release has stored never expires.
@@ -27,12 +28,12 @@ export type CardumenVersion = keyof typeof levels
 
 export const ownLevel: number = levels[cardumenVersion]
 /** Members below this level cannot open a converted system. Their rows only remain until their leases end. */
-export const convertedLevel: number = levels['0.4.0']
-export const oldestLevel: number = ownLevel - 1
+export const convertedLevel: number = levels['0.8.0']
+export const oldestLevel: number = Math.max(ownLevel - 1, convertedLevel)
 
-/** The highest level that the writer of a row can have. Releases before 0.3.0 store none. */
+/** The level of the member that has written a row. A row without one counts as the oldest. */
 export function levelOf({ level }: { readonly level?: number }): number {
-  return typeof level === 'number' ? level : levels['0.2.1']
+  return level ?? 0
 }
 
 export function isCompatible(level: number): boolean {

@@ -19,7 +19,6 @@ import { type CommandDefinition, option, type StandardOptions } from './shell/co
 import { auditCommand } from './naming/audit-command.ts'
 import { backupCommand, migrateCommand, restoreCommand } from './system/backup-command.ts'
 import { rekeyCommand } from './system/rekey-command.ts'
-import { convertCommand } from './system/convert.ts'
 import { databaseCommand } from './system/database-command.ts'
 import { callCommand } from './naming/call.ts'
 import { capCommand } from './naming/cap.ts'
@@ -165,7 +164,7 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
     serviceCommand,
     upgradeCommand,
   ],
-  Durable: [workCommand, databaseCommand, convertCommand],
+  Durable: [workCommand, databaseCommand],
   Files: [
     putCommand,
     getCommand,

@@ -12,7 +12,6 @@ import {
   isAbandoned,
   isShortage,
   outageCode,
-  privateFolder,
   unmount,
   type Unstored,
 } from '../node/mount/mount.ts'
@@ -28,8 +27,7 @@ import { onInterruption } from './shell/interruption.ts'
 setFlagsFromString('--heap-growing-percent=30')
 
 const leavingMsMax = 5_000
-// A member of 0.6.0 that starts this file after an upgrade in place gives neither for a private mount.
-const [folder, kind] = process.argv.slice(2)
+const [folder = '', kind] = process.argv.slice(2)
 /**
  * The address of the supervisor, if this mount serves a detached program. That program starts elsewhere once this
  * member is gone, so the member must not join again, and what it has not stored must not become a version.
@@ -61,7 +59,7 @@ try {
   {
     const options = {
       descriptor: 3,
-      folder: folder ?? privateFolder(),
+      folder,
       isSupervised: supervisor !== undefined,
       status: systemFiles(system),
       toleratesConflict: (path: string) => isHomeDotfile(system.stateFolder, path),
@@ -81,7 +79,7 @@ try {
     process.stdout.write('ready\n')
     await Promise.race([stopped, files.unmounted, system.ended])
   }
-  if (folder !== undefined && kind !== 'private' && isAbandoned(folder)) await unmount(folder)
+  if (kind !== 'private' && isAbandoned(folder)) await unmount(folder)
   if (system.internals.member.endError !== undefined) throw system.internals.member.endError
 } catch (error) {
   onFailure(error)

@@ -4,6 +4,7 @@ import type { Signal } from '../base/signal.ts'
 import { carriedRowOf, conversionKey, strandedPrefix } from '../platform/carried-runs.ts'
 import type { RunSnapshot } from '../platform/run-snapshot.ts'
 import { parseRowName } from '../platform/run-store.ts'
+import { systemFormat } from './system-format.ts'
 
 export interface SnapshotRow {
   readonly key: string
@@ -16,8 +17,8 @@ export interface SnapshotRow {
 export interface Snapshot extends Partial<AsyncDisposable> {
   readonly systemId: string
   readonly revision: number
-  /** A release before 0.4.0 has written the rows, and can still read them. */
-  readonly isEarlier: boolean
+  /** The format of the system. A copy keeps it, so that the release which has stored the rows can still read them. */
+  readonly format: number
   /** About the number of rows; for progress. */
   readonly rowCount: number
   /**
@@ -78,12 +79,12 @@ export async function hasHolder(snapshot: Pick<Snapshot, 'get' | 'runs'>, holder
 
 /** For a target that has this release's format, whatever the snapshot has. */
 export function withFormatRaised(snapshot: Snapshot): Snapshot {
-  if (!snapshot.isEarlier) return snapshot
+  if (snapshot.format === systemFormat) return snapshot
   async function* rows(): AsyncGenerator<SnapshotRow, void> {
-    yield* snapshot.rows()
+    for await (const row of snapshot.rows()) if (row.key !== conversionKey) yield row
     yield conversionRowAt(snapshot.revision)
   }
-  return { ...snapshot, isEarlier: false, rows }
+  return { ...snapshot, format: systemFormat, rows }
 }
 
 function conversionRowAt(revision: number): SnapshotRow {

@@ -11,7 +11,7 @@
  */
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { ObjectStore } from '../platform/object-store.ts'
-import type { LeasedRow } from './earlier-format.ts'
+import type { LeasedRow } from './system-format.ts'
 import type { CopyOptions, Snapshot } from './engine-snapshot.ts'
 
 /** Where a system has gone, and the id of the transfer that took it there. */
@@ -44,8 +44,8 @@ export interface Transfer extends AsyncDisposable {
   readonly wasEmpty: boolean
   /** The system's revision when the record was last read or written. */
   readonly revision: number
-  /** Whether the system has the format of a release before 0.4.0 (`earlier-format.ts`). `fill` raises it too. */
-  readonly isEarlier: boolean
+  /** The format of the system (`system-format.ts`). `fill` raises it too. */
+  readonly format: number
   /** Does nothing if this or another process has done it. */
   raiseFormat(): Promise<void>
   /** Reads the record again. */

@@ -1,7 +1,7 @@
 /**
  * What kind of process a member is. The role is stored in its row, so no tag of a program changes how it is treated.
  *
- * The product's own members also have the tags `command` and `daemon`, from which 0.6.0 reads their role.
+ * The product's own members also have the tag `command` or `daemon`, by which people and programs can select them.
  */
 
 /** Labels of a member, which people see and `on` can select. */
@@ -15,22 +15,15 @@ export type MemberRole = 'program' | 'command' | 'daemon' | 'mount'
 
 /** A member's row or entry. */
 interface Described {
-  /** Missing for a member of 0.6.0. */
   readonly role?: string | undefined
   readonly tags?: Tags | null | undefined
 }
 
 const roles: readonly MemberRole[] = ['program', 'command', 'daemon', 'mount']
 
-/** The tags from which a member of 0.6.0 reads a role. */
-export const roleTags = ['command', 'daemon'] as const
-
-export function roleOf({ role, tags }: Described): MemberRole {
-  const stored = roles.find((each) => each === role)
-  if (stored !== undefined) return stored
-  if (tags?.['daemon'] === 1) return 'daemon'
-  const command = tags?.['command']
-  return command === undefined ? 'program' : roleOfCommand(String(command))
+/** A role that this release does not know counts as that of a program. */
+export function roleOf({ role }: Described): MemberRole {
+  return roles.find((each) => each === role) ?? 'program'
 }
 
 export function roleOfCommand(command: string): MemberRole {
@@ -62,7 +55,6 @@ export function productTagsOf(member: Described): Tags {
   return (roleOf(member) !== 'program' && member.tags) || {}
 }
 
-/** The tags that tell this role to 0.6.0. */
 export function tagsOfRole(role: MemberRole, command: string = role): Tags {
   if (role === 'program') return {}
   return role === 'daemon' ? { daemon: 1 } : { command }

@@ -80,7 +80,7 @@ interface Row {
   readonly isUnreachable?: boolean
   readonly isCaller?: boolean
   readonly publicKey: string
-  /** Missing in rows written by 0.6.0. */
+  /** Read it with `roleOf`. */
   readonly role?: string | undefined
   readonly tags: Tags
   /** The level of its release. Read it with `levelOf`. */

@@ -68,8 +68,7 @@ export interface Job {
 
 /**
  * Without a function name, the module is only loaded, and the reply is a list of its functions. `terms` say which
- * version of the module must run (`project.ts`). `traceContext` is the caller's span; threads of earlier releases
- * ignore it.
+ * version of the module must run (`project.ts`). `traceContext` is the caller's span.
  */
 export type JobRequest = readonly [
   moduleUrl: string,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { fromUtf8, toUtf8 } from '../base/text.ts'
-import { levels, ownLevel } from '../base/version.ts'
+import { convertedLevel, oldestLevel, ownLevel } from '../base/version.ts'
 import type { Member } from '../kernel/member.ts'
 import { playOnHosts } from '../simulator/members/fixtures/on-hosts.ts'
 import { checkReleases, findMismatches } from './other-releases.ts'
@@ -16,13 +16,9 @@ async function disguise({ engine }: Member, name: string, fields: object): Promi
 }
 
 const cases: readonly { what: string; fields?: object; message?: RegExp }[] = [
-  { what: 'the row of a member that the conversion has shut out', fields: { level: levels['0.3.0'] } },
-  {
-    what: 'the release before the previous',
-    fields: { level: ownLevel - 2 },
-    message: /m2 \(pid.* cannot work beside/,
-  },
-  { what: 'the previous release', fields: { level: ownLevel - 1 } },
+  { what: 'the row of a member that the conversion has shut out', fields: { level: convertedLevel - 1 } },
+  { what: 'a row without a level' },
+  { what: 'the oldest compatible release', fields: { level: oldestLevel } },
   { what: 'the next release', fields: { level: ownLevel + 1 } },
   { what: 'the release after the next', fields: { level: ownLevel + 2 }, message: /m2 \(pid.* 2 releases after/ },
 ]

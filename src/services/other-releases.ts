@@ -2,7 +2,7 @@
  * Finds the members whose release cannot work with this one (`../base/version.ts`).
  *
  * A program does not join beside such a member. A command does, and so does a member that joins again, so members also
- * warn of them. Releases before 0.4.0 never get this far: the engine refuses them (`src/node/conversion/`).
+ * warn of them. A release with an earlier format never gets this far: the engine refuses it (`src/node/conversion/`).
  */
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'

@@ -169,8 +169,7 @@ describe('a recipe on PostgreSQL', needsPostgres, () => {
     const admin = `postgres://admin@127.0.0.1:${server.port}/app`
     await using at = operator({ CARDUMEN_ENGINE: server.newSystem(), ADMIN_URL: admin })
     await at.type('cardumen mkdir /docs; cardumen put note /docs/note')
-    for (const heading of ['On PostgreSQL', 'A role that may not create tables'])
-      await at.type(recipe('upgrading', heading))
+    await at.type(recipe('upgrading', 'On PostgreSQL'))
     assert.equal(await at.type('cardumen cat /docs/note'), 'kept')
   })
 
@@ -195,7 +194,7 @@ describe('a recipe on PostgreSQL', needsPostgres, () => {
 
     it('restarts a host as it was, and leaves another alone', async () => {
       const others = b.daemons(engine).map(({ pid }) => pid)
-      await a.type(`git() { :; }; npm() { :; }\n${recipe('run-in-production', 'Upgrade Cardumen')}`)
+      await a.type(`git() { :; }; npm() { :; }\n${recipe('run-in-production', 'Deploy without a stop')}`)
       await untilServing('a.m1,b.m1')
       assert.deepEqual(a.members(engine), ['a.m1,settings.env'])
       assert.deepEqual(

@@ -89,7 +89,7 @@ export const recipes: Readonly<Record<string, Readonly<Record<string, readonly E
     'Run daemons on your own machines': [startsProgram],
     'Start at boot': [commands('hosts/postgres/one-service', 'starts at boot with its settings')],
     systemd: [needsTool('systemd')],
-    'Upgrade Cardumen': [followed('restarts a host as it was, and leaves another alone')],
+    'Deploy without a stop': [followed('restarts a host as it was, and leaves another alone')],
     'Drain a host': [followed('drains the named host'), followed('drains the named host')],
     'Space in etcd': [purge],
   },
@@ -103,7 +103,5 @@ export const recipes: Readonly<Record<string, Readonly<Record<string, readonly E
   },
   upgrading: {
     'On PostgreSQL': [upgradeSql],
-    'If your platform only deploys by rolling': [commands('members/releases', 'by command loses no start')],
-    'A role that may not create tables': [upgradeSql],
   },
 }

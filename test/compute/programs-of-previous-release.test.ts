@@ -1,4 +1,4 @@
-/** The previous release, packed and installed, begins programs in every state. Its daemons then take turns with today's. */
+/** The previous release, packed and installed, begins programs in every state. Today's daemons continue them. */
 import assert from 'node:assert/strict'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
@@ -19,19 +19,20 @@ const needs = {
   timeout: 900_000,
 }
 
-it('programs that the previous release has begun continue under the daemons of both releases', needs, async () => {
-  const project = temporaryFolder().path
-  writeFileSync(`${project}/package.json`, '{}')
-  await install(project, await packRelease(earlierReleases()[0] ?? assert.fail()))
-  await using sandbox = new Sandbox()
-  const { folder } = sandbox
-  const shell = async (line: string): Promise<void> => {
-    const previous = `previous() { "${process.execPath}" "${project}/node_modules/.bin/cardumen" "$@"; }`
-    const { code, stdout, stderr } = await sandbox.shell(`${previous}\nset -e\n${line}`)
-    assert.equal(code, 0, stdout + stderr)
-  }
-  writeFileSync(`${folder}/wait`, '#!/bin/sh\nuntil [ -e go ]; do sleep 0.1; done\n', { mode: 0o755 })
-  await shell(`
+for (const end of ['previous down', 'previous kill m1 --member --signal KILL'])
+  it(`programs that the previous release has begun continue after "${end}" and an upgrade`, needs, async () => {
+    const project = temporaryFolder().path
+    writeFileSync(`${project}/package.json`, '{}')
+    await install(project, await packRelease(earlierReleases()[0] ?? assert.fail()))
+    await using sandbox = new Sandbox()
+    const { folder } = sandbox
+    const shell = async (line: string): Promise<void> => {
+      const previous = `previous() { "${process.execPath}" "${project}/node_modules/.bin/cardumen" "$@"; }`
+      const { code, stdout, stderr } = await sandbox.shell(`${previous}\nset -e\n${line}`)
+      assert.equal(code, 0, stdout + stderr)
+    }
+    writeFileSync(`${folder}/wait`, '#!/bin/sh\nuntil [ -e go ]; do sleep 0.1; done\n', { mode: 0o755 })
+    await shell(`
     cp wait rare
     previous up --members 1 --threads 1 --cores 8 --resource gpu=1 --resource tape=1
     previous exec -d --name running ./wait
@@ -52,66 +53,53 @@ it('programs that the previous release has begun continue under the daemons of b
     previous kill killed
     previous kill sweep-killed
     previous exec -d --name hostless ./rare`)
-  const refused = await sandbox.run(['exec', '-d', 'sh', '-c', 'mkdir scratch-$CARDUMEN_PROGRAM_ID'])
-  assert.match(refused.stderr, /CARDUMEN_PROGRAM_ID needs 0\.7\.0, and m1 is older/)
-  renameSync(`${folder}/rare`, `${folder}/removed`)
-  await using system = await join({ home: sandbox.home })
-  const halfDone = { total: 4, done: 2, failed: 0 }
-  const ended = {
-    failed: { state: 'failed' },
-    'sweep-failed': { state: 'failed', items: { total: 2, done: 1, failed: 1 } },
-    killed: { state: 'cancelled' },
-    'sweep-killed': { state: 'cancelled' },
-  }
-  const byName = async () => Object.fromEntries((await listDetached(system, true)).map((each) => [each.name, each]))
+    renameSync(`${folder}/rare`, `${folder}/removed`)
+    const halfDone = { total: 4, done: 2, failed: 0 }
+    const ended = {
+      failed: { state: 'failed' },
+      'sweep-failed': { state: 'failed', items: { total: 2, done: 1, failed: 1 } },
+      killed: { state: 'cancelled' },
+      'sweep-killed': { state: 'cancelled' },
+    }
+    const byName = async () => Object.fromEntries((await listDetached(system, true)).map((each) => [each.name, each]))
 
-  const expectStatesOn = (member: string): Promise<void> =>
-    eventually(async () => {
-      const all = await byName()
-      const { gpu1, gpu2, ...others } = all
-      const running = { state: 'running', member }
-      assert.partialDeepStrictEqual(others, {
-        running,
-        gang: running,
-        frozen: { state: 'frozen' },
-        after: { state: 'waiting', after: ['running'] },
-        sweep: { state: 'running', items: halfDone },
-        'sweep-after': { state: 'waiting', after: ['running'] },
-        'sweep-queued': { state: 'running', items: { total: 2, done: 0, failed: 0 } },
-        retrying: running,
-        ...ended,
-        hostless: { state: 'waiting', isRefused: false },
+    const expectStatesOn = (member: string): Promise<void> =>
+      eventually(async () => {
+        const all = await byName()
+        const { gpu1, gpu2, ...others } = all
+        const running = { state: 'running', member }
+        assert.partialDeepStrictEqual(others, {
+          running,
+          gang: running,
+          frozen: { state: 'frozen' },
+          after: { state: 'waiting', after: ['running'] },
+          sweep: { state: 'running', items: halfDone },
+          'sweep-after': { state: 'waiting', after: ['running'] },
+          'sweep-queued': { state: 'running', items: { total: 2, done: 0, failed: 0 } },
+          retrying: running,
+          ...ended,
+          hostless: { state: 'waiting', isRefused: false },
+        })
+        // Either may get the card after an interruption.
+        const [first, second] = gpu1?.state === 'running' ? [gpu1, gpu2] : [gpu2, gpu1]
+        assert.partialDeepStrictEqual(first, running)
+        assert.ok(second?.state === 'waiting' && second.queueGroup !== undefined)
+        for (const name of Object.keys(all)) assert.equal((await system.runs.get(name).describe()).problem, undefined)
       })
-      // Either may get the card after an interruption.
-      const [first, second] = gpu1?.state === 'running' ? [gpu1, gpu2] : [gpu2, gpu1]
-      assert.partialDeepStrictEqual(first, running)
-      assert.ok(second?.state === 'waiting' && second.queueGroup !== undefined)
-      for (const name of Object.keys(all)) assert.equal((await system.runs.get(name).describe()).problem, undefined)
-    })
 
-  await eventually(async () => assert.partialDeepStrictEqual(await byName(), { sweep: { items: halfDone }, ...ended }))
-  await shell('previous down && previous up --members 1 --threads 1')
-  await expectStatesOn('m1')
-  for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
-    await shell('cardumen up --members 2 --threads 1')
-    process.kill(await sandbox.pidOf('m1'), signal)
-    await expectStatesOn('m2')
-    await shell('previous up --members 1 --threads 1')
-    process.kill(await sandbox.pidOf('m2'), signal)
+    await shell(`
+    until [ $(cat items | wc -l) = 3 ] && [ -d tried ]; do sleep 0.1; done
+    for name in failed sweep-failed; do previous wait $name || true; done
+    ${end}
+    cardumen up --members 1 --threads 1`)
+    await using system = await join({ home: sandbox.home })
     await expectStatesOn('m1')
-  }
 
-  await shell(`
-    previous work pause
-    previous exec -d --name paused true
-    previous exec -d --name sweep-paused -n 2 true
-    cardumen down
-    cardumen up --members 1 --threads 1
+    await shell(`
     mv removed rare
     touch go
-    cardumen work resume
     cardumen freeze frozen --undo
     for name in ${Object.keys(ended).join(' ')}; do cardumen retry $name; done
-    cardumen wait ${Object.keys(await byName()).join(' ')} paused sweep-paused`)
-  assert.deepEqual(readFileSync(`${folder}/items`, 'utf8').trim().split('\n').toSorted(), ['1', '2', '3'])
-})
+    cardumen wait ${Object.keys(await byName()).join(' ')}`)
+    assert.deepEqual(readFileSync(`${folder}/items`, 'utf8').trim().split('\n').toSorted(), ['1', '2', '3'])
+  })

@@ -11,8 +11,6 @@ import {
   type System,
   userSystem,
 } from '../../src/cardumen.ts'
-import { defineService } from '../../src/kernel/service.ts'
-import { Run } from '../../src/services/compute/interface.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
@@ -130,18 +128,5 @@ describe('a user process', () => {
     await assert.rejects(system.run(module, { kind: 'user', workingFolder: sandbox.folder }), invalid)
     await assert.rejects(system.run(module, { kind: 'user', sendCode: false }), invalid)
     await assert.rejects(userSystem(), invalid)
-  })
-
-  it('is not run by a member of an earlier release', slow, async () => {
-    await using old = await join({ home: sandbox.home, name: 'old' })
-    const { start, startBundle } = Run.operations
-    const refuse = (): never => assert.fail('it was asked to start a system process')
-    await old.serve(
-      defineService('run', { start, startBundle }),
-      { start: refuse, startBundle: refuse },
-      { name: 'run' },
-    )
-    await until(() => system.internals.member.servers('run').length === 2, 'the old member is seen')
-    await assert.rejects(outcomesOf('inherit', { on: 'old' }), { code: 'operation-unknown' })
   })
 })

@@ -1,7 +1,7 @@
 /** The etcd engine passes the conformance suite, with etcd's default limits. Every other system has a revision offset. */
 import { randomBytes } from 'node:crypto'
 import { after, before, describe } from 'node:test'
-import { etcdFormat } from '../../src/engines/etcd/etcd-layout.ts'
+import { systemFormat } from '../../src/engines/system-format.ts'
 import { EtcdSystem } from '../engines/fixtures/etcd-system.ts'
 import { type Etcd, slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
 import { engineConformance } from './engine.ts'
@@ -15,7 +15,7 @@ describe('on one node', slowWithEtcd, () => {
 
   async function makeEngines(): Promise<EtcdSystem> {
     const system = new EtcdSystem(etcd)
-    const record = { format: etcdFormat, systemId: randomBytes(16).toString('hex'), revisionOffset: 1_000_000 }
+    const record = { format: systemFormat, systemId: randomBytes(16).toString('hex'), revisionOffset: 1_000_000 }
     if (++systems % 2 === 0) await system.rawPut(system.layout.system, JSON.stringify(record))
     return system
   }

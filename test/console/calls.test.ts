@@ -115,19 +115,15 @@ describe('the view Calls', slow, () => {
     )
   })
 
-  it('shows the caller’s side of a call to an older member, which joins later and then leaves', async () => {
-    using old = await startDesk(sandbox.home, 'old', 'old')
+  it('shows a call to a member that joins later, and then that it has left', async () => {
+    using late = await startDesk(sandbox.home, 'late')
     const call = await callThat(
-      ({ server = '' }) => server.startsWith('old#'),
-      () => m1.open(Desk, 'old').wait(0),
+      ({ server = '' }) => server.startsWith('late#'),
+      () => m1.open(Desk, 'late').wait(0),
     )
-    assert.deepEqual([call.atServer, call.error], [undefined, undefined])
-    await newsWith(({ outdated }) => outdated.includes('old'))
-    old.process.stdin?.end()
-    const { outdated } = await newsWith(({ ends }) =>
-      ends.some(({ member, how }) => member === call.server && how !== 'died'),
-    )
-    assert.deepEqual(outdated, [])
+    assert.equal(call.error, undefined)
+    late.process.stdin?.end()
+    await newsWith(({ ends }) => ends.some(({ member, how }) => member === call.server && how !== 'died'))
   })
 
   it('serves two consoles at once, and members stop recording when one is killed and the other not asked', async (context) => {

@@ -13,23 +13,19 @@ const stepsWordsMax = 250
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 const sections = read('CHANGELOG.md').split(/^## /m).slice(1)
 
-it('the changelog has a section for the package and for each earlier release, and no two share a version', () => {
+it('the changelog begins with the version of the package, which is that of no earlier release', () => {
   const { version } = JSON.parse(read('package.json')) as { version: string }
   const versions = [version, ...earlierReleases().map((release) => release.version)]
-  const titles = sections.map((section) => section.split('\n')[0])
-  assert.deepEqual(titles, versions)
+  assert.equal(sections[0]?.split('\n')[0], version)
   assert.equal(new Set(versions).size, versions.length)
   assert.ok(read(releasesPage).includes(`| ${version} | this one |`))
 })
 
-it('each release after the first begins with its upgrade steps, which are short', () => {
-  for (const section of sections.slice(0, -1)) {
-    const [title = '', steps = ''] = section.split('\n\n### ')
-    assert.match(title, /^[\d.]+$/)
-    assert.match(steps, /^Upgrade steps\n/, title)
-    const words = steps.split(/\s+/).filter((word) => /\w/.test(word))
-    assert.ok(words.length <= stepsWordsMax, `The steps of ${title} have ${words.length} words.`)
-  }
+it('the release begins with its upgrade steps, which are short', () => {
+  const [, steps = ''] = sections[0]?.split('\n\n### ') ?? []
+  assert.match(steps, /^Upgrade steps\n/)
+  const words = steps.split(/\s+/).filter((word) => /\w/.test(word))
+  assert.ok(words.length <= stepsWordsMax, `The steps have ${words.length} words.`)
 })
 
 it('only the table of releases names a commit', () => {

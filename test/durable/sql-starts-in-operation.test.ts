@@ -140,34 +140,27 @@ describe('a call in SQL', needsPostgres, () => {
   })
 
   it(
-    'is left alone by a member of 0.6.0, in whose schema it was installed, and so is a message behind it',
-    onlyIf(isCommit(commitOf('0.6.0')), 'in a whole clone'),
+    'takes effect after an upgrade, and so does a message behind it in its transaction',
+    onlyIf(isCommit(commitOf('0.7.0')), 'in a whole clone'),
     async () => {
       using folder = temporaryFolder()
       const earlier = (await import(
-        `${extractSources(commitOf('0.6.0'), folder.path)}/src/cardumen.ts`
+        `${extractSources(commitOf('0.7.0'), folder.path)}/src/cardumen.ts`
       )) as typeof Cardumen
       const options = { engine: server.newSystem(), home: folder.path, logger: quiet }
       const schema = new URL(options.engine).searchParams.get('schema') ?? ''
-      await using old = await earlier.join(options)
-      const work = earlier.defineWork('old', {
-        double: (value: number) => 2 * value,
-        ask: () => earlier.step.receive('answer', anything),
-      })
-      await old.serve(work)
       await using stack = new AsyncDisposableStack()
       const transaction = stack.adopt(new pg.Client(server.url), (client) => client.end())
       await transaction.connect()
       {
-        await using sender = await join(options)
-        await transaction.query(`begin; select ${schema}.start('old', 'ask', '[]', '{"key": "new"}')`)
-        await sender.runs.get('new').send('answer', 42, { transaction })
+        await using old = await earlier.join(options)
+        await old.serve(earlier.defineWork('desk', { ask: () => earlier.step.receive('answer', anything) }))
+        await transaction.query(`begin; select ${schema}.start('desk', 'ask', '[]', '{"key": "new"}')`)
+        await old.runs.get('new').send('answer', 42, { transaction })
       }
-      await transaction.query('commit')
-      await old.runs.cancel({ tag: 'none' })
-      assert.equal(await old.internals.member.engine.staging?.count(), 2)
-      assert.equal(await old.open(work).double(1), 2)
       await using current = await join(options)
+      await transaction.query('commit')
+      await current.serve(defineWork('desk', { ask: () => step.receive('answer', anything) }))
       assert.equal(await current.runs.get('new').result(), 42)
     },
   )

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { revision } from '../../src/base/identifiers.ts'
 import { prefixEnd } from '../../src/engines/etcd/kv-messages.ts'
-import { etcdFormat } from '../../src/engines/etcd/etcd-layout.ts'
+import { systemFormat } from '../../src/engines/system-format.ts'
 import { createAuthority, issueLeaf } from '../../src/node/hosts/certificates.ts'
 import { bytes, failsWith, keysUnder, textOf, WatchReader, within } from '../conformance/engine-assertions.ts'
 import { slow } from '../support/effort.ts'
@@ -12,7 +12,7 @@ import { EtcdRelay } from './fixtures/etcd-relay.ts'
 import { EtcdSystem } from './fixtures/etcd-system.ts'
 import { closedEndpoint, type Etcd, needsEtcd, slowWithEtcd, startEtcd } from './fixtures/etcd.ts'
 
-const record = { format: etcdFormat, systemId: 'a'.repeat(32), revisionOffset: 5_000 }
+const record = { format: systemFormat, systemId: 'a'.repeat(32), revisionOffset: 5_000 }
 const x = bytes('x')
 
 describe('opening a system in etcd', needsEtcd, () => {
@@ -46,7 +46,7 @@ describe('opening a system in etcd', needsEtcd, () => {
   })
 
   for (const [what, value, code] of [
-    ['data of a newer version', { format: etcdFormat + 1 }, 'state-newer'],
+    ['data of a newer version', { format: systemFormat + 1 }, 'state-newer'],
     ['a record of another program', 'hello', 'state-damaged'],
     ['another system under its prefix', { ...record, systemId: 'b'.repeat(32) }, 'state-damaged'],
     ['a system that was closed', { ...record, closed: 'It was moved.' }, 'state-in-use'],

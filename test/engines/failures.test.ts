@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
 import { openSqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts'
-import { formatVersion } from '../../src/engines/sqlite/sqlite-schema.ts'
+import { systemFormat } from '../../src/engines/system-format.ts'
 import { failsWith, textOf, within } from '../conformance/engine-assertions.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -80,9 +80,9 @@ describe('opening a state folder', () => {
   it('of a newer format is refused with state-newer, and left as it was', async () => {
     using folder = temporaryFolder()
     await (await openSqliteEngine({ folder: folder.path })).close()
-    changeFile(folder.path, `PRAGMA user_version = ${formatVersion + 1}`)
+    changeFile(folder.path, `PRAGMA user_version = ${systemFormat + 1}`)
     await failsWith(openSqliteEngine({ folder: folder.path }), 'state-newer')
-    changeFile(folder.path, `PRAGMA user_version = ${formatVersion}`)
+    changeFile(folder.path, `PRAGMA user_version = ${systemFormat}`)
     await (await openSqliteEngine({ folder: folder.path })).close()
   })
 

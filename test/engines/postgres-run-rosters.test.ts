@@ -2,23 +2,17 @@
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
-import { isCommit } from '../../scripts/test-imports.ts'
 import { listedLanesMax, rosterBytesMax, rosterEntriesMax } from '../../src/engines/postgres/runs/rosters-sql.ts'
 import { Comparison } from '../conformance/run-store-against-model.ts'
 import { hourMs, scopeOf } from '../conformance/run-store-bed.ts'
 import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
-import { isThorough, onlyIf } from '../support/effort.ts'
+import { isThorough } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
-import { commitOf } from '../support/releases.ts'
-import { temporaryFolder } from '../support/temporary-folder.ts'
-import { earlierOpener } from './fixtures/earlier-engine.ts'
 import { jobsOf } from './fixtures/job-shapes.ts'
 import { forcedRosters, holdSnapshot } from './fixtures/old-snapshot.ts'
 import { type Edit, editRoutine } from './fixtures/routines.ts'
 
-/** Its procedures stay in an upgraded schema, and keep no rosters. */
-const rosterless = commitOf('0.4.0')
 const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 12 : 3))
 const seedsPerBugMax = 40
 const steps = 150
@@ -162,21 +156,6 @@ describe('the rosters', needsPostgres, () => {
       await claimRuns(bed, count - 100)
     })
   }
-
-  it('miss no run that 0.4.0 starts or frees', onlyIf(isCommit(rosterless), 'in a whole clone'), async () => {
-    using folder = temporaryFolder()
-    const openOld = await earlierOpener(rosterless, folder.path)
-    await using bed = await forcedBed()
-    await using old = await openOld({ address: bed.address })
-    const dueMs = bed.nowMs() + 80_000
-    await bed.start({ parked: { queue: 'later', state: 'waiting', dueMs } })
-    await bed.claim()
-    await old.transact({ then: [], runs: [bed.creation('started')] })
-    assert.deepEqual(await bed.claim(), ['started'])
-    // A claim of 0.4.0 frees all due lanes of its work. If it takes nothing, it records no commit.
-    await bed.other.database.query('update @.lanes set wake_ms = null')
-    assert.deepEqual(await bed.claim({ nowMs: dueMs }), ['parked'])
-  })
 })
 
 async function claimRuns(bed: PostgresRunBed, count: number): Promise<void> {

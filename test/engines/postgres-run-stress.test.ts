@@ -1,23 +1,16 @@
 /** The run store's locks under concurrent requests. The conformance suite sends too few at once to find their bugs. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { isCommit } from '../../scripts/test-imports.ts'
 import { linesLock } from '../../src/engines/postgres/system/commit-order-sql.ts'
 import { expanded } from '../../src/engines/postgres/connection/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
-import { isThorough, onlyIf } from '../support/effort.ts'
+import { isThorough } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
-import { previousCommit } from '../support/releases.ts'
-import { temporaryFolder } from '../support/temporary-folder.ts'
-import { earlierOpener } from './fixtures/earlier-engine.ts'
 import { forcedRosters } from './fixtures/old-snapshot.ts'
 import { type Edit, editRoutine } from './fixtures/routines.ts'
 import { RunStress } from './fixtures/run-stress.ts'
 
-type Opener = typeof openPostgresEngine
-
-const neighbour = previousCommit()
-const current = [openPostgresEngine, openPostgresEngine, openPostgresEngine, openPostgresEngine]
+const engineCount = 4
 const jobsPerClient = isThorough ? 150 : 25
 const seedsPerBugMax = 8
 
@@ -55,11 +48,11 @@ describe('racing requests of runs', needsPostgres, () => {
   before(async () => (server = await TestPostgres.start({ settings: { deadlock_timeout: '1h' } })))
   after(() => server.close())
 
-  async function stress(seed: number, openers: readonly Opener[], edits: readonly Edit[] = []): Promise<void> {
+  async function stress(seed: number, edits: readonly Edit[] = []): Promise<void> {
     await using stack = new AsyncDisposableStack()
     const address = server.newSystem()
     const engines: PostgresEngine[] = []
-    for (const open of openers) engines.push(stack.use(await open({ address })))
+    while (engines.length < engineCount) engines.push(stack.use(await openPostgresEngine({ address })))
     const first = engines[0] as PostgresEngine
     for (const [routine, find, replace] of edits)
       await editRoutine(server, first, routine, find, expanded(replace, first.database.address.schema))
@@ -70,20 +63,13 @@ describe('racing requests of runs', needsPostgres, () => {
     await new RunStress(engines, { seed, jobsPerClient, sql: (text) => server.sql(text) }).run()
   }
 
-  it('keep limits and fences, never deadlock, and miss no ending or wake-up', () => stress(1, current))
+  it('keep limits and fences, never deadlock, and miss no ending or wake-up', () => stress(1))
 
-  it('do so with rosters', () => stress(3, current, forcedRosters))
-
-  it('do so beside engines of the previous release', onlyIf(isCommit(neighbour), 'in a whole clone'), async () => {
-    using folder = temporaryFolder()
-    const openOld = await earlierOpener(neighbour, folder.path)
-    await stress(2, [openOld, openOld, openPostgresEngine, openPostgresEngine])
-    if (isThorough) await stress(4, [openOld, ...current.slice(1)], forcedRosters)
-  })
+  it('do so with rosters', () => stress(3, forcedRosters))
 
   for (const [effect, violation, ...edits] of isThorough ? bugs : [])
     it(`fail if ${effect}`, () =>
       assert.rejects(async () => {
-        for (let seed = 1; seed <= seedsPerBugMax; seed++) await stress(seed, current, edits)
+        for (let seed = 1; seed <= seedsPerBugMax; seed++) await stress(seed, edits)
       }, violation))
 })

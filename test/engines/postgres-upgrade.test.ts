@@ -1,4 +1,4 @@
-/** The procedures in PostgreSQL have versions, and those of releases before 0.4.0 refuse once the format is raised. */
+/** The procedures in PostgreSQL have versions, and those of earlier releases refuse once the format is raised. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -8,13 +8,12 @@ import pg from 'pg'
 import { isCommit } from '../../scripts/test-imports.ts'
 import { root } from '../../scripts/tools.ts'
 import type { CardumenError } from '../../src/base/cardumen-error.ts'
-import { expanded, routinesVersion } from '../../src/engines/postgres/connection/database.ts'
+import { routinesVersion } from '../../src/engines/postgres/connection/database.ts'
 import { openPostgresEngine, type PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
-import { runTableNames } from '../../src/engines/postgres/runs/tables-sql.ts'
 import { routinesSql, upgradeScript } from '../../src/engines/postgres/postgres-schema.ts'
 import { PostgresTransfer } from '../../src/engines/postgres/postgres-transfer.ts'
 import { bytes, textOf } from '../conformance/engine-assertions.ts'
-import { onlyIf } from '../support/effort.ts'
+import { onlyIf, sample } from '../support/effort.ts'
 import { assertGolden } from '../support/golden.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { commitOf, previousCommit } from '../support/releases.ts'
@@ -24,11 +23,14 @@ import { earlierOpener } from './fixtures/earlier-engine.ts'
 import { indentedSql } from './fixtures/indented-sql.ts'
 import { offerOfAll, readyJob } from './fixtures/ready-job.ts'
 
-const release = commitOf('0.2.0')
-/** A commit with each version of the procedures. The second was never released. */
-const commits = [release, 'd81225af', commitOf('0.2.1'), commitOf('0.3.0')]
-/** Their procedures keep working beside the current ones. The schema of 0.4.0 lacks those. */
-const converted = { '0.4.0': commitOf('0.4.0'), 'the previous release': previousCommit() }
+const release = previousCommit()
+/** A commit with each version of the procedures, the latest first. The second version was never released. */
+const versions = sample(
+  [...['0.7.0', '0.6.0', '0.5.0', '0.4.0', '0.3.0', '0.2.1'].map(commitOf), 'd81225af', commitOf('0.2.0')].map(
+    (commit, index, all) => ({ commit, version: all.length - index }),
+  ),
+  3,
+)
 
 /** A staged row for an earlier release, which calls its partition a lane. */
 const rowOf = (id: string) => ({ id, partition: '', lane: '', value: bytes('x') })
@@ -53,8 +55,7 @@ describe(
     const openerOf = (commit: string): typeof openPostgresEngine => openers.get(commit) ?? assert.fail()
     before(async () => {
       const { path } = stack.use(temporaryFolder())
-      for (const commit of [...commits, ...Object.values(converted)])
-        openers.set(commit, await earlierOpener(commit, path))
+      for (const { commit } of versions) openers.set(commit, await earlierOpener(commit, path))
       openOld = openerOf(release)
       server = stack.use(await TestPostgres.start())
       // Every upgrade fires this trigger, which needs the path of the login.
@@ -77,8 +78,8 @@ describe(
       assert.equal((await engine.runs.claim(offerOfAll('worker'))).runs.length, 1)
     }
 
-    for (const [index, commit] of commits.entries())
-      it(`refuses every request of version ${index + 1}, and keeps a start whose transaction was open`, async () => {
+    for (const { commit, version } of versions)
+      it(`refuses every request of version ${version}, and keeps a start whose transaction was open`, async () => {
         const address = server.newSystem()
         await using stack = new AsyncDisposableStack()
         const open = async (): Promise<PostgresEngine> => stack.use(await openerOf(commit)({ address }))
@@ -92,7 +93,7 @@ describe(
         await stager.staging.addIn(client, rowOf('accepted'))
         await server.sql(upgradeScript(writer.database.address.schema))
         await client.query('commit; begin')
-        const refusal = /converted for Cardumen 0\.4\.0/
+        const refusal = /converted for a newer release/
         await assert.rejects(stager.staging.addIn(client, rowOf('in a transaction')), refusal)
         await assert.rejects(stager.staging.add(rowOf('alone')), refusal)
         await assert.rejects(reader.get('k'), refusal)
@@ -106,8 +107,8 @@ describe(
         await assertWorks(engine, written)
       })
 
-    for (const [index, commit] of commits.entries())
-      it(`refuses a write of version ${index + 1} that waits for the upgrade to commit`, async () => {
+    for (const { commit, version } of versions)
+      it(`refuses a write of version ${version} that waits for the upgrade to commit`, async () => {
         const address = server.newSystem()
         await using old = await openerOf(commit)({ address })
         await old.put('k', bytes('before'))
@@ -124,64 +125,77 @@ describe(
         assert.equal(await textOf(engine, 'k'), 'before')
       })
 
-    for (const [name, commit] of Object.entries(converted))
-      it(`an engine of ${name} continues and starts again after an upgrade, which waits for no writer or vacuum`, async () => {
-        const address = server.newSystem()
-        await using old = await openerOf(commit)({ address })
-        await using stack = new AsyncDisposableStack()
-        const client = new pg.Client(server.url)
-        await client.connect()
-        stack.defer(() => client.end())
-        const tables = expanded([...runTableNames, '@.kv', '@.leases'].join(), old.database.address.schema)
-        await client.query(`begin; lock table ${tables} in row exclusive mode; analyze`)
-        await old.staging.addIn(client, rowOf('open'))
-        await using engine = await openPostgresEngine({ address })
-        await client.query('commit')
-        await assertWorks(engine, 0)
-        await using restarted = await openerOf(commit)({ address })
-        for (const [key, starter, worker] of [
-          ['a', old, engine],
-          ['b', engine, old],
-          ['c', engine, restarted],
-        ] as const) {
-          const put = { ...readyJob, facts: { ...readyJob.facts, queue: '' }, input: bytes(key) }
-          await starter.transact({ then: [], runs: [{ key, ifVersion: 0, put }] })
-          const { runs } = await worker.runs.claim(offerOfAll('worker'))
-          assert.deepEqual(
-            runs.map(({ input }) => Buffer.from(input).toString()),
-            [key],
-          )
-        }
-      })
-
-    it('the previous release installs its procedures while this one does, and both work', async () => {
+    it('refuses every request of runs, also one that waits for the upgrade to commit', async () => {
       const address = server.newSystem()
-      await using oldest = await openerOf(converted['0.4.0'])({ address })
       await using stack = new AsyncDisposableStack()
-      const client = new pg.Client(server.url)
+      const open = async (): Promise<PostgresEngine> => stack.use(await openOld({ address }))
+      const [starter, claimer, limiter] = [await open(), await open(), await open()]
+      const start = (key: string) => starter.transact({ then: [], runs: [{ key, ifVersion: 0, put: readyJob }] })
+      await start('before')
+      await claimer.put('worker', bytes('x'))
+      const client = stack.adopt(new pg.Client(server.url), (each) => each.end())
       await client.connect()
-      stack.defer(() => client.end())
-      await client.query(upgradeScript(oldest.database.address.schema).replace(/commit;$/, ''))
-      const opening = openerOf(previousCommit())({ address })
-      await until(async () => (await server.sql('select from pg_locks where not granted')).length > 0)
+      await client.query(upgradeScript(starter.database.address.schema).replace(/commit;$/, ''))
+      const requests = [
+        start('after'),
+        claimer.runs.claim(offerOfAll('worker')),
+        limiter.runs.changeQueue('q', { kind: 'pause', untilMs: Number.MAX_SAFE_INTEGER }),
+      ]
+      const refusals = requests.map((each) => assert.rejects(each, /converted for a newer release/))
+      const waiting = async () => (await server.sql('select from pg_locks where not granted')).length
+      await until(async () => (await waiting()) === requests.length)
       await client.query('commit')
-      await using previous = await opening
+      await Promise.all(refusals)
       await using engine = await openPostgresEngine({ address })
-      await assertWorks(engine, await previous.put('k', bytes('x')))
-      assert.deepEqual([await textOf(engine, 'k'), await textOf(previous, 'worker')], ['x', 'x'])
+      const { runs } = await engine.runs.claim(offerOfAll('worker'))
+      assert.deepEqual(
+        runs.map(({ key }) => key),
+        ['before'],
+      )
     })
 
-    it('the SQL of an upgrade shuts a member out only if it was asked to', async () => {
+    it('calls from SQL succeed before, during and after an upgrade, which waits for none of their transactions', async () => {
+      const address = server.newSystem()
+      await using old = await openOld({ address })
+      const { schema } = old.database.address
+      await old.put('durable/declaration/"work:shop"/row', bytes('x'))
+      await using stack = new AsyncDisposableStack()
+      const connect = async (): Promise<pg.Client> => {
+        const client = stack.adopt(new pg.Client(server.url), (each) => each.end())
+        await client.connect()
+        return client
+      }
+      const [long, busy, administrator] = [await connect(), await connect(), await connect()]
+      let count = 0
+      const call = async (client: pg.Client): Promise<void> => {
+        await client.query(`select ${schema}.start('shop', 'order'), ${schema}.send('key', 'name')`)
+        count += 2
+      }
+      await long.query('begin')
+      await call(long)
+      await administrator.query(upgradeScript(schema).replace(/commit;$/, ''))
+      await Promise.all([call(long), call(busy)])
+      await administrator.query('commit')
+      await call(long)
+      // A call that has entered the earlier body of "start" goes on to the routines of its version.
+      await busy.query(`select ${schema}.check_json_8('x', '1'), ${schema}.check_options_8('{}'),
+        ${schema}.stage_call_8('${schema}.send(text, text, jsonb)', 'send-json', 'x', '{}')`)
+      count++
+      await long.query('commit')
+      await call(busy)
+      await using engine = await openPostgresEngine({ address })
+      assert.equal(await engine.staging.count(), count)
+    })
+
+    it('the SQL of an upgrade fails beside a member, and changes nothing', async () => {
       await using old = await openOld({ address: server.newSystem() })
-      const lease = await old.grantLease({ ttlMs: 60_000 })
-      await assert.rejects(server.sql(upgradeScript(old.database.address.schema)), /cardumen convert --sql/)
+      await old.grantLease({ ttlMs: 60_000 })
+      await assert.rejects(server.sql(upgradeScript(old.database.address.schema)), /Members of an earlier release/)
       await old.put('k', bytes('x'))
-      await server.sql(upgradeScript(old.database.address.schema, true))
-      await lease.ended
     })
 
-    for (const [index, commit] of commits.entries())
-      it(`the SQL of an upgrade from version ${index + 1} changes nothing when it runs again`, async () => {
+    for (const { commit, version } of versions)
+      it(`the SQL of an upgrade from version ${version} changes nothing when it runs again`, async () => {
         const address = server.newSystem()
         await using old = await openerOf(commit)({ address })
         const upgrade = async (): Promise<readonly { proname: string }[]> => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { join as joinPath } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { defineService, join, type System } from '../../src/cardumen.ts'
-import { etcdFormat } from '../../src/engines/etcd/etcd-layout.ts'
+import { systemFormat } from '../../src/engines/system-format.ts'
 import { EtcdRelay } from '../engines/fixtures/etcd-relay.ts'
 import { EtcdSystem } from '../engines/fixtures/etcd-system.ts'
 import { type Etcd, slowWithEtcd, startEtcd } from '../engines/fixtures/etcd.ts'
@@ -42,7 +42,7 @@ describe('members on etcd', slowWithEtcd, () => {
 
   it('call each other and use the directory after a trillion revisions', async () => {
     await using stored = new EtcdSystem(etcd)
-    const record = { format: etcdFormat, systemId: 'ab'.repeat(16), revisionOffset: 1e12 }
+    const record = { format: systemFormat, systemId: 'ab'.repeat(16), revisionOffset: 1e12 }
     await stored.rawPut(stored.layout.system, JSON.stringify(record))
     await using a = await memberOn('a', stored)
     await using b = await memberOn('b', stored)

@@ -15,24 +15,17 @@ const mails = defineWork('mails', {
   },
 })
 
-for (const [tags, warned] of [
-  [{ command: 'worker' }, ['command']],
-  [{ command: 'mount', daemon: 1 }, ['command', 'daemon']],
-  [{ daemon: 1, threads: 8 }, ['daemon']],
-  [{ role: 'daemon', disk: 'cache', lent: 1, supervisor: 'm1' }, []],
+for (const tags of [
+  { command: 'worker' },
+  { command: 'mount', daemon: 1 },
+  { daemon: 1, threads: 8 },
+  { role: 'daemon', disk: 'cache', lent: 1, supervisor: 'm1' },
 ] as const) {
   it(`a program with the tags ${JSON.stringify(tags)} is a program`, async () => {
     await using sandbox = new Sandbox()
-    const logged = { warn: [] as string[], error: [] as string[] }
-    const logger = {
-      warn: (text: unknown) => void logged.warn.push(String(text)),
-      error: (text: unknown) => void logged.error.push(String(text)),
-    }
+    const logged = [] as unknown[]
+    const logger = { warn: () => undefined, error: (text: unknown) => void logged.push(text) }
     await using system = await join({ home: sandbox.home, name: 'shop', tags, logger })
-    assert.deepEqual(
-      logged.warn.flatMap((text) => /The tag "(\w+)"/.exec(text)?.[1] ?? []),
-      warned,
-    )
 
     await using observer = await joinAsCommand('status', { home: sandbox.home })
     const [entry, ...others] = membersOf(observer)
@@ -44,18 +37,14 @@ for (const [tags, warned] of [
     await system.serve(mails)
     const run = await system.open(mails).send.with({ attempts: 1 }).start()
     await assert.rejects(run.result(), /refuses/)
-    await until(() => logged.error.length > 0, 'the failure is logged')
+    await until(() => logged.length > 0, 'the failure is logged')
   })
 }
 
 it('the member of a console can stay out of the lists, and is still a program', async () => {
   await using sandbox = new Sandbox()
-  const logged: unknown[] = []
-  const log = (text: unknown) => void logged.push(text)
-  const logger = { warn: log, error: log }
-  await using system = await join({ home: sandbox.home, tags: { command: 'console' }, logger })
+  await using system = await join({ home: sandbox.home, tags: { command: 'console' } })
   assert.deepEqual([membersOf(system), system.members().map(roleOf)], [[], ['program']])
-  assert.doesNotMatch(logged.join(), /The tag/)
 })
 
 it('a program cannot give itself a role', async () => {
@@ -67,7 +56,7 @@ it('a program cannot give itself a role', async () => {
   )
 })
 
-it('the tags of the product tell 0.6.0 the same role as the row', async () => {
+it('daemons, mounts and commands have tags by which a program can select them', async () => {
   await using sandbox = new Sandbox()
   await using daemon = await joinAsDaemon({ home: sandbox.home, name: 'a', tags: { threads: 2 } })
   await using _mount = await joinAsCommand('mount', { home: sandbox.home, name: 'b' })
@@ -75,11 +64,11 @@ it('the tags of the product tell 0.6.0 the same role as the row', async () => {
   await until(() => daemon.members().length === 3, 'all have joined')
   const entries = daemon.members().toSorted((left, right) => left.id.localeCompare(right.id))
   assert.deepEqual(
-    entries.map((entry) => [roleOf(entry), roleOf({ tags: entry.tags }), entry.tags]),
+    entries.map((entry) => [roleOf(entry), entry.tags]),
     [
-      ['daemon', 'daemon', { daemon: 1, threads: 2 }],
-      ['mount', 'mount', { command: 'mount' }],
-      ['command', 'command', { command: 'work runs' }],
+      ['daemon', { daemon: 1, threads: 2 }],
+      ['mount', { command: 'mount' }],
+      ['command', { command: 'work runs' }],
     ],
   )
 })

@@ -1,14 +1,13 @@
 /**
- * Rolls two hosts forwards and back, and one forwards again, under a load of files and sweeps. In each direction, one host
- * stops in order, and the other gets `kill -9` and returns with the other release. So each release serves the directory to
- * a mount of the other.
+ * Upgrades two hosts with one stop, under a load of files and a sweep. One host stops in order, and the other gets
+ * `kill -9` with unsaved bytes in its spool.
  */
 import assert from 'node:assert/strict'
 import { canBuildLab, Lab } from '../package/fixtures/week/lab.ts'
 import { until } from '../support/until.ts'
 import { Dependents } from './dependents.ts'
 import { FileLoad } from './file-load.ts'
-import { Host, type Release } from './host.ts'
+import { Host } from './host.ts'
 import { SharedFolder } from './shared-folder.ts'
 import { SweepLoad } from './sweep-load.ts'
 
@@ -28,38 +27,28 @@ export async function upgradeHosts(installed: string, engine: 'SQLite' | 'Postgr
   const sweeps = new SweepLoad(shared)
   const dependents = new Dependents(shared)
 
-  async function replace(host: Host, signal: 'TERM' | 'KILL', release: Release): Promise<void> {
-    const other = host === a ? b : a
-    console.log(`On ${engine}, ${host.name} gets SIG${signal}, and returns with the ${release} release.`)
-    await sweeps.begin(other)
-    await files.stop(host, signal === 'KILL')
-    const unsaved = signal === 'KILL' ? await writeWithoutClosing(host) : undefined
-    sweeps.excuse(host)
-    await host.stop(signal)
-    await host.start(release)
-    files.start(host)
-    if (unsaved !== undefined) await untilStored(other, unsaved)
-    await files.settle()
-    await sweeps.finish([a, b])
-  }
-
   for (const host of [a, b]) {
     await host.start('previous')
     files.start(host)
   }
   await a.run(`mkdir ${a.mountPoint}/study`)
   await files.settle()
-  await replace(b, 'TERM', 'current')
-  await assertNamesOlderMembers(b)
-  await assertSharesLinks(b, a)
-  await assertWarmMountFollows(b, a)
-  await replace(a, 'KILL', 'current')
-  await replace(b, 'TERM', 'previous')
-  await assertSharesLinks(b, a)
-  await assertWarmMountFollows(a, b)
+  await a.run(`cd ${a.mountPoint}; mkdir links; cd links; echo old >first; ln first second; ln first gone`)
   await dependents.submit(a)
-  await replace(a, 'KILL', 'previous')
-  await replace(b, 'TERM', 'current')
+  await sweeps.begin(a)
+
+  for (const host of [a, b]) await files.stop(host, host === a)
+  const unsaved = await writeWithoutClosing(a)
+  for (const host of [a, b]) sweeps.excuse(host)
+  await b.stop('TERM')
+  await a.stop('KILL')
+  for (const host of [a, b]) await host.start('current')
+
+  for (const host of [a, b]) files.start(host)
+  await untilStored(b, unsaved)
+  await files.settle()
+  await sweeps.finish([a, b])
+  await assertKeepsLinks(a, b)
   await dependents.finish(b)
   for (const host of [a, b]) await files.stop(host)
   sweeps.audit()
@@ -80,32 +69,8 @@ function untilStored(host: Host, name: string): Promise<void> {
   return until(async () => (await host.run(`cat ${host.mountPoint}/${name}`)) === name, `${name} is stored`)
 }
 
-/** The other host has a daemon and a mount of the previous release. */
-async function assertNamesOlderMembers(host: Host): Promise<void> {
-  assert.match(await host.run('cardumen status'), /^Not yet upgraded to .*: (a\.)?m1, mount-/m)
-}
-
-/** The reader answers for an unchanged tree from memory. A time may show two seconds late, and nothing may wait for the recheck. */
-async function assertWarmMountFollows(reader: Host, writer: Host): Promise<void> {
-  const folder = `warm-on-${reader.name}`
-  const look = `cd ${reader.mountPoint}/${folder}; find * | sort; stat -c '%a %Y' file inner; cat file`
-  const change = (line: string): Promise<string> => writer.run(`cd ${writer.mountPoint}/${folder}; ${line}`)
-  await writer.run(`mkdir -p -m 755 ${writer.mountPoint}/${folder}/inner`)
-  await change('echo old >file; touch gone')
-  await reader.run(`${look}; ${look}`)
-  await change('echo newer >file; chmod 600 file; mv gone inner/moved; touch -d @1000 file inner')
-  assert.equal(await reader.run(`sleep 3; ${look}`), 'file\ninner\ninner/moved\n600 1000\n755 1000\nnewer\n')
-  // These change no name.
-  await change('chmod 700 inner; touch -d @2000 file inner')
-  assert.match(await reader.run(`sleep 3; ${look}`), /^600 2000\n700 2000$/m)
-}
-
-async function assertSharesLinks(linker: Host, other: Host): Promise<void> {
-  const folder = `links-by-${linker.release}`
-  await linker.run(
-    `cd ${linker.mountPoint}; mkdir ${folder}; cd ${folder}; echo old >first; ln first second; ln first gone`,
-  )
-  await other.run(`cd ${other.mountPoint}/${folder}; echo new >second; rm gone`)
-  const read = (): Promise<string> => linker.run(`cd ${linker.mountPoint}/${folder}; grep '' * || true`)
+async function assertKeepsLinks(reader: Host, writer: Host): Promise<void> {
+  await writer.run(`cd ${writer.mountPoint}/links; echo new >second; rm gone`)
+  const read = (): Promise<string> => reader.run(`cd ${reader.mountPoint}/links; grep '' * || true`)
   await until(async () => (await read()) === 'first:new\nsecond:new\n', 'both names of a file have its new bytes')
 }

@@ -33,8 +33,8 @@ export class Host {
   }
 
   /** Runs a line of the shell, in which `cardumen` is that of the release. */
-  run(line: string, release = this.release): Promise<string> {
-    return this.terminal.run(withRelease(release, line))
+  run(line: string): Promise<string> {
+    return this.terminal.run(withRelease(this.release, line))
   }
 
   async start(release: Release): Promise<void> {

@@ -1,4 +1,4 @@
-/** Each release leaves runs in every state, by a crash and by a close, and the other finishes them (`fixtures/states.ts`). */
+/** The previous release leaves runs in every state, by a crash and by a close, and this one finishes them (`fixtures/states.ts`). */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { fieldOf } from '../../src/base/thrown.ts'
 import { TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
-import { type Release, releases } from './host.ts'
+import type { Release } from './host.ts'
 
 const lifeMsMax = 300_000
 
@@ -16,19 +16,18 @@ const lifeMsMax = 300_000
  */
 export async function continueRuns(installed: string, engine: 'SQLite' | 'PostgreSQL'): Promise<string> {
   await using database = engine === 'PostgreSQL' ? await TestPostgres.start() : undefined
-  for (const first of releases)
-    for (const end of ['crash', 'close']) {
-      using home = temporaryFolder()
-      const env = { ...process.env, CARDUMEN_HOME: home.path, CARDUMEN_ENGINE: database?.newSystem() }
-      const live = (release: Release, ...words: readonly string[]): Promise<unknown> =>
-        promisify(execFile)(process.execPath, [join(installed, release, 'fixtures/states.ts'), ...words], {
-          env,
-          timeout: lifeMsMax,
-        })
-      await live(first, 'first', end).catch((error: object) => {
-        if (end !== 'crash' || fieldOf(error, 'signal') !== 'SIGKILL') throw error
+  for (const end of ['crash', 'close']) {
+    using home = temporaryFolder()
+    const env = { ...process.env, CARDUMEN_HOME: home.path, CARDUMEN_ENGINE: database?.newSystem() }
+    const live = (release: Release, ...words: readonly string[]): Promise<unknown> =>
+      promisify(execFile)(process.execPath, [join(installed, release, 'fixtures/states.ts'), ...words], {
+        env,
+        timeout: lifeMsMax,
       })
-      await live(first === 'previous' ? 'current' : 'previous', 'second', end)
-    }
-  return 'forwards and back, after a crash and after a close'
+    await live('previous', 'first', end).catch((error: object) => {
+      if (end !== 'crash' || fieldOf(error, 'signal') !== 'SIGKILL') throw error
+    })
+    await live('current', 'second', end)
+  }
+  return 'after a crash and after a close'
 }

@@ -1,11 +1,12 @@
-/** Sweeps of both releases, which are under way while a host is replaced. Their items run `fixtures/item.sh`. */
+/** Two sweeps, which are under way during the upgrade. Their items run `fixtures/item.sh`. */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { until } from '../support/until.ts'
-import { type Host, releases } from './host.ts'
+import type { Host } from './host.ts'
 import { append, type Entry, readLedger, violations } from './ledger.ts'
 import type { SharedFolder } from './shared-folder.ts'
 
+const names = ['one', 'two']
 const itemsPerSweep = 8
 /** Two sweeps want three each. So both have items on cores, and the second also has some in the queue. */
 const cores = 4
@@ -14,7 +15,6 @@ const phaseMsMax = 180_000
 export class SweepLoad {
   readonly #shared: SharedFolder
   readonly #ledger: string
-  #round = 0
 
   constructor(shared: SharedFolder) {
     this.#shared = shared
@@ -25,19 +25,16 @@ export class SweepLoad {
     return readLedger(this.#ledger)
   }
 
-  /** Submits a sweep with each release. Resolves when items hold all cores, which they do until `finish`. */
+  /** Resolves when items hold all cores, which they do until `finish`. */
   async begin(host: Host): Promise<void> {
-    const start = this.entries().length
-    this.#round++
     this.#shared.create('closed')
-    for (const release of this.#round % 2 === 0 ? releases : releases.toReversed()) {
-      const name = `${release}${this.#round}`
+    for (const name of names) {
       const options = `--name ${name} -n ${itemsPerSweep} --at-once 3 --cores 1 --in /study --output ${name}-{}.output`
       const item = `sh /opt/current/fixtures/item.sh ${this.#shared.pathInLab} ${name}`
-      await host.run(`cardumen exec --detach ${options} -- ${item}`, release)
-      for (const id of idsOf(name)) append(this.#ledger, { kind: 'accepted', id, by: release })
+      await host.run(`cardumen exec --detach ${options} -- ${item}`)
+      for (const id of idsOf(name)) append(this.#ledger, { kind: 'accepted', id, by: host.release })
     }
-    const begun = (): readonly Entry[] => this.entries().filter(({ kind }, at) => at >= start && kind === 'began')
+    const begun = (): readonly Entry[] => this.entries().filter(({ kind }) => kind === 'began')
     await until(() => Promise.resolve(begun().length >= cores), 'items hold all cores', phaseMsMax)
   }
 
@@ -46,13 +43,12 @@ export class SweepLoad {
     append(this.#ledger, { kind: 'killed', by: host.daemon })
   }
 
-  /** Each release waits for the sweep of the other, and each mount reads the files of both. */
+  /** Each mount reads the files of both sweeps. */
   async finish(hosts: readonly [Host, Host]): Promise<void> {
     rmSync(`${this.#shared.path}/closed`)
-    for (const release of releases) {
-      const name = `${release}${this.#round}`
+    for (const name of names) {
       const wait = `timeout ${phaseMsMax / 1_000} cardumen wait ${name} || { cardumen ps ${name}; cardumen status; exit 1; }`
-      await hosts[0].run(wait, release === 'previous' ? 'current' : 'previous')
+      await hosts[0].run(wait)
       for (const host of hosts) {
         const read = `cd ${host.mountPoint}/study; for n in $(seq ${itemsPerSweep}); do cat ${name}-$n.result ${name}-$n.output; done`
         assert.equal(
@@ -64,16 +60,7 @@ export class SweepLoad {
   }
 
   audit(): void {
-    const entries = this.entries()
-    assert.deepEqual(violations(entries), [])
-    for (const submitter of releases)
-      for (const executor of releases)
-        assert.ok(
-          entries.some(
-            (each) => each.kind === 'ended' && each.id.startsWith(submitter) && each.by.startsWith(executor),
-          ),
-          `No item from the ${submitter} release has ended on the ${executor} one.`,
-        )
+    assert.deepEqual(violations(this.entries()), [])
   }
 }
 

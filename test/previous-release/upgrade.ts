@@ -1,6 +1,6 @@
 /**
- * Rolls a busy system forwards, back and forwards again, while a process of each release crashes. Each process runs `fixtures/application.ts` on the
- * installed package of its release, and both starts and executes work.
+ * Upgrades a busy system with one stop, in which one process crashes and another closes. Each process runs
+ * `fixtures/application.ts` on the installed package of its release, and both starts and executes work.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
@@ -12,6 +12,7 @@ import { TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
 import { append, type Entry, readLedger, unfinished, violations } from './ledger.ts'
+import { Trigger } from './trigger.ts'
 
 /** A path for each of the two releases. */
 interface Paths {
@@ -32,25 +33,24 @@ const phaseMsMax = 120_000
 export async function upgradeApplication(installed: string, engine: 'SQLite' | 'PostgreSQL'): Promise<string> {
   await using database = engine === 'PostgreSQL' ? await TestPostgres.start() : undefined
   using fleet = new Fleet({ previous: join(installed, 'previous'), current: join(installed, 'current') }, database?.url)
-  await upgrade(fleet)
+  await upgrade(fleet, database)
   return `${fleet.entries().filter(({ kind }) => kind === 'ended').length} executions`
 }
 
-async function upgrade(fleet: Fleet): Promise<void> {
-  const first = await fleet.start('previous')
-  const upgraded = await fleet.start('current')
+async function upgrade(fleet: Fleet, database: TestPostgres | undefined): Promise<void> {
+  const [closing, crashing] = [await fleet.start('previous'), await fleet.start('previous')]
+  await using trigger = database && (await Trigger.start(database.url, fleet.ledger))
+  await assert.rejects(fleet.command('current', 'work', 'runs'), /release-mismatch/)
   await fleet.command('previous', 'work', 'runs')
-  await fleet.command('current', 'work', 'runs')
+  await fleet.stop(closing)
   await fleet.untilHeld()
-  await fleet.kill(first)
+  await fleet.kill(crashing)
 
-  const rolledBack = await fleet.start('previous')
-  await fleet.untilHeld()
-  await fleet.kill(upgraded)
+  const [first, last] = await Promise.all([fleet.start('current'), fleet.start('current')])
+  await assert.rejects(fleet.command('previous', 'work', 'runs'), /state-newer/)
   await fleet.workOffChores()
-
-  const last = await fleet.start('current')
-  await fleet.stop(rolledBack)
+  await trigger?.stop()
+  await fleet.stop(first)
   await fleet.stop(last, 'audit')
   assert.deepEqual(violations(fleet.entries()), [])
   assert.deepEqual(
@@ -62,7 +62,7 @@ async function upgrade(fleet: Fleet): Promise<void> {
 /** The processes of one system. Each change resolves when all of them have made progress after it. */
 class Fleet {
   readonly #folder = temporaryFolder()
-  readonly #ledger = join(this.#folder.path, 'ledger')
+  readonly ledger: string = join(this.#folder.path, 'ledger')
   readonly #serving = new Map<string, ChildProcess>()
   readonly #started: ChildProcess[] = []
   readonly #projects: Paths
@@ -71,11 +71,11 @@ class Fleet {
   constructor(projects: Paths, engine: string | undefined) {
     this.#projects = projects
     this.#engine = engine
-    writeFileSync(this.#ledger, '')
+    writeFileSync(this.ledger, '')
   }
 
   entries(): readonly Entry[] {
-    return readLedger(this.#ledger)
+    return readLedger(this.ledger)
   }
 
   untilHeld(): Promise<void> {
@@ -84,7 +84,7 @@ class Fleet {
       this.entries()
         .slice(start)
         .some(({ kind }) => kind === 'held')
-    return until(() => Promise.resolve(hasHeld()), 'jobs are held while both releases serve', phaseMsMax)
+    return until(() => Promise.resolve(hasHeld()), 'jobs are held', phaseMsMax)
   }
 
   async command(release: keyof Paths, ...words: readonly string[]): Promise<void> {
@@ -95,7 +95,7 @@ class Fleet {
   async workOffChores(): Promise<void> {
     for (let call = 1; unfinished(this.entries()).some((id) => id.startsWith('chore')); call++) {
       assert.ok(call <= 5, 'The workers on demand have left chores.')
-      const words = [application, `on-demand-${call}`, this.#ledger, 'on-demand']
+      const words = [application, `on-demand-${call}`, this.ledger, 'on-demand']
       await promisify(execFile)(process.execPath, words, this.#optionsOf('current'))
     }
     await this.#progress('the workers on demand')
@@ -103,7 +103,7 @@ class Fleet {
 
   async start(release: keyof Paths): Promise<string> {
     const name = `${release}-${this.#started.length + 1}`
-    const child = spawn(process.execPath, [application, name, this.#ledger], {
+    const child = spawn(process.execPath, [application, name, this.ledger], {
       ...this.#optionsOf(release),
       stdio: ['pipe', 'inherit', 'inherit'],
     })
@@ -122,7 +122,7 @@ class Fleet {
   }
 
   async kill(name: string): Promise<void> {
-    append(this.#ledger, { kind: 'killed', by: name })
+    append(this.ledger, { kind: 'killed', by: name })
     this.#remove(name).kill('SIGKILL')
     await this.#progress(`the crash of ${name}`)
   }
@@ -159,7 +159,7 @@ class Fleet {
       )
     for (const name of this.#serving.keys()) {
       for (const load of loads) await wait(name, 'confirmed', load)
-      if (this.#engine !== undefined && name.startsWith('current')) await wait(name, 'confirmed', 'sql')
+      if (this.#engine !== undefined) await wait(name, 'confirmed', 'sql')
       await wait(name, 'ended', 'job')
     }
   }

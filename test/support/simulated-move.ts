@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { chunksOf } from '../../src/base/chunks.ts'
+import { systemFormat } from '../../src/engines/system-format.ts'
 import { batchesOf, type Snapshot, withRuns } from '../../src/engines/engine-snapshot.ts'
 import { readBackup } from '../../src/engines/sqlite/state-backup.ts'
 import { writeSnapshot } from '../../src/engines/sqlite/state-snapshot.ts'
@@ -53,7 +54,7 @@ async function snapshotOf(system: System): Promise<Snapshot> {
   const holding = (entries: readonly Entry[]): Snapshot => ({
     systemId: engine.systemId,
     revision,
-    isEarlier: false,
+    format: systemFormat,
     rowCount: entries.length,
     rows: (prefix = '') => entries.filter(({ key }) => key.startsWith(prefix)),
     get: (wanted) => entries.find(({ key }) => key === wanted),

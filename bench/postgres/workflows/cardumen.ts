@@ -10,7 +10,7 @@ const cardumen = (await import(
   pathToFileURL(`${tree}/src/cardumen.ts`).href
 )) as typeof import('../../../src/cardumen.ts')
 const { defineWork, join, step } = cardumen
-const declaresSteps = tree === root ? cardumen.declaresSteps : <Function>(each: Function): Function => each
+const { declaresSteps } = cardumen
 
 async function threeSteps(input: number): Promise<number> {
   const first = await step('first', () => input + 1)

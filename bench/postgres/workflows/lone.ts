@@ -1,9 +1,10 @@
-/** What one workflow at a time costs beside two idle workers, and what it cost in an earlier release. */
+/** What one workflow at a time costs beside two idle workers, and what it cost in the previous release. */
 import { mkdtempSync } from 'node:fs'
+import { earlierReleases, type Release } from '../../../scripts/releases.ts'
 import { isCommit } from '../../../scripts/test-imports.ts'
 import { root } from '../../../scripts/tools.ts'
 import { PostgresProxy } from '../../../test/support/postgres-proxy.ts'
-import { commitOf, extractSources } from '../../../test/support/releases.ts'
+import { extractSources } from '../../../test/support/releases.ts'
 import { figure } from '../../harness/figure.ts'
 import { Remote } from '../../harness/remote.ts'
 import { interleave, type Rounds } from '../../harness/rounds.ts'
@@ -15,7 +16,7 @@ import type { Setup } from './contender.ts'
 const FULL = { warmUp: 500, runs: 200 }
 const QUICK = { warmUp: 50, runs: 50 }
 const FAR_MS = 1
-const EARLIER = '0.6.0'
+const { version: EARLIER, commit: earlierCommit } = earlierReleases()[0] as Release
 
 interface Cost {
   readonly requests: number
@@ -45,8 +46,8 @@ export async function measureLoneWorkflows(context: Context): Promise<SuiteResul
   }
   const ours = await startSystem(root)
   const samplers: Record<string, Sampler> = { plain: ours('threeSteps'), declared: ours('declaredSteps') }
-  const hasEarlier = isCommit(commitOf(EARLIER))
-  if (hasEarlier) samplers[EARLIER] = (await startSystem(extractSources(commitOf(EARLIER), folder)))('threeSteps')
+  const hasEarlier = isCommit(earlierCommit)
+  if (hasEarlier) samplers[EARLIER] = (await startSystem(extractSources(earlierCommit, folder)))('threeSteps')
 
   const measure = (): Promise<Rounds<Cost>> =>
     interleave(Object.keys(samplers), effort.rounds, progress, (name) => (samplers[name] as Sampler)(runs))
@@ -83,6 +84,6 @@ function rowsOf(rounds: Rounds<Cost>, where: string): Row[] {
     requests('plain', { atMost: 9.6 }),
     requests('declared', { atMost: 8.6, goal: 8.4 }),
     time('plain', { atMost: 1.1 }),
-    time('declared', { atMost: 1, goal: 0.75 }),
+    time('declared', { atMost: 1.1 }),
   ]
 }

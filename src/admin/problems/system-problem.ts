@@ -71,7 +71,7 @@ const kinds = {
   'state-older': [
     'warning',
     () => 'The system is not converted to this release yet',
-    'Stop its members, take a backup, and start this release. Or shut them out with "cardumen convert --backup FILE".',
+    'Stop its members, take a backup, and start this release.',
   ],
   'database-unconfirmed': [
     'warning',

@@ -9,7 +9,7 @@ import { personOf } from '../../services/detached/interface.ts'
 import type { System } from '../../services/system.ts'
 import { confirmIfWatched, mayAsk } from '../shell/question.ts'
 import { isProcessOf, stateText } from './detached.ts'
-import { isColleague, noteColleague, personOfProcess } from './program-owners.ts'
+import { isColleague, noteColleague } from './program-owners.ts'
 
 /**
  * @param wanted - a process id, `PID@MEMBER` or a file name.
@@ -25,7 +25,7 @@ export async function chosenProcess(system: System, wanted: string, namesake?: D
   const detached = byId.length + byName.length > 0 ? await listDetached(system, true) : []
   const personFor = (each: ListedProgram): string | undefined => {
     const known = detached.find((other) => !other.hasEnded && isProcessOf(other, each))
-    return known === undefined ? personOfProcess(system, each) : personOf(known.program)
+    return known === undefined ? each.info.person : personOf(known.program)
   }
   const own = byName.filter((each) => personFor(each) === personName())
   const isOwnName =

@@ -1,14 +1,10 @@
-/**
- * Warns of the parts of a submission that will have no effect, since `a{1}` is also a valid pattern. It refuses only a
- * script that would get no value for a variable of ours.
- */
+/** Warns of the parts of a submission that will have no effect, since `a{1}` is also a valid pattern. */
 import { existsSync } from 'node:fs'
 import { basename, delimiter, join, resolve } from 'node:path'
 import process from 'node:process'
 import { type GangRequest, type Items, withItem } from '../../services/detached/interface.ts'
 import { openMpiLibrary, openMpiText } from '../../node/detached/mpi/detection.ts'
-import { checkDaemonsKnow } from '../../node/detached/older-daemons.ts'
-import { type HostReview, programIdVariable, submitFolderVariable } from '../../platform/processes.ts'
+import type { HostReview } from '../../platform/processes.ts'
 import type { ExecOptions } from '../../services/compute/client.ts'
 import type { System } from '../../services/system.ts'
 import { noteWarning } from '../shell/command-warning.ts'
@@ -88,18 +84,10 @@ async function fileWarnings(system: System, submission: Submission, flags: Flags
         warnings.push(...directiveWarnings(path, head))
       } else if (gang !== undefined && openMpiLibrary.test(head)) warnings.push(`${openMpiText}.`)
     }
-    checkVariablesAreSet(system, texts)
     // What -E passes on from a scheduler's job would be the same in every item.
     warnings.push(...variableWarnings(texts.join('\n'), items === undefined ? env : flags.env, env))
   }
   return warnings
-}
-
-/** Under an older daemon, `rm -r /tmp/$CARDUMEN_PROGRAM_ID` would remove /tmp. @throws CardumenError `release-mismatch`. */
-function checkVariablesAreSet(system: System, texts: readonly string[]): void {
-  const name = [programIdVariable, submitFolderVariable].find((each) => texts.some((text) => text.includes(each)))
-  // Fallback for level 8.
-  if (name !== undefined) checkDaemonsKnow(system.internals.member, { name, since: '0.7.0' })
 }
 
 function isScriptOfShell(path: string, words: readonly string[]): boolean {

@@ -1,5 +1,4 @@
 /** Whose a program is, for the commands that stop, retry or await one. Names are shared by all people of a system. */
-import type { ListedProgram } from '../../admin/running-programs.ts'
 import { someOf } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { personName } from '../../os/user-name.ts'
@@ -47,9 +46,4 @@ export async function noteOwners(system: System, names: readonly string[]): Prom
 export function programNameOf({ key, module, parent, tags }: RunSummary): string | undefined {
   if (module !== workModuleOf(workName)) return undefined
   return tags?.includes(workName) === true ? key : (parent ?? key).replace(/\/\d+$/, '')
-}
-
-/** A member of 0.6.0 does not tell the person, so the user of the member that asked for the program stands in. */
-export function personOfProcess(system: System, { info }: ListedProgram): string | undefined {
-  return info.person ?? system.members().find(({ address }) => address === info.owner)?.user
 }

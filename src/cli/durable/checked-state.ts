@@ -49,7 +49,7 @@ async function openEarlierState(options: StandardOptions): Promise<CheckedState>
     engine: snapshot,
     contents: snapshot,
     liveRuns: () => earlierLiveRuns(snapshot),
-    savedRunOf: (run) => earlierSavedRunOf(snapshot, snapshot, run),
+    savedRunOf: (run) => earlierSavedRunOf(snapshot, run),
     packPinned: async (url) => await (await bundles.load()).packPinned(url),
     [Symbol.asyncDispose]: () => snapshot[Symbol.asyncDispose](),
   }

@@ -66,7 +66,6 @@ export const destroyingCommands: Readonly<Record<string, readonly Destroying[]>>
   rekey: [{ reaches: () => system }],
   restore: [{ reaches: () => system }],
   migrate: [{ reaches: () => system }],
-  convert: [{ reaches: () => system }],
 }
 
 export function reachesOf(command: string, given: Given): Reach[] {

@@ -20,7 +20,7 @@ interface Question extends Inheritance {
 }
 
 /**
- * Asks one member of each host, of its oldest release. A host that does not answer is left out.
+ * Asks one member of each host. A host that does not answer is left out.
  * @param on - the only host or member to ask.
  */
 export async function reviewsOf(
@@ -29,10 +29,7 @@ export async function reviewsOf(
   on?: string,
 ): Promise<(HostReview & { readonly host: string })[]> {
   const { member } = system.internals
-  const newestFirst = member
-    .servers(runName)
-    .toSorted((left, right) => (member.levelOf(right.address) ?? 0) - (member.levelOf(left.address) ?? 0))
-  const servers = newestFirst.flatMap(({ address, capability }) => {
+  const servers = member.servers(runName).flatMap(({ address, capability }) => {
     const entry = system.members().find((each) => each.address === address)
     return entry && [undefined, entry.host, entry.id].includes(on) ? [[entry.host, capability] as const] : []
   })

@@ -181,7 +181,7 @@ export const migrateCommand = defineCommand({
   },
 })
 
-export async function backUp(
+async function backUp(
   options: StandardOptions & Pick<Options, 'engine' | 'moved'>,
   file: string,
 ): Promise<BackedUp & { readonly incomplete?: readonly string[] }> {
@@ -192,13 +192,9 @@ export async function backUp(
 }
 
 /** Moves the runs that a copy has carried into the run store, so that the first member need not. */
-export async function finishConversion(
-  folder: string,
-  engine: string | undefined,
-  hasBegunConversion = true,
-): Promise<void> {
+async function finishConversion(folder: string, engine: string | undefined): Promise<void> {
   const { hostOf, openEngine } = await import('../../node/joining/open-engine.ts')
-  const options = { engine: engine ?? '', create: false, raisesFormat: false, hasBegunConversion, warn: note }
+  const options = { engine: engine ?? '', create: false, raisesFormat: false, hasBegunConversion: true, warn: note }
   await using _ = await openEngine(folder, await hostOf(folder), options).catch(recoverWith(undefined, 'state-older'))
 }
 

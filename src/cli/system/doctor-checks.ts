@@ -24,7 +24,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import type { PostgresInspector, ServerReport } from '../../engines/postgres/postgres-inspector.ts'
-import { formatVersion } from '../../engines/sqlite/sqlite-schema.ts'
+import { systemFormat } from '../../engines/system-format.ts'
 import { canStoreInSqlite, isSqliteSound, nodeNeeded } from '../../os/node-version.ts'
 import { hostOf, openEngine } from '../../node/joining/open-engine.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
@@ -250,7 +250,7 @@ async function engine(folder: string): Promise<Result> {
   }
   await opened.delete(key)
   const medianMs = timesMs.toSorted((left, right) => left - right)[commitsMeasured / 2] ?? 0
-  const detail = `${host?.engine.address ?? `format ${formatVersion}`}, a synced commit takes ${medianMs.toFixed(1)} ms`
+  const detail = `${host?.engine.address ?? `format ${systemFormat}`}, a synced commit takes ${medianMs.toFixed(1)} ms`
   if (medianMs <= commitMsMax) return ok(detail)
   if (host !== undefined) return warn(detail, 'Give etcd faster disks, or move its nodes closer to each other.')
   return warn(detail, 'The disk syncs slowly; put the state folder on a faster one with --home.')

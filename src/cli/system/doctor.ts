@@ -44,16 +44,15 @@ export const doctorCommand = defineCommand({
 })
 
 /** It needs only the schema's name, so it does not connect. */
-export async function printUpgradeSql(options: StandardOptions, shutsOut = false): Promise<void> {
+async function printUpgradeSql(options: StandardOptions): Promise<void> {
   const [{ postgresAddressOf }, { parsePostgresAddress }, { upgradeScript }] = await Promise.all([
     import('../../node/local/state-folder.ts'),
     import('../../engines/postgres/connection/postgres-address.ts'),
     import('../../engines/postgres/postgres-schema.ts'),
   ])
   const url = postgresAddressOf(options)
-  if (url === undefined)
-    throw usageError(`${shutsOut ? '--sql' : '--upgrade-sql'} needs the URL of PostgreSQL in CARDUMEN_ENGINE.`)
-  printUnredacted(upgradeScript(parsePostgresAddress(url).schema, shutsOut))
+  if (url === undefined) throw usageError('--upgrade-sql needs the URL of PostgreSQL in CARDUMEN_ENGINE.')
+  printUnredacted(upgradeScript(parsePostgresAddress(url).schema))
 }
 
 function tell({ check, result, detail, next }: Finding): void {

@@ -184,7 +184,7 @@ async function statusOfEarlierSystem(options: Options): Promise<Status> {
   const { storedReportsOf } = await import('../../admin/member-reports.ts')
   const { earlierMembersOf, placeOf } = await import('../../node/conversion/earlier-system.ts')
   const members = await storedReportsOf(await earlierMembersOf(placeOf(options)), 'runs an earlier release')
-  const why = 'A release before 0.4.0 has stored it. This release converts it when no earlier member is running.'
+  const why = 'An earlier release has stored it. This release converts it when no earlier member is running.'
   const problems = [problem('state-older', { subject: 'system', sinceMs: Date.now(), why })]
   const stateFolder = stateFolderOf(options)
   const hosts = isHostFolder(stateFolder) && { hosts: [] }

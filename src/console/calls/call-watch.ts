@@ -39,7 +39,7 @@ const capabilityCheck = /^standard\.info$|\.std\.info$/
 export interface MemberEnd {
   readonly member: string
   readonly atMs: number
-  /** `gone`: it died or left. The first release does not announce that it leaves, and others only to their callers. */
+  /** `gone`: it died or left. A member announces only to its callers that it leaves. */
   readonly how: 'left' | 'died' | 'gone'
 }
 
@@ -53,8 +53,6 @@ export interface CallNews {
   readonly ends: readonly MemberEnd[]
   /** Members that record now. */
   readonly watched: number
-  /** Names of members whose version cannot record. */
-  readonly outdated: readonly string[]
   /** The strongest thinning of any member. */
   readonly oneIn: number
 }
@@ -64,7 +62,6 @@ interface Watched {
   readonly client: Client<typeof MemberService.operations>
   next: number
   isAsked: boolean
-  isOutdated: boolean
   /** When the last question that it answered was asked. */
   heardMs: number
   oneIn: number
@@ -112,7 +109,6 @@ export class CallWatch {
       kept: { calls: callsMax, notable: notableCallsMax },
       ends: this.#ends,
       watched: recording.length,
-      outdated: all.filter(({ isOutdated }) => isOutdated).map(({ entry }) => entry.id),
       oneIn: Math.max(1, ...recording.map(({ oneIn }) => oneIn)),
     }
   }
@@ -143,15 +139,20 @@ export class CallWatch {
   #watch(entry: MemberEntry): Watched {
     const client = this.#system.open(MemberService, memberServiceName(entry.id))
     const watched: Watched = {
-      ...{ entry, client, next: 0, isAsked: false, isOutdated: false },
-      ...{ heardMs: -Infinity, oneIn: 1, offsetMs: undefined },
+      entry,
+      client,
+      next: 0,
+      isAsked: false,
+      heardMs: -Infinity,
+      oneIn: 1,
+      offsetMs: undefined,
     }
     this.#watched.set(entry.address, watched)
     return watched
   }
 
   async #ask(watched: Watched, share: number): Promise<void> {
-    if (watched.isAsked || watched.isOutdated) return
+    if (watched.isAsked) return
     watched.isAsked = true
     const perSecond = watched.oneIn >= busyOneIn ? Math.min(share, recordsPerSecondWhenBusy) : share
     try {
@@ -168,8 +169,8 @@ export class CallWatch {
       for (const record of answer.records)
         if (!this.#isOwn(answer.member, record)) this.#window.add(answer.member, record, offsetMs, nowMs)
     } catch (error) {
-      // Any other member is asked again in the next round: it is starting, stopped or gone.
-      watched.isOutdated = isCardumenError(error, 'operation-unknown')
+      // The member is asked again in the next round: it is starting, stopped or gone.
+      if (!isCardumenError(error)) throw error
     } finally {
       watched.isAsked = false
     }
@@ -186,7 +187,7 @@ export class CallWatch {
 
   #partnerAt(member: string, sinceMs: number): Partner {
     const watched = this.#watched.get(member)
-    if (watched === undefined || watched.isOutdated) return 'unavailable'
+    if (watched === undefined) return 'unavailable'
     if (watched.heardMs <= sinceMs && this.#nowMs() - sinceMs < holdMsMax) return 'awaited'
     return watched.oneIn > 1 ? 'thinned' : 'unavailable'
   }

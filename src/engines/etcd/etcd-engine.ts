@@ -29,7 +29,7 @@ import { KeyedRunStore } from '../../platform/keyed-runs/keyed-run-store.ts'
 import { get, sized } from '../../platform/keyed-runs/keys.ts'
 import { hostClock } from '../../os/host-clock.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
-import { earlierFormat, notConverted } from '../earlier-format.ts'
+import { notConverted, systemFormat } from '../system-format.ts'
 import { EngineThread } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import type { EtcdAccess } from './etcd-address.ts'
@@ -80,7 +80,7 @@ export async function openEtcdEngine(options: EtcdOptions): Promise<EtcdEngine> 
       { signal, timeoutMs: options.openTimeoutMs },
       options.creates,
     )
-    if (record.format === earlierFormat && options.acceptsEarlier !== true) throw notConverted(address)
+    if (record.format < systemFormat && options.acceptsEarlier !== true) throw notConverted(address)
     makeFolder(folder)
     const data: LeaseThreadData = { access, token: client.token, record, folder, timeoutMs: options.requestTimeoutMs }
     thread = new EngineThread(siblingModule(import.meta.url, 'etcd-lease-thread'), data)

@@ -9,10 +9,8 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import type { LeaseId } from '../../platform/engine.ts'
-import { earlierFormat } from '../earlier-format.ts'
+import { firstFormat, systemFormat } from '../system-format.ts'
 import type { EtcdAddress } from './etcd-address.ts'
-
-export const etcdFormat = 2
 
 export interface SystemRecord {
   readonly format: number
@@ -40,16 +38,12 @@ export function layoutOf({ dataPrefix }: EtcdAddress): Layout {
 export function parseSystemRecord(value: Buffer, address: EtcdAddress): SystemRecord {
   const record = objectIn<SystemRecord>(value)
   const { format, systemId, revisionOffset } = record
-  if (typeof format === 'number' && format > etcdFormat) {
-    const message = `The system ${address.prefix} in etcd has format ${format}; this version reads format ${etcdFormat}.`
+  if (typeof format === 'number' && format > systemFormat) {
+    const message = `The system ${address.prefix} in etcd has format ${format}; this version reads format ${systemFormat}.`
     throw new CardumenError('state-newer', message, { hint: 'Upgrade Cardumen on this host.' })
   }
-  if (
-    (format === etcdFormat || format === earlierFormat) &&
-    typeof systemId === 'string' &&
-    Number.isSafeInteger(revisionOffset)
-  )
-    return record as SystemRecord
+  const hasFormat = typeof format === 'number' && Number.isInteger(format) && format >= firstFormat
+  if (hasFormat && typeof systemId === 'string' && Number.isSafeInteger(revisionOffset)) return record as SystemRecord
   throw new CardumenError('state-damaged', `The key ${layoutOf(address).system} in etcd does not describe a system.`, {
     hint: 'Choose another prefix, or restore a backup.',
   })

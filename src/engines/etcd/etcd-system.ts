@@ -10,7 +10,8 @@ import { type Revision, revision } from '../../base/identifiers.ts'
 import type { Entry } from '../../platform/engine.ts'
 import type { CallOptions, EtcdClient, Method } from './etcd-client.ts'
 import { compare, type KeyValue, operation, range, rangeAnswer, revisionOf, txn, TxnAnswer } from './kv-messages.ts'
-import { etcdFormat, type Layout, layoutOf, leaseIdOf, parseSystemRecord, type SystemRecord } from './etcd-layout.ts'
+import { systemFormat } from '../system-format.ts'
+import { type Layout, layoutOf, leaseIdOf, parseSystemRecord, type SystemRecord } from './etcd-layout.ts'
 import type { Fields, Message } from './protobuf.ts'
 
 /** Plain data, for both threads. Revisions are etcd's own. */
@@ -36,7 +37,7 @@ export async function openRecord(
     throw new CardumenError('system-absent', `There is no system under ${prefix} in etcd.`, { hint })
   }
   if (found === undefined) {
-    const record: SystemRecord = { format: etcdFormat, systemId: randomBytes(16).toString('hex'), revisionOffset: 0 }
+    const record: SystemRecord = { format: systemFormat, systemId: randomBytes(16).toString('hex'), revisionOffset: 0 }
     const get = operation.get(key)
     const create = txn([compare.noneUnder(dataPrefix)], [operation.put(key, JSON.stringify(record)), get], [get])
     const answer = new TxnAnswer(await client.call('KV/Txn', create, options))

@@ -4,7 +4,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { conversionKey } from '../../platform/carried-runs.ts'
 import { keyedRunsPrefix } from '../../platform/keyed-runs/run-key-layout.ts'
 import { runSnapshotOf } from '../../platform/keyed-runs/keyed-run-snapshot.ts'
-import { earlierFormat, type LeasedRow } from '../earlier-format.ts'
+import { firstFormat, type LeasedRow, systemFormat } from '../system-format.ts'
 import { batchesOf, type CopyOptions, type Snapshot, type SnapshotRow, withRuns } from '../engine-snapshot.ts'
 import { type Moved, overtaken, type Transfer, type TransferRecord } from '../engine-transfer.ts'
 import type { EtcdAccess } from './etcd-address.ts'
@@ -21,7 +21,7 @@ import {
   txn,
   TxnAnswer,
 } from './kv-messages.ts'
-import { etcdFormat, type Layout, layoutOf, parseSystemRecord, type SystemRecord } from './etcd-layout.ts'
+import { type Layout, layoutOf, parseSystemRecord, type SystemRecord } from './etcd-layout.ts'
 import type { Fields, Message } from './protobuf.ts'
 
 type EtcdRecord = SystemRecord & TransferRecord
@@ -76,18 +76,20 @@ export class EtcdTransfer implements Transfer {
     return this.#revision + this.#known.revisionOffset
   }
 
-  get isEarlier(): boolean {
-    return this.record?.format === earlierFormat
+  get format(): number {
+    return this.record?.format ?? systemFormat
   }
 
   /** Every write of an open engine has the record's revision as a condition, so this also stops those. */
   async raiseFormat(): Promise<void> {
-    if (!this.isEarlier) return
+    if (this.format === systemFormat) return
     try {
-      await this.#write({ ...this.#known, format: etcdFormat }, [operation.put(this.#layout.rows + conversionKey, '')])
+      await this.#write({ ...this.#known, format: systemFormat }, [
+        operation.put(this.#layout.rows + conversionKey, ''),
+      ])
     } catch (error) {
       if (isCardumenError(error, 'state-in-use')) await this.refresh()
-      if (this.isEarlier) throw error
+      if (this.format < systemFormat) throw error
     }
   }
 
@@ -117,13 +119,13 @@ export class EtcdTransfer implements Transfer {
     const rowCount = (await this.#range(rows, { end: prefixEnd(rows), limit: 1, isKeysOnly: true })).number(4)
     const all: Snapshot = {
       systemId,
-      isEarlier: this.isEarlier,
+      format: this.format,
       revision: this.revision,
       rowCount,
       rows: (prefix = '', after) => this.#rows(prefix, after, isLeftOut),
       get: async (key) => rangeAnswer(await this.#range(rows + key, {})).found.map((found) => this.#rowOf(found))[0],
     }
-    if (this.isEarlier) return all
+    if (this.format === firstFormat) return all
     const isSkipped = (key: string): boolean => isLeftOut(key) || key.startsWith(keyedRunsPrefix)
     const others: Snapshot = { ...all, rows: (prefix = '', after) => this.#rows(prefix, after, isSkipped) }
     return withRuns(others, runSnapshotOf(all))
@@ -153,7 +155,14 @@ export class EtcdTransfer implements Transfer {
     const ends = kept.toSorted().map((prefix) => rows + prefix)
     const gaps = [rows, ...ends.map((end) => prefixEnd(end).toString())]
     await this.#write(
-      { format: etcdFormat, systemId: snapshot.systemId, revisionOffset, stage: 'filling', closed, transfer: this.id },
+      {
+        format: systemFormat,
+        systemId: snapshot.systemId,
+        revisionOffset,
+        stage: 'filling',
+        closed,
+        transfer: this.id,
+      },
       gaps.map((start, index) => operation.delete(start, ends[index] ?? prefixEnd(rows))),
     )
     const isOurs = [compare.revision(system, this.#recordRevision)]

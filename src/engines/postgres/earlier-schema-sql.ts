@@ -1,18 +1,19 @@
 /**
- * Raises the format of a schema that a release before 0.4.0 has created (`../earlier-format.ts`).
+ * Raises the format of a schema that an earlier release has stored (`../system-format.ts`).
  *
  * Those releases check the format only when they open the system, but each of their requests calls a routine. So all
  * their routines are replaced by ones that refuse. The script holds the commit lock meanwhile. A request that is
  * waiting for the commit lock either fails too, or commits before the conversion's first write, which waits behind it.
  */
 import { conversionKey } from '../../platform/carried-runs.ts'
+import { firstFormat, systemFormat } from '../system-format.ts'
 import { latestSql, commitLock } from './system/commit-order-sql.ts'
 import { runTableNames, runTables } from './runs/tables-sql.ts'
 import { withLoginPath } from './system/settings-sql.ts'
 import { refuseEarlierSql } from './staging/staging-table.ts'
 
 /** The endings of the names of their routines, the latest first. */
-export const earlierSuffixes: readonly string[] = ['_4', '_3', '_2', '']
+export const earlierSuffixes: readonly string[] = ['_8', '_7', '_6', '_5', '_4', '_3', '_2', '']
 
 export const leasedRowsSql = `
 select convert_from(entry.k, 'UTF8') as key, entry.value, abs(extract(epoch from clock_timestamp() - lease.renewed) * 1000)::text as "idleMs"
@@ -20,11 +21,19 @@ from @.kv entry join @.leases lease on lease.id = entry.lease
 where entry.k >= $1 and entry.k < $1 || decode('ff', 'hex') and lease.renewed + lease.ttl_ms * interval '1 ms' > clock_timestamp()
 order by entry.k`
 
-/** Members renew their leases every two seconds. */
-export const refuseBesideMembersSql = `
-if exists (select from @.leases where abs(extract(epoch from clock_timestamp() - renewed)) < 6) then
-  raise 'Members of a release before 0.4.0 are running. Stop them, or shut them out with the SQL that "cardumen convert --sql" prints.';
-end if;`
+/** A statement that fails while members of an earlier format are running. They renew their leases every two seconds. */
+export const refuseBesideMembersSql: string = `do $members$ begin
+  if exists (select from @.system, @.leases where format < ${systemFormat} and abs(extract(epoch from clock_timestamp() - renewed)) < 6) then
+    raise 'Members of an earlier release are running. Stop them all, take a backup, and run this script again.';
+  end if;
+end $members$;`
+
+/**
+ * These keep their bodies. They are those without a version, and those that serve `start` and `send`, since a call
+ * from SQL that is under way during the upgrade must still succeed.
+ */
+const keptRoutines =
+  '^(sized|num|entry|incarnation|close_if_mixed|stage|start|send|(check_json|check_options|stage_call)_[0-9]+)$'
 
 /**
  * An earlier release installs its routines unless it finds its `turn`, so every version gets one. `write` stays, and fails
@@ -42,15 +51,14 @@ begin
     select proname as name, pg_get_function_arguments(oid) as parameters, 'returns ' || pg_get_function_result(oid) as result,
       case prokind when 'p' then 'procedure' else 'function' end as kind
     from pg_proc
-    where pronamespace = '@'::regnamespace::oid and proname not in ('sized', 'num', 'entry', 'incarnation', 'stage', 'close_if_mixed')
-      and proname not like 'write%'::text
+    where pronamespace = '@'::regnamespace::oid and proname !~ '${keptRoutines}'::text and proname not like 'write%'::text
   loop
     execute pg_catalog.format('create or replace %s @.%I(%s) %s language plpgsql as %L',
       routine.kind, routine.name, routine.parameters, routine.result, $refusal$begin ${refuseEarlierSql} end$refusal$);
   end loop;
 end;`
 
-/** Runs were rows of `kv`, so each role gets the rights that it has there. */
+/** In the first format, runs are rows of `kv`. So each role gets the rights that it has there. */
 const copyGrantsSql = `
 declare granted record;
 begin
@@ -63,14 +71,18 @@ begin
   end loop;
 end;`
 
-/** Statements of PL/pgSQL, which come before and after the new routines are installed. */
+/** Statements of PL/pgSQL, which come before and after the new routines are installed. They read `stored_format`. */
 export const beginRaisingSql: string = `
 perform pg_advisory_xact_lock(${commitLock});
 ${withLoginPath(`${retireRoutinesSql}
-execute $tables$${runTables}$tables$;
-${copyGrantsSql}`)}`
+if stored_format = ${firstFormat} then
+  execute $tables$${runTables}$tables$;
+  ${copyGrantsSql}
+end if;`)}`
 
 export const endRaisingSql: string = `
 perform @.raise_versions(@.turn(id, 0)) from @.system where closed is null;
 perform @.raise_versions((${latestSql}));
-insert into @.kv (revision, created, k, value) select revision, revision, '${conversionKey}', '' from (${latestSql}) latest;`
+insert into @.kv (revision, created, k, value) select revision, revision, '${conversionKey}', '' from (${latestSql}) latest
+on conflict do nothing;
+update @.system set format = ${systemFormat};`

@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { setCatalogPathSql } from '../../platform/catalog-sql.ts'
-import { earlierFormat, notConverted } from '../earlier-format.ts'
+import { firstFormat, notConverted, systemFormat } from '../system-format.ts'
 import { ownSchemaHint } from './connection/postgres-address.ts'
 import { upgradeLock } from './system/commit-order-sql.ts'
 import { type Database, expanded, type QueryOptions, routinesVersion } from './connection/database.ts'
@@ -27,7 +27,6 @@ import { stagingRoutines, stagingTable } from './staging/staging-table.ts'
 import { startRoutines } from './staging/starts-sql.ts'
 import { transferRoutines } from './transfer-sql.ts'
 
-export const postgresFormat = 2
 export const serverVersionMin = 14
 /** A database that was scaled to zero takes seconds to wake. */
 const openTimeoutMs = 30_000
@@ -49,7 +48,7 @@ create trigger close_if_mixed after insert on @.system execute function @."close
 `
 /** A restore adds the primary key of a table after its rows. A parallel one may fill `system` long before the others. */
 const isLoadingSql = `exists (select from unnest(array['@.kv', '@.commits', '@.gaps', '@.log', '@.leases', '@.content_parts', '@.staged']
-  || case when format > ${earlierFormat} then array['${runTableNames.join("', '")}'] end) table_name
+  || case when format > ${firstFormat} then array['${runTableNames.join("', '")}'] end) table_name
   where not exists (select from pg_index where indrelid = to_regclass(table_name) and indisprimary))`
 
 const tablesSql = engineTables + runTables + objectTable + stagingTable + dumpGuardSql
@@ -71,19 +70,17 @@ const isCurrentSql = `to_regproc('@.turn_${routinesVersion}') is not null`
  * it cannot undo a later upgrade either. The lock serialises concurrent runs. A lock of a table would also wait for a
  * vacuum. Reading `system` after it makes the session see the routines of a run that it has waited for.
  */
-const upgradeSql = (shutsOut: boolean): string => `do $upgrade$ declare is_earlier bool; begin
+const upgradeSql = `do $upgrade$ declare stored_format int; begin
   perform set_config('role', pg_get_userbyid(relowner), true) from pg_class where oid = '@.system'::regclass;
   perform pg_advisory_xact_lock(${upgradeLock});
-  is_earlier := (select format = ${earlierFormat} from @.system);
+  stored_format := (select format from @.system);
   if ${isCurrentSql} then return; end if;
-  if is_earlier then
-    ${shutsOut ? '' : refuseBesideMembersSql}
+  if stored_format < ${systemFormat} then
     ${beginRaisingSql}
   end if;
   ${withLoginPath(`execute $routines$${routinesSql}$routines$;`)}
-  if is_earlier then
+  if stored_format < ${systemFormat} then
     ${endRaisingSql}
-    update @.system set format = ${postgresFormat};
   end if;
 end $upgrade$;`
 
@@ -117,7 +114,7 @@ export async function openSchema(database: Database, options: SchemaOptions = {}
   if (found === undefined)
     throw new CardumenError('system-absent', `There is no system at ${label}.`, { hint: 'Check the address.' })
   if (found.closed !== null) throw new CardumenError('state-in-use', found.closed)
-  if (found.format === earlierFormat) throw notConverted(label)
+  if (found.format < systemFormat) throw notConverted(label)
   if (systemId === undefined || found.id === systemId) return found.id
   throw new CardumenError('state-damaged', `The schema at ${label} belongs to another system.`)
 }
@@ -136,8 +133,8 @@ export async function readSystem(
     const [found, second] = (await database.query<SystemRow & { format: number; isLoading: boolean }>(sql, [], asking))
       .rows
     if (found === undefined) return undefined
-    if (found.format > postgresFormat) {
-      const message = `The system at ${label} has format ${found.format}; this version reads format ${postgresFormat}.`
+    if (found.format > systemFormat) {
+      const message = `The system at ${label} has format ${found.format}; this version reads format ${systemFormat}.`
       throw new CardumenError('state-newer', message, { hint: 'Use a newer version of Cardumen.' })
     }
     if (second !== undefined)
@@ -194,7 +191,7 @@ export async function createSystem(
   if (exists) await checkSchemaIsEmpty(database, options)
   const sql = `${exists ? asOwnerSql : withLoginPath('create schema @;')}
     ${withLoginPath(`${tablesSql} ${expanded(lastingRoutines, schema, 1)} ${routinesSql}`)}
-    insert into @.system values (${literal(system.id)}, ${postgresFormat}, 0, @.incarnation(), ${literal(system.closed)}, ${literal(system.transfer)});
+    insert into @.system values (${literal(system.id)}, ${systemFormat}, 0, @.incarnation(), ${literal(system.closed)}, ${literal(system.transfer)});
     insert into @.commits (revision, seq) values (1, 1);`
   await database.query(sql, [], options).catch((cause: unknown) => {
     if (sqlStateOf(cause) !== '42501') throw cause
@@ -227,7 +224,7 @@ export async function upgradeSchema(
   }
   if ((await look())?.isCurrent !== false) return
   try {
-    await database.query(`set transaction isolation level read committed; ${upgradeSql(true)}`, [], {
+    await database.query(`set transaction isolation level read committed; ${upgradeSql}`, [], {
       signal,
       timeoutMs,
     })
@@ -243,9 +240,10 @@ export async function upgradeSchema(
   }
 }
 
-/** What `upgradeSchema` sends, for an administrator. Without `shutsOut`, it fails beside members that it would end. */
-export function upgradeScript(schema: string, shutsOut = false): string {
-  return `begin isolation level read committed;\n${setCatalogPathSql}\n${expanded(upgradeSql(shutsOut), schema)}\ncommit;`
+/** What `upgradeSchema` sends, for an administrator. It fails beside members that it would shut out. */
+export function upgradeScript(schema: string): string {
+  const statements = expanded(`${refuseBesideMembersSql}\n${upgradeSql}`, schema)
+  return `begin isolation level read committed;\n${setCatalogPathSql}\n${statements}\ncommit;`
 }
 
 /** A text of several statements cannot have parameters. */

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { ObjectStore } from '../../platform/object-store.ts'
-import { earlierFormat, type LeasedRow } from '../earlier-format.ts'
+import { type LeasedRow, systemFormat } from '../system-format.ts'
 import { type Password, type SharedPassword, sharePassword } from '../shared-password.ts'
 import { batchesOf, type CopyOptions, type Snapshot } from '../engine-snapshot.ts'
 import { type Moved, overtaken, type Transfer, type TransferRecord } from '../engine-transfer.ts'
@@ -33,7 +33,7 @@ export class PostgresTransfer implements Transfer {
   readonly wasEmpty = true
   record: TransferRecord | undefined
   revision = 0
-  isEarlier = false
+  format: number = systemFormat
   readonly #database: Database
   readonly #signal: Signal | undefined
   /** The stage as it is stored. */
@@ -59,10 +59,10 @@ export class PostgresTransfer implements Transfer {
   }
 
   async raiseFormat(): Promise<void> {
-    if (!this.isEarlier) return
+    if (this.format === systemFormat) return
     await this.#endSnapshot()
     await upgradeSchema(this.#database, stepOptions)
-    this.isEarlier = false
+    this.format = systemFormat
   }
 
   refresh(): Promise<void> {
@@ -146,7 +146,7 @@ export class PostgresTransfer implements Transfer {
 
   /** A system that is not converted is closed and opened by its own procedures, so that it stays as it is. */
   async #procedureOf(name: string): Promise<string> {
-    if (!this.isEarlier) {
+    if (this.format === systemFormat) {
       await upgradeSchema(this.#database, {})
       return name
     }
@@ -164,7 +164,7 @@ export class PostgresTransfer implements Transfer {
     const head = 'select max(revision) as revision from @.commits'
     const { rows } = await this.#database.query<{ revision: string }>(head, [], { signal, isRead: true })
     this.#text = found.transfer
-    this.isEarlier = found.format === earlierFormat
+    this.format = found.format
     this.record = {
       ...(JSON.parse(found.transfer ?? '{}') as Stage),
       systemId: found.id,

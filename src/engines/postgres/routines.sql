@@ -1,4 +1,4 @@
--- The routines of version 8, assembled from the files *-sql.ts. "@" stands for the schema.
+-- The routines of version 9, assembled from the files *-sql.ts. "@" stands for the schema.
 -- This copy is only for reading. To write it again: UPDATE=1 node --test test/engines/postgres-upgrade.test.ts
 -- If a statement changes, raise routinesVersion, unless that version is not released yet.
 
@@ -4521,8 +4521,10 @@ language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 declare caller text := coalesce(nullif(current_setting('role'), 'none'), session_user);
 begin
   if pg_current_xact_id()::text <> in_transaction then return 'outside'; end if;
-  if exists (select from @.system where id = system_id) then raise 'The system was converted for Cardumen 0.4.0, which works beside no earlier release. Upgrade this program.' using errcode = 'CD002'; end if;
-  if not exists (select from @.system where id || ' 2' = system_id and closed is null) then return 'elsewhere'; end if;
+  if exists (select from @.system where id = split_part(system_id, ' ', 1) and id || ' 3' <> system_id) then
+    raise 'The system was converted for a newer release of Cardumen, which does not work beside this one. Upgrade this program.' using errcode = 'CD002';
+  end if;
+  if not exists (select from @.system where id || ' 3' = system_id and closed is null) then return 'elsewhere'; end if;
   if not has_table_privilege(caller, '@.staged', 'insert') and exists (select from pg_class
     where relnamespace = '@'::regnamespace and relkind = 'r' and has_any_column_privilege(caller, oid, 'select')) then return 'reader'; end if;
   if current_setting('synchronous_standby_names') <> '' and current_setting('synchronous_commit') in ('off', 'local') then set local synchronous_commit = on; end if;

@@ -1,7 +1,7 @@
 /** A `Snapshot` of a system in PostgreSQL: one transaction, on a connection of its own, which blocks no writer. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { carriedMarkKey, carriedPrefix } from '../../platform/staging.ts'
-import { earlierFormat } from '../earlier-format.ts'
+import { firstFormat } from '../system-format.ts'
 import { type Snapshot, type SnapshotRow, withRuns } from '../engine-snapshot.ts'
 import type { PostgresAddress } from './connection/postgres-address.ts'
 import { Database, type QueryOptions } from './connection/database.ts'
@@ -109,7 +109,7 @@ export async function openSnapshot(
     if (prefix === '') yield* stagedRows()
   }
   const snapshot: Snapshot & AsyncDisposable = {
-    isEarlier: found.format === earlierFormat,
+    format: found.format,
     systemId: found.id,
     revision,
     rowCount: Number(found.count),
@@ -126,7 +126,7 @@ export async function openSnapshot(
     if (now?.began !== found.began) throw interrupted()
     return answer
   }
-  const whole = snapshot.isEarlier ? snapshot : withRuns(snapshot, await runSnapshotOf(query))
+  const whole = found.format === firstFormat ? snapshot : withRuns(snapshot, await runSnapshotOf(query))
   stack.move()
   return whole
 }

@@ -1,34 +1,35 @@
 /**
- * A state file of a release before 0.4.0 (`../earlier-format.ts`). Those releases check the format only when they open the
+ * A state file in an earlier format (`../system-format.ts`). Members check the format only when they open the
  * file, so it is raised only while no other process has it open.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { ownIdentity, ProcessProbe } from '../../os/process-life.ts'
 import { conversionKey } from '../../platform/carried-runs.ts'
-import { earlierFormat, type LeasedRow } from '../earlier-format.ts'
+import { type LeasedRow, systemFormat } from '../system-format.ts'
 import { errorOf } from '../engine-thread.ts'
 import { monotonicMs } from '../monotonic.ts'
 import type { Snapshot } from '../engine-snapshot.ts'
 import { lockExisting, opened } from './state-backup.ts'
-import { lockWaitMsMax, walBytesMax } from './sqlite-bounds.ts'
+import { walBytesMax } from './sqlite-bounds.ts'
 import { type LeaseRow, leaseRows } from './sqlite-leases.ts'
 import { Room } from './disk-room.ts'
 import { runTables } from './runs/run-schema.ts'
-import { formatOfCopy, formatVersion, hasRunTables, isRecognised } from './sqlite-schema.ts'
+import { formatOf, hasRunTables, isRecognised } from './sqlite-schema.ts'
 import { failureOf } from './sqlite-failure.ts'
 import { stateFiles } from './state-files.ts'
-import { rowsOf } from './state-snapshot.ts'
+import { uncheckedSnapshotOf } from './state-snapshot.ts'
 
 const mebibyte = 1_048_576
 /** SQLite's log takes whole pages, of the old rows, the new ones and their indexes. */
 const loggedPerMovedByte = 8
 
-/** Every holder of a lease has closed the file. */
+/** Every holder of a lease has closed the file. The trigger exists only in some files of the second format. */
 const raiseSql = `
+  DROP TRIGGER IF EXISTS reused_run_id;
   DELETE FROM leases;
   DELETE FROM kv WHERE lease IS NOT NULL;
   INSERT OR IGNORE INTO kv SELECT '${conversionKey}', x'', revision, revision, NULL FROM counters;
-  PRAGMA user_version = ${formatVersion};`
+  PRAGMA user_version = ${systemFormat};`
 
 /** Resolves to false, and changes nothing, if a process keeps the earlier state open. @throws CardumenError `disk-full` */
 export async function raiseStateFormat(folder: string): Promise<boolean> {
@@ -36,8 +37,10 @@ export async function raiseStateFormat(folder: string): Promise<boolean> {
   try {
     await checkRoomToConvert(folder)
     using database = await lockExisting(files)
-    if (database === undefined || !isRecognised(database, files.database) || hasRunTables(database)) return true
-    database.exec(`PRAGMA synchronous = EXTRA; BEGIN; ${runTables}; ${raiseSql} COMMIT`)
+    if (database === undefined || !isRecognised(database, files.database)) return true
+    if (formatOf(database) === systemFormat) return true
+    const missingTables = hasRunTables(database) ? '' : runTables
+    database.exec(`PRAGMA synchronous = EXTRA; BEGIN; ${missingTables}; ${raiseSql} COMMIT`)
     return true
   } catch (error) {
     if (!isCardumenError(error)) throw errorOf(failureOf(error, 'no'))
@@ -51,7 +54,7 @@ export async function raiseStateFormat(folder: string): Promise<boolean> {
  * No release can use a system whose conversion has filled the disk, so it begins only with room for a copy of the runs.
  * @throws CardumenError `disk-full`
  */
-export async function checkRoomToConvert(folder: string): Promise<void> {
+async function checkRoomToConvert(folder: string): Promise<void> {
   using connection = await opened(stateFiles(folder))
   if (hasRunTables(connection.database)) return
   const sizeSql = "SELECT total(length(key) + length(value)) AS size FROM kv WHERE key GLOB 'durable/*'"
@@ -62,45 +65,9 @@ export async function checkRoomToConvert(folder: string): Promise<void> {
   throw new CardumenError('disk-full', message, { hint: 'Free some space, or purge runs with the earlier release.' })
 }
 
-export async function isEarlierState(folder: string): Promise<boolean> {
+async function isEarlierState(folder: string): Promise<boolean> {
   using connection = await opened(stateFiles(folder))
-  return !hasRunTables(connection.database)
-}
-
-/**
- * Ends all leases, so that their members close the file, and gives it a format that they cannot open again. The file
- * still counts as an earlier state. Resolves to whether all processes have closed it within a few seconds.
- */
-export async function expelEarlierMembers(folder: string): Promise<boolean> {
-  const files = stateFiles(folder)
-  try {
-    {
-      using connection = await opened(files)
-      const { database } = connection
-      database.exec(`PRAGMA busy_timeout = ${lockWaitMsMax}; BEGIN IMMEDIATE`)
-      if (hasRunTables(database)) return true
-      database.exec(`DELETE FROM leases; PRAGMA user_version = ${formatVersion}; COMMIT`)
-    }
-    using _ = await lockExisting(files, lockWaitMsMax)
-    return true
-  } catch (error) {
-    if (isCardumenError(error, 'state-in-use')) return !(await isEarlierState(folder))
-    throw isCardumenError(error) ? error : errorOf(failureOf(error, 'unknown'))
-  }
-}
-
-/** Takes back the format that `expelEarlierMembers` has given the file, unless the conversion has begun. */
-export async function readmitEarlierMembers(folder: string): Promise<void> {
-  using connection = await opened(stateFiles(folder))
-  const { database } = connection
-  try {
-    const format = connection.statement('PRAGMA user_version').get()?.['user_version']
-    if (format === earlierFormat || hasRunTables(database)) return
-    database.exec(`PRAGMA busy_timeout = ${lockWaitMsMax}; BEGIN IMMEDIATE`)
-    database.exec(`PRAGMA user_version = ${formatOfCopy(database)}; COMMIT`)
-  } catch (error) {
-    throw errorOf(failureOf(error, 'unknown'))
-  }
+  return formatOf(connection.database) < systemFormat
 }
 
 /** Leaves out the rows of processes that have died. */
@@ -120,7 +87,7 @@ export async function snapshotOfEarlierState(folder: string): Promise<Snapshot &
   using stack = new DisposableStack()
   const connection = stack.use(await opened(stateFiles(folder)))
   connection.database.exec('BEGIN')
-  const rows = rowsOf(connection.database)
+  const rows = uncheckedSnapshotOf(connection.database)
   stack.move()
   return { ...rows, [Symbol.asyncDispose]: async () => connection.close() }
 }

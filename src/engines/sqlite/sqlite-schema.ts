@@ -9,7 +9,7 @@
 import { randomBytes } from 'node:crypto'
 import { chmodSync } from 'node:fs'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { earlierFormat } from '../earlier-format.ts'
+import { firstFormat, systemFormat } from '../system-format.ts'
 import { isPostgresAddress } from '../engine-address.ts'
 import { errorOf } from '../engine-thread.ts'
 import type { Moved } from '../engine-transfer.ts'
@@ -19,7 +19,6 @@ import { runTables } from './runs/run-schema.ts'
 import { runViews } from './runs/operator-views.ts'
 import { failureOf } from './sqlite-failure.ts'
 
-export const formatVersion = 2
 /** SQLite's `application_id`: "Cdmn". */
 const applicationId = 0x43_64_6d_6e
 /** The version of a file whose system has moved to another engine. No release supports it, so older ones refuse the file too. */
@@ -97,14 +96,18 @@ export function hasTable(database: DatabaseSync, name: string): boolean {
   return database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(name) !== undefined
 }
 
-/** False for a state of a release before 0.4.0 (`earlier-state.ts`). */
+/** False for a state in the first format. */
 export function hasRunTables(database: DatabaseSync): boolean {
   return hasTable(database, 'runs')
 }
 
-/** The format that a copy of this file gets. The file itself may have a higher one, to keep members out. */
-export function formatOfCopy(database: DatabaseSync): number {
-  return hasRunTables(database) ? formatVersion : earlierFormat
+/** The format of the stored system. The file itself may have a higher version, which keeps members out. */
+export function formatOf(database: DatabaseSync): number {
+  if (!hasRunTables(database)) return firstFormat
+  const version = numberOf(database, 'PRAGMA user_version')
+  if (version !== movedVersion) return version
+  // The table has this column from the third format on.
+  return Number(database.prepare('SELECT * FROM moved').get()?.['format'] ?? firstFormat + 1)
 }
 
 export function readSystemId(database: DatabaseSync): string {
@@ -118,10 +121,10 @@ export function readSystemId(database: DatabaseSync): string {
 export function isRecognised(database: DatabaseSync, path: string): boolean {
   const found = identify(database)
   if (found.application === applicationId) {
-    if (found.version <= formatVersion) return true
+    if (found.version <= systemFormat) return true
     const moved = movedOf(database)
     if (moved !== undefined) throw movedAway(path, moved)
-    const text = `${path} has format ${found.version}; this version of cardumen supports formats up to ${formatVersion}`
+    const text = `${path} has format ${found.version}; this version of cardumen supports formats up to ${systemFormat}`
     throw new CardumenError('state-newer', text, { hint: 'Upgrade cardumen, or choose another state folder.' })
   }
   if (found.application !== 0 || found.version !== 0 || found.objects !== 0) {
@@ -172,12 +175,17 @@ function create(database: DatabaseSync, path: string): void {
   }
 }
 
-/** @param isEarlier - for the backup of a system that is not converted, which its own release must be able to restore. */
-export function createTables(database: DatabaseSync, systemId: string, revision: number, isEarlier = false): void {
+/** @param format - an earlier one for the backup of a system that is not converted, which its own release must be able to restore. */
+export function createTables(
+  database: DatabaseSync,
+  systemId: string,
+  revision: number,
+  format: number = systemFormat,
+): void {
   database.exec(tables)
-  if (!isEarlier) database.exec(runTables)
+  if (format > firstFormat) database.exec(runTables)
   database.prepare('INSERT INTO counters VALUES (?, ?, 0, ?, 0, 0)').run(systemId, revision, revision)
-  database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${formatOfCopy(database)}`)
+  database.exec(`PRAGMA application_id = ${applicationId}; PRAGMA user_version = ${format}`)
 }
 
 /** Records in a copy with which revision the copied generation ends, and returns that revision. */
@@ -199,8 +207,9 @@ export function movedOf(database: DatabaseSync): Moved | undefined {
 
 /** Closes the file to all members, durably. Its rows remain, so it can still serve as a backup. */
 export function markMoved(database: DatabaseSync, { address, transfer }: Moved): void {
-  database.exec('PRAGMA synchronous = EXTRA; BEGIN; CREATE TABLE moved (address TEXT NOT NULL, transfer TEXT NOT NULL)')
-  database.prepare('INSERT INTO moved VALUES (?, ?)').run(address, transfer)
+  database.exec(`PRAGMA synchronous = EXTRA; BEGIN;
+    CREATE TABLE moved (address TEXT NOT NULL, transfer TEXT NOT NULL, format INTEGER NOT NULL)`)
+  database.prepare('INSERT INTO moved VALUES (?, ?, ?)').run(address, transfer, formatOf(database))
   database.exec(`PRAGMA user_version = ${movedVersion}; COMMIT`)
 }
 

@@ -21,7 +21,7 @@ import { type Connection, openState } from './state-connection.ts'
 import { currentPath, generationFiles, generationOf, removeDatabase, removeSuperseded } from './generations.ts'
 import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
 import { openMarks, OuterLocks } from './outer-locks.ts'
-import { formatOfCopy, hasRunTables, hasTable, isRecognised, markMoved, movedOf, openDurably } from './sqlite-schema.ts'
+import { formatOf, hasRunTables, hasTable, isRecognised, markMoved, movedOf, openDurably } from './sqlite-schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
 import { identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-files.ts'
 import { type Counters, countersOf, rowReaderOf, snapshotOf, writeSnapshot } from './state-snapshot.ts'
@@ -87,7 +87,7 @@ function dropDeleted(path: string): void {
   using database = openDurably(path)
   database.exec(`PRAGMA journal_mode = DELETE; DELETE FROM changes;
     UPDATE counters SET compacted_revision = revision, compacted_sequence = sequence, log_bytes = 0;
-    PRAGMA user_version = ${formatOfCopy(database)}; PRAGMA auto_vacuum = INCREMENTAL`)
+    PRAGMA user_version = ${formatOf(database)}; PRAGMA auto_vacuum = INCREMENTAL`)
   if (hasRunTables(database)) database.exec('DELETE FROM run_endings; DELETE FROM run_followed_queues')
   // A plain VACUUM would need room in the temporary folder.
   const rewritten = partialOf(path)
@@ -380,7 +380,7 @@ async function resetHistory(
   await prepare(database)
   database.exec(`BEGIN; DELETE FROM changes; DELETE FROM leases; DELETE FROM kv WHERE lease IS NOT NULL;
       UPDATE counters SET revision = ${revision}, compacted_revision = ${revision}, compacted_sequence = sequence, log_bytes = 0;
-      DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatOfCopy(database)}; COMMIT`)
+      DROP TABLE IF EXISTS moved; PRAGMA user_version = ${formatOf(database)}; COMMIT`)
   // A state keeps its contents in files.
   if (hasTable(database, 'contents')) database.exec('DROP TABLE contents; DROP TABLE IF EXISTS content_blocks; VACUUM')
 }

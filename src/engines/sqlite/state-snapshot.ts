@@ -4,7 +4,7 @@ import type { RunSnapshot } from '../../platform/run-snapshot.ts'
 import { batchesOf, type CopyOptions, type Snapshot, type SnapshotRow, withRuns } from '../engine-snapshot.ts'
 import type { DatabaseSync } from './node-sqlite.ts'
 import { runSnapshotOf } from './runs/sqlite-run-snapshot.ts'
-import { createTables, hasRunTables, openDurably } from './sqlite-schema.ts'
+import { createTables, formatOf, hasRunTables, openDurably } from './sqlite-schema.ts'
 
 export type Counters = Pick<Snapshot, 'systemId' | 'revision'>
 
@@ -23,6 +23,10 @@ export function rowReaderOf(database: DatabaseSync): (key: string) => SnapshotRo
 export function snapshotOf(database: DatabaseSync): Snapshot {
   const found = database.prepare('PRAGMA quick_check(1)').get()?.['quick_check']
   if (found !== 'ok') throw new CardumenError('state-damaged', String(found))
+  return uncheckedSnapshotOf(database)
+}
+
+export function uncheckedSnapshotOf(database: DatabaseSync): Snapshot {
   const runs = runsOf(database)
   return runs === undefined ? rowsOf(database) : withRuns(rowsOf(database), runs)
 }
@@ -32,10 +36,10 @@ export function runsOf(database: DatabaseSync): RunSnapshot | undefined {
 }
 
 /** A snapshot without the run store. */
-export function rowsOf(database: DatabaseSync): Snapshot {
+function rowsOf(database: DatabaseSync): Snapshot {
   return {
     ...countersOf(database),
-    isEarlier: !hasRunTables(database),
+    format: formatOf(database),
     rowCount: Number(database.prepare('SELECT count(*) AS count FROM kv WHERE lease IS NULL').get()?.['count']),
     *rows(prefix = '', after) {
       // No character of UTF-8 has the byte 0xff.
@@ -50,7 +54,7 @@ export function rowsOf(database: DatabaseSync): Snapshot {
 export async function writeSnapshot(snapshot: Snapshot, path: string, options: CopyOptions): Promise<void> {
   using database = openDurably(path)
   database.exec('PRAGMA auto_vacuum = INCREMENTAL; PRAGMA synchronous = FULL; BEGIN')
-  createTables(database, snapshot.systemId, snapshot.revision, snapshot.isEarlier)
+  createTables(database, snapshot.systemId, snapshot.revision, snapshot.format)
   // Node binds some empty arrays as NULL.
   const insert = database.prepare("INSERT INTO kv VALUES (?, coalesce(?, x''), ?, ?, NULL)")
   for await (const batch of batchesOf(snapshot, options))

@@ -10,7 +10,7 @@ import { setPriority } from 'node:os'
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { ownIdentity } from '../../os/process-life.ts'
 import type { Transaction } from '../../platform/engine.ts'
-import { notConverted } from '../earlier-format.ts'
+import { notConverted, systemFormat } from '../system-format.ts'
 import {
   errorOf,
   type Failure,
@@ -31,7 +31,7 @@ import { closeWithoutCopying, isFailedSyncMarked, markFailedSync, syncFailure } 
 import { LeaseWatch } from './lease-watch.ts'
 import { Leases } from './sqlite-leases.ts'
 import { closeLifeFile, openLifeFile } from '../life-file.ts'
-import { hasRunTables } from './sqlite-schema.ts'
+import { formatOf } from './sqlite-schema.ts'
 import { Room } from './disk-room.ts'
 import { openFailureOf } from './sqlite-failure.ts'
 import { makeStateFolder, stateFiles, type StateFiles } from './state-files.ts'
@@ -295,7 +295,7 @@ async function main(port: MessagePort, { folder, openWaitMs }: WriterData): Prom
     makeStateFolder(files)
     new Room(files.folder, files.ballast).makeRoomToOpen()
     const state = await openState(files, openWaitMs)
-    if (!hasRunTables(state.connection.database)) {
+    if (formatOf(state.connection.database) < systemFormat) {
       state.connection.close()
       throw notConverted(files.folder)
     }

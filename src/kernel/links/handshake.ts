@@ -20,8 +20,8 @@ export interface Versions {
   readonly newest: number
 }
 
-/** `oldest` must not exceed the previous release's `newest`: see "Releases" in `docs/reference/protocols/link.md`. */
-export const protocolVersions: Versions = { oldest: 1, newest: 1 }
+/** Releases that work together must have a version in common: see "Releases" in `docs/reference/protocols/link.md`. */
+export const protocolVersions: Versions = { oldest: 2, newest: 2 }
 export const handshakeTimeoutMs = 5_000
 /** Maximum size of a HELLO, a PROOF or a REFUSAL. */
 export const handshakeBytesMax = 1_024

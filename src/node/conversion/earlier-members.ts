@@ -8,7 +8,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { attempt } from '../../base/thrown.ts'
 import { cardumenVersion } from '../../base/version.ts'
-import type { LeasedRow } from '../../engines/earlier-format.ts'
+import { type LeasedRow, systemFormat } from '../../engines/system-format.ts'
 import type { Transfer } from '../../engines/engine-transfer.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { agentRows, memberRows } from '../hosts/host-rows.ts'
@@ -27,7 +27,7 @@ export async function raiseFormatIfStopped(transfer: Transfer, signal: Signal | 
     const rows = [...(await transfer.leasedRows(memberRows.prefix)), ...(await transfer.leasedRows(agentRows.prefix))]
     // If another process has raised the format, the rows may be those of this release.
     await transfer.refresh()
-    if (!transfer.isEarlier || transfer.record?.closed !== undefined) return
+    if (transfer.format === systemFormat || transfer.record?.closed !== undefined) return
     if (rows.length === 0) break
     if (rows.some(({ idleMs }) => idleMs < watchedMs)) throw earlierMembersRunning(rows)
     await delay(pollMs)
@@ -35,14 +35,12 @@ export async function raiseFormatIfStopped(transfer: Transfer, signal: Signal | 
   await transfer.raiseFormat()
 }
 
-export function earlierMembersRunning(
-  rows: readonly LeasedRow[],
-  advice = 'Stop them all ("cardumen down" ends daemons), take a backup, and start again. Or shut them out with "cardumen convert --backup FILE".',
-): CardumenError {
+export function earlierMembersRunning(rows: readonly LeasedRow[]): CardumenError {
   const names = rows.slice(0, namedMax).map(nameOf)
   if (rows.length > namedMax) names.push(`and ${rows.length - namedMax} more`)
   const list = names.join(', ') || 'a process that has the state file open'
   const message = `Cardumen ${cardumenVersion} cannot convert the system while processes of an earlier release use it: ${list}.`
+  const advice = 'Stop them all ("cardumen down" ends daemons), take a backup, and start again.'
   return new CardumenError('release-mismatch', `${message} ${advice}`, {
     hint: 'See docs/guides/operations/upgrading.md.',
   })

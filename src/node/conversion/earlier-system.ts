@@ -1,13 +1,14 @@
-/** What this release does with a system of a release before 0.4.0, on any engine: it reads it, or raises its format. */
+/** What this release does with a system in an earlier format, on any engine: it reads it, or raises its format. */
 import { revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
-import type { LeasedRow } from '../../engines/earlier-format.ts'
+import type { LeasedRow } from '../../engines/system-format.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { EtcdAccess } from '../../engines/etcd/etcd-address.ts'
 import type { Password, SharedPassword } from '../../engines/shared-password.ts'
 import type { Snapshot } from '../../engines/engine-snapshot.ts'
 import { leasedRowsOfState, raiseStateFormat, snapshotOfEarlierState } from '../../engines/sqlite/earlier-state.ts'
 import type { Engine, Entry } from '../../platform/engine.ts'
+import type { RunSnapshot } from '../../platform/run-snapshot.ts'
 import type { StoredValue } from '../../services/contents/interface.ts'
 import { readHostFile } from '../hosts/host-file.ts'
 import { memberRows } from '../hosts/host-rows.ts'
@@ -26,6 +27,8 @@ export interface SystemToOpen {
 
 /** One moment of a system, without the rows under leases. */
 export interface EarlierSnapshot extends AsyncDisposable, Pick<Engine, 'systemId' | 'get' | 'list'> {
+  /** Undefined in the first format. */
+  readonly runs: RunSnapshot | undefined
   /** @throws CardumenError `content-missing`, also for a value that only other hosts have. */
   load(value: StoredValue): Promise<Uint8Array>
 }
@@ -66,7 +69,7 @@ export async function earlierMembersOf(place: SystemToOpen): Promise<Pick<Engine
   }
 }
 
-export async function memberRowsOf(place: SystemToOpen): Promise<readonly LeasedRow[]> {
+async function memberRowsOf(place: SystemToOpen): Promise<readonly LeasedRow[]> {
   if (place.server === undefined) return await leasedRowsOfState(place.folder, memberRows.prefix)
   await using transfer = await beginTransfer(place.server, place)
   return await transfer.leasedRows(memberRows.prefix)
@@ -82,6 +85,7 @@ export async function openEarlierSnapshot(place: SystemToOpen): Promise<EarlierS
   return {
     systemId: snapshot.systemId,
     ...readerOf(snapshot),
+    runs: snapshot.runs,
     load: async (value) => (value instanceof Uint8Array ? value : await contents.whole(value)),
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
   }

@@ -1,10 +1,10 @@
 /** Opens an engine once all its runs are in the run store. The code that converts is loaded only if there is work for it. */
 import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
-import { convertingText } from '../../engines/earlier-format.ts'
+import { convertingText } from '../../engines/system-format.ts'
 import { hostClock } from '../../os/host-clock.ts'
 import { warnOnProcess } from '../../os/process-warning.ts'
-import { conversionKey, strandedPrefix } from '../../platform/carried-runs.ts'
+import { conversionKey } from '../../platform/carried-runs.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { ConversionProgress } from '../../services/durable/runs/conversion/client.ts'
 
@@ -31,23 +31,11 @@ export async function openConverted(open: () => Promise<Engine>, options: Conver
     return await open()
   })
   try {
-    const [pending, stranded] = await Promise.all([
-      engine.get(conversionKey),
-      engine.list(strandedPrefix, { entriesMax: 1 }),
-    ])
-    if (pending === undefined && stranded.entries.length === 0) return engine
-    const { adoptShares, convertRuns } = await import('../../services/durable/runs/conversion/client.ts')
-    if (pending !== undefined) {
-      if (!isReported) warn('Converting the stored runs, to finish an upgrade, a restore or a migration.')
-      const onProgress = progressReporter(warn)
-      await convertRuns({ engine, clock: hostClock, signal, warn, onProgress }).catch(throwAsUnfinished)
-    }
-    // A process of 0.4.0 may have converted, now or long ago.
-    await adoptShares(engine).catch((error: unknown) => {
-      // A full system must still open, so that an operator can make room.
-      if (!isCardumenError(error, 'disk-full') && !isCardumenError(error, 'engine-refused')) throw error
-      warn(`Cancel no forked run until another start has restored which steps it shares. ${error.message}`)
-    })
+    if ((await engine.get(conversionKey)) === undefined) return engine
+    const { convertRuns } = await import('../../services/durable/runs/conversion/client.ts')
+    if (!isReported) warn('Converting the stored runs, to finish an upgrade, a restore or a migration.')
+    const onProgress = progressReporter(warn)
+    await convertRuns({ engine, clock: hostClock, signal, warn, onProgress }).catch(throwAsUnfinished)
     return engine
   } catch (error) {
     await engine.close()

@@ -44,7 +44,7 @@ export function emit(value: unknown): void {
  * @throws CardumenError `cannot-travel`, but not in a durable run.
  */
 export function reportProgress(progress: unknown): void {
-  // A run has no current job in a simulation, or under a copy of an earlier release.
+  // A run has no current job in a simulation.
   ;(currentJob.current() ?? currentSource()?.output)?.report(progress)
 }
 
@@ -80,7 +80,6 @@ function withoutCapture<Result>(work: () => Result): Result {
   }
 }
 
-/** The thread of an earlier release has no scope until a module imports the package. */
 function currentSource(): Source | undefined {
   const scope = sharedByCopies[stepScopeKey]?.getStore()
   const step = typeof scope === 'object' ? scope.step : scope

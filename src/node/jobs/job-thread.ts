@@ -17,12 +17,12 @@ export interface JobThread {
   onJoining(leave: () => Promise<void>): void
   /** Has the owner execute the runs of this module. */
   onImported(url: string): void
-  /** Opens a port to the owner's pager. Absent in a daemon of an earlier release. */
-  readonly connectToPager?: () => MessagePort
+  /** Opens a port to the owner's pager. */
+  readonly connectToPager: () => MessagePort
   /** Opens a port to the owner's engine on PostgreSQL, if the owner's release has this level. */
-  readonly connectToEngine?: (level: number) => MessagePort | undefined
-  /** It has the time of the owner's system. Absent in a daemon of an earlier release. */
-  readonly clock?: Clock
+  readonly connectToEngine: (level: number) => MessagePort | undefined
+  /** It has the time of the owner's system. */
+  readonly clock: Clock
   /** Set by the first copy of the package that the thread's modules import. */
   system?: () => System
 }

@@ -4,7 +4,6 @@
  */
 import { type Random, seededRandom } from '../../base/random.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
-import { hostClock } from '../../os/host-clock.ts'
 import { capabilitySet, type CapabilitySet } from '../../services/naming/environment.ts'
 import { System } from '../../services/system.ts'
 import { hostCrypto } from '../platform/host-crypto.ts'
@@ -103,7 +102,7 @@ export class ThreadMember {
       case 'stateFolder':
         return stateFolderOf(this.options)
       case 'clock':
-        return this.#thread.clock ?? hostClock
+        return this.#thread.clock
       case 'random':
         return (this.#random ??= seededRandom(new DataView(hostCrypto.randomBytes(4).buffer).getUint32(0)))
       case 'environment':

@@ -9,7 +9,7 @@ import type { HostFile } from '../hosts/host-file.ts'
 import { engineAddressOf, stateFolderOf } from '../local/state-folder.ts'
 import { logOf, type MemberLog } from '../local/logger.ts'
 import { warnOfImplicitSqlite, warnOfMisspeltVariables, warnOfSystemName } from '../local/setting-warnings.ts'
-import { type RoleSwitches, switchesOf, warnOfRoleTags } from '../local/role-switches.ts'
+import { type RoleSwitches, switchesOf } from '../local/role-switches.ts'
 import type { JoinOptions, RoleOptions } from './join-options.ts'
 import { type EngineOptions, hostOf } from './open-engine.ts'
 
@@ -50,7 +50,6 @@ export async function joinSettingsOf(options: RoleOptions, thread: JobThread | u
   const { role = 'program', command } = options
   const switches = switchesOf(role, command)
   const { takesWork, raisesFormat } = switches
-  if (role === 'program') warnOfRoleTags(options.tags, log.warn)
   // If another process or thread has started this member, it has chosen the system and printed the warnings.
   const isStarted = thread?.owner !== undefined || text !== undefined || switches.isSupervised
   if (!isStarted) warnOfMisspeltVariables()

@@ -22,7 +22,7 @@ export interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | '
   /** Called when a problem with PostgreSQL stops the engine from working, and again when that is over. */
   readonly warn?: ((text: string) => void) | undefined
   readonly password?: Password | SharedPassword | undefined
-  /** With false, a system of a release before 0.4.0 fails with `state-older` instead of being converted. */
+  /** With false, a system in an earlier format fails with `state-older` instead of being converted. */
   readonly raisesFormat?: boolean
   /** See `ConvertingOptions`. */
   readonly hasBegunConversion?: boolean
@@ -84,7 +84,7 @@ export async function borrowOrOpen(
   thread: JobThread | undefined,
   openOwn: () => Promise<Engine>,
 ): Promise<Engine> {
-  const port = thread?.owner && thread.connectToEngine?.(ownLevel)
+  const port = thread?.owner && thread.connectToEngine(ownLevel)
   if (port === undefined) return await openOwn()
   const { borrowEngine } = await import('../../engines/postgres/lending/borrowed-engine.ts')
   return (await borrowEngine(port, url).catch(recoverWith(undefined, 'closed'))) ?? (await openOwn())

@@ -1,5 +1,5 @@
 /** What its role means for a member that joins. */
-import { isUnlisted, type MemberRole, roleTags, type Tags } from '../../kernel/member-role.ts'
+import type { MemberRole } from '../../kernel/member-role.ts'
 
 export interface RoleSwitches {
   /** False where the process prints its own errors. */
@@ -64,12 +64,4 @@ const byCommand: ReadonlyMap<string | undefined, RoleSwitches> = new Map([
 
 export function switchesOf(role: MemberRole, commandName: string | undefined): RoleSwitches {
   return byCommand.get(commandName) ?? byRole[role]
-}
-
-/** A program's tags are labels, but older members take two of them for a role. */
-export function warnOfRoleTags(tags: Tags | undefined, warn: (text: string) => void): void {
-  for (const name of roleTags) {
-    if (tags?.[name] === undefined || (name === 'command' && isUnlisted({ tags }))) continue
-    warn(`The tag "${name}" is only a label, but members of 0.6.0 take this program for a ${name}. Rename the tag.`)
-  }
 }

@@ -25,7 +25,8 @@ import {
 } from '../../engines/sqlite/state-backup.ts'
 import { seal, unseal } from '../../engines/sqlite/backup-seal.ts'
 import { type DatabaseSync, openDatabase } from '../../engines/sqlite/node-sqlite.ts'
-import { hasRunTables, hasTable } from '../../engines/sqlite/sqlite-schema.ts'
+import { formatOf, hasTable } from '../../engines/sqlite/sqlite-schema.ts'
+import { systemFormat } from '../../engines/system-format.ts'
 import { countersOf, rowReaderOf, runsOf } from '../../engines/sqlite/state-snapshot.ts'
 import type { Entry } from '../../platform/engine.ts'
 import type { ObjectStore } from '../../platform/object-store.ts'
@@ -216,7 +217,7 @@ async function packContents(file: string, storage: ContentStorage, options: Pack
   const pack = async (referenceRow: ReferenceRow): Promise<boolean> => {
     for await (const pieces of reader.copiesOf(referenceRow)) if (await packCopy(referenceRow, pieces)) return true
     // This release cannot ask the members of an earlier one.
-    const contents = hasRunTables(database) ? await options.joined?.() : undefined
+    const contents = formatOf(database) === systemFormat ? await options.joined?.() : undefined
     if (contents === undefined) return false
     if (referenceRow.isFile === true)
       return await packCopy(referenceRow, contents.read(referenceRow, { signal: options.signal }))

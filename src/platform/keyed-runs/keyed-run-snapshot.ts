@@ -1,7 +1,7 @@
 /** Reads the store on ordered keys from a snapshot of its engine's rows. */
 import { changesOf } from '../claims/queue-state.ts'
 import { wholeQueue } from '../claims/source.ts'
-import type { RunSnapshot, RunStoreItem } from '../run-snapshot.ts'
+import type { RunItem, RunSnapshot, RunStoreItem } from '../run-snapshot.ts'
 import type { GroupLimits, QueueChange } from '../run-store.ts'
 import { partKeyOf, partNameOf, prefixes, splitKey } from './run-key-layout.ts'
 import { contentOf, entryOf, queueStateOf, runRowOf, startsRowOf } from './keyed-rows.ts'
@@ -32,13 +32,15 @@ export function runSnapshotOf(snapshot: Rows): RunSnapshot {
       yield* partsIn(snapshot)
       yield* queuesIn(snapshot)
     },
+    runs: () => runsIn(snapshot),
+    part: async (key, name) => (await snapshot.get(partKeyOf(key, name)))?.value,
     has: async (key, part) =>
       (await snapshot.get(part === undefined ? prefixes.run + key : partKeyOf(key, part))) !== undefined,
   }
 }
 
-async function* runsIn(snapshot: Rows): AsyncGenerator<RunStoreItem, void> {
-  const itemOf = async (row: Row): Promise<RunStoreItem> => {
+async function* runsIn(snapshot: Rows): AsyncGenerator<RunItem, void> {
+  const itemOf = async (row: Row): Promise<RunItem> => {
     const key = row.key.slice(prefixes.run.length)
     const details = await snapshot.get(prefixes.details + key)
     const input = await snapshot.get(prefixes.input + key)

@@ -216,21 +216,18 @@ export class RunClient implements CallSites {
       capabilities: { ...capabilities },
       workingFolder,
       detached,
+      startsSuspended: options.startsSuspended,
       ...abroad,
       ...this.submission(),
     }
-    const { kind, startsSuspended } = options
-    const suspended = startsSuspended === true ? 'startSuspended' : undefined
     const start: Parameters<RunClient['startOn']>[2] = (callOptions) => {
       if (folder !== undefined) {
-        const attached = { ...request, bundle, startsSuspended, systemFolder: this.stamped(folder) }
-        return site.run.startAttached(attached, { timeoutMs: folderStartTimeoutMs })
+        const attached = { ...request, bundle, systemFolder: this.stamped(folder) }
+        return site.run.start(attached, { timeoutMs: folderStartTimeoutMs })
       }
-      if (bundle === undefined) return site.run[suspended ?? 'start'](request, callOptions)
-      const receiving = { timeoutMs: receiveTimeoutMs(bundle) }
-      return kind === 'user'
-        ? site.run.startUser({ ...request, bundle, startsSuspended }, receiving)
-        : site.run[suspended ?? 'startBundle']({ ...request, bundle }, receiving)
+      if (bundle === undefined) return site.run.start(request, callOptions)
+      const operation = options.kind === 'user' ? 'startUser' : 'start'
+      return site.run[operation]({ ...request, bundle }, { timeoutMs: receiveTimeoutMs(bundle) })
     }
     return await this.startOn(site, url, start, options)
   }

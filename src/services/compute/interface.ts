@@ -116,11 +116,10 @@ export const processInfo = objectOf({
   args: listOf(text(argumentCharactersMax), argumentsMax),
   /** Address of the member that asked for it. */
   owner: text(128),
-  /** Whose program it is. Members of 0.6.0 leave it out. */
+  /** Whose program it is. */
   person: optional(text(personCharactersMax)),
   startedMs: count,
   state: oneOf('running', 'suspended', 'ended'),
-  /** Members of earlier releases leave it out. */
   priority: optional(oneOf(...executablePriorities)),
   exit: optional(exitStatus),
 })
@@ -133,7 +132,6 @@ const inheritanceFields = {
 }
 
 const programFields = {
-  /** Members of earlier releases neither send nor read it. */
   submitter: optional(
     objectOf({ person: text(personCharactersMax), folder: optional(text(pathCharactersMax)), ...inheritanceFields }),
   ),
@@ -236,9 +234,7 @@ export const Run = defineService('run', {
   },
   load: { right: 'read', output: load, idempotent: true },
   start: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
-  /** `start` with a bundle. Members of earlier releases refuse it, whereas they would ignore the field. */
-  startBundle: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
-  /** Starts a user process. Members of earlier releases refuse it, whereas they would ignore a field and grant everything. */
+  /** Starts a user process. */
   startUser: {
     right: 'create',
     input: objectOf({
@@ -250,17 +246,11 @@ export const Run = defineService('run', {
     }),
     output: objectOf({ process: capability, info: processInfo }),
   },
-  /** `start`, with or without a bundle, of a process that loads its module only after SIGCONT. */
-  startSuspended: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
   /** Fetches a module for jobs, and returns the ticket for them. */
   receive: { right: 'create', input: bundleReference, output: count, idempotent: true },
   /** Tells whether this host can run an executable, and how busy it is. It reveals files, so it needs `create`. */
   findExecutable,
   exec,
-  // The same with a folder of the system or a terminal. Members of earlier releases would ignore those fields.
-  findAttached: findExecutable,
-  execAttached: exec,
-  startAttached: { right: 'create', input: program, output: objectOf({ process: capability, info: processInfo }) },
   /** Tells how this host would treat a program of the caller. */
   review: {
     right: 'create',

@@ -232,16 +232,10 @@ export class RunServer {
       prepare: ({ module }) => this.#prepare(module),
       load: () => this.#load(),
       start: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
-      startBundle: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
       startUser: (spec, context) => this.#startUserProcess(spec, context),
-      startSuspended: (spec, context) =>
-        this.#startProgram({ ...this.#onThisHost(spec), startsSuspended: true }, context),
       receive: (bundle) => this.#sent.ticketFor(bundle.digest, () => this.#openForJobs(bundle)),
-      startAttached: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
       findExecutable,
-      findAttached: findExecutable,
       exec,
-      execAttached: exec,
       review: async ({ folder, ...wanted }) => {
         const { people, project } = this.#options
         const workingFolder = folder && (folder.host === project?.host ? folder.path : project?.pathOf(folder.place))

@@ -37,7 +37,7 @@ export { definePrograms, programs } from './detached-run.ts'
 
 const pollMs = 100
 const supervisorsPollMs = 15
-/** How long to wait for daemons to load their supervisors at the first use. Earlier releases have none. */
+/** How long to wait for daemons to load their supervisors at the first use. */
 const supervisorsMsMax = 10_000
 /** The program is sent with every poll of its supervisor. */
 const programBytesMax = 60_000

@@ -119,21 +119,6 @@ it("a listing shows a file's new time at once, under each of its names", (contex
       assert.deepEqual(await timesOf(), [at, at])
       assert.equal(await readsOf(context, world, timesOf), 0)
     }
-
-    // Fallback for level 8: its members make no recall, and one may have left again before the next listing.
-    context.mock.method(Leases.prototype, 'recallListings', () => Promise.resolve())
-    const { member } = world.system('m2').internals
-    const [older = assert.fail()] = member.members()
-    for (const [at, stays] of [true, false].entries()) {
-      const { mock } = context.mock.method(member, 'levelOf', () => 8)
-      member.joined.tell(older)
-      await timesOf()
-      await files.setModified('/top/file', 10 + at)
-      if (!stays) mock.restore()
-      assert.deepEqual(await timesOf(), [10 + at, 10 + at])
-      mock.restore()
-      await timesOf()
-    }
   }))
 
 it('a folder is not listed once its capability has expired, or its branch is revoked', () =>

@@ -212,7 +212,7 @@ export class KnownNames {
     const memory = this.#memories.get(folder)
     if (memory?.listed === undefined || this.#ageMsOf(memory) >= trustedMs || !this.#isRecalledWhole(folder))
       return undefined
-    if (memory.listed.size > 0 && (memory.listingsEpoch ?? -1) !== this.#lease.listingsEpoch) return undefined
+    if (memory.listed.size > 0 && memory.listingsEpoch !== this.#lease.listingsEpoch) return undefined
     const rows: { readonly name: string; readonly stat: Seen; readonly rowName: string }[] = []
     for (const name of memory.listed) {
       const stat = this.#find(folder, name)?.stat
@@ -226,9 +226,7 @@ export class KnownNames {
   /** True if the mount also hears when the folder's times are set, or its capability stops working. */
   #isRecalledWhole({ stored: { capability } }: Folder): boolean {
     const lease = this.#lease
-    return (
-      lease.recallsDirectories && lease.leftMs > 0 && lease.covers(capability) && capability.expiresAtMs === undefined
-    )
+    return lease.leftMs > 0 && lease.covers(capability) && capability.expiresAtMs === undefined
   }
 
   /** Rechecks what is remembered of the folder if it is no longer trusted, or else drops it. */

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { systemFormat } from '../../../src/engines/system-format.ts'
 import { EtcdClient } from '../../../src/engines/etcd/etcd-client.ts'
 import { revisionOf } from '../../../src/engines/etcd/kv-messages.ts'
 import { EtcdTransfer } from '../../../src/engines/etcd/etcd-transfer.ts'
@@ -149,7 +150,7 @@ describe('a backup of etcd', slowWithEtcd, () => {
       }
       await using transfer = await EtcdTransfer.begin(etcd.access('shop'))
       await transfer.fill(
-        { systemId: 'id', isEarlier: false, revision: 1, rowCount: 1, rows, get: () => undefined },
+        { systemId: 'id', format: systemFormat, revision: 1, rowCount: 1, rows, get: () => undefined },
         'closed',
         [],
         {},

@@ -38,12 +38,21 @@ test('members without a common version are told to upgrade one release at a time
   }
 })
 
-// Change these bytes only when the previous release speaks a newer version too.
-test('the handshake of the previous release is still understood', () => {
-  const recorded = `63617264756d656e0001${'01'.repeat(32)}${'02'.repeat(32)}01730361233103622332`
-  const hello = decodeHello(Uint8Array.from(Buffer.from(recorded, 'hex'))) ?? assert.fail()
-  const [versions, self] = [protocolVersions, 'b#2' as Address]
-  assert.equal(refusalOf(hello, { versions, self, systemId: 's', peer: undefined }), undefined)
+const recordedAt = (version: string): string =>
+  `63617264756d656e${version}${'01'.repeat(32)}${'02'.repeat(32)}01730361233103622332`
+const expected = { versions: protocolVersions, self: 'b#2' as Address, systemId: 's', peer: undefined }
+
+test('a member that was frozen during the conversion of its system gets no link', () => {
+  const hello = decodeHello(Uint8Array.fromHex(recordedAt('0001'))) ?? assert.fail()
+  assert.match(refusalOf(hello, expected) ?? '', /protocol version 1, but this member speaks 2/)
+})
+
+// Change these bytes only when every release that works beside this one speaks a newer version too.
+test('the recorded handshake is still understood', () => {
+  const recorded = recordedAt('0002')
+  const hello = decodeHello(Uint8Array.fromHex(recorded)) ?? assert.fail()
+  const { versions, self } = expected
+  assert.equal(refusalOf(hello, expected), undefined)
   assert.ok(
     encodeHello({ ...hello, versions })
       .toHex()
@@ -52,6 +61,6 @@ test('the handshake of the previous release is still understood', () => {
   const nonce = `[${hello.nonce.join()}]`
   assert.equal(
     fromUtf8(proofMessage('dialler', hello, { ...hello, versions, from: self })),
-    `["cardumen link",1,"dialler","s","a#1","b#2",${nonce},${nonce}]`,
+    `["cardumen link",2,"dialler","s","a#1","b#2",${nonce},${nonce}]`,
   )
 })

@@ -6,7 +6,7 @@ import type { TraceEvent } from '../../../platform/trace.ts'
 import { adjust, go, isCallId, parameter } from '../page-address.ts'
 import { counted, number, terms, words } from '../page-language.ts'
 import { saveFile } from '../download-button.tsx'
-import { Answered, Badge, Button, Empty, Text } from '../page-elements.tsx'
+import { Answered, Badge, Button, Empty } from '../page-elements.tsx'
 import { SpaceTime } from '../space-time/space-time-picture.tsx'
 import { CallDetails } from './call-details.tsx'
 import { callOf, eventsOf, traceOf } from './call-events.ts'
@@ -27,7 +27,6 @@ const t = words(
     onlySystem: 'So far there are only the system’s own calls, such as those that look up names or start runs.',
     thinned: (oneIn: string) =>
       `Thinned: 1 in ${oneIn} calls of the busiest member is shown, plus failed and slow ones.`,
-    outdated: 'These members are too old to report their calls:',
     none: 'Calls between members appear here as they happen, while this view is open. Make one:',
     noneOfMember: 'The selected member has made or served no call since this view was opened.',
     noMember: 'Calls between members appear here as they happen, but no member is running. Start some:',
@@ -44,7 +43,6 @@ const t = words(
     onlySystem: 'Por ahora solo hay llamadas del propio sistema, como las que buscan nombres o inician ejecuciones.',
     thinned: (oneIn: string) =>
       `Muestreo: se ve 1 de cada ${oneIn} llamadas del miembro más ocupado, además de las fallidas y las lentas.`,
-    outdated: 'Estos miembros son demasiado antiguos para informar de sus llamadas:',
     none: 'Las llamadas entre miembros aparecen aquí según ocurren, mientras esta vista está abierta. Haga una:',
     noneOfMember: 'El miembro seleccionado no ha hecho ni atendido ninguna llamada desde que se abrió esta vista.',
     noMember:
@@ -53,15 +51,13 @@ const t = words(
   },
 )
 
-const outdatedShownMax = 10
-
 export function CallsView(): JSX.Element {
   const isPaused = parameter('paused') !== undefined
   return <Answered answer={useLiveCalls(isPaused)}>{(live) => <Calls live={live} isPaused={isPaused} />}</Answered>
 }
 
 function Calls({ live, isPaused }: { readonly live: LiveCalls; readonly isPaused: boolean }): JSX.Element {
-  const { watched, outdated, oneIn, ends } = live
+  const { watched, oneIn, ends } = live
   const [member, id] = [parameter('member'), parameter('id')]
   const showsSystem = parameter('system') !== undefined
   const { calls, systemCount } = useMemo(() => {
@@ -93,19 +89,9 @@ function Calls({ live, isPaused }: { readonly live: LiveCalls; readonly isPaused
         <span class="quiet">{t.watched(watched)}</span>
         {oneIn > 1 ? <strong>{t.thinned(number(oneIn))}</strong> : <span class="quiet">{t.whole}</span>}
       </div>
-      {outdated.length > 0 && (
-        <p class="notice warning">
-          {t.outdated} <Text>{outdated.slice(0, outdatedShownMax).join(', ')}</Text>
-          {outdated.length > outdatedShownMax && '…'}
-        </p>
-      )}
       {call === undefined && isCallId(id) && <p class="notice">{t.gone}</p>}
       {events.length === 0 ? (
-        <NoCalls
-          hasMembers={watched + outdated.length > 0}
-          isFiltered={member !== undefined}
-          hasHidden={systemCount > 0}
-        />
+        <NoCalls hasMembers={watched > 0} isFiltered={member !== undefined} hasHidden={systemCount > 0} />
       ) : (
         <div class="beside">
           <SpaceTime key={member} isLive {...{ events, member, onSelect }} selected={step} label={t.picture} />

@@ -15,7 +15,7 @@ const t = words(
     filter: 'Containing',
     tail: 'Last lines',
     pause: 'Pause',
-    none: 'The log is empty. For a copy under a daemon of an earlier release, use "cardumen logs".',
+    none: 'The log is empty.',
     noMatch: 'None of these lines contains that.',
   },
   {
@@ -23,7 +23,7 @@ const t = words(
     filter: 'Que contengan',
     tail: 'Últimas líneas',
     pause: 'Pausar',
-    none: 'El registro está vacío. Para una copia bajo un demonio de una versión anterior, use «cardumen logs».',
+    none: 'El registro está vacío.',
     noMatch: 'Ninguna de estas líneas lo contiene.',
   },
 )

@@ -40,7 +40,6 @@ const spanish: readonly (readonly [RegExp, string])[] = [
   [/^the end of /, 'el final de '],
   [/^it does not answer/, 'no responde'],
   [/^it has too many waits$/, 'tiene demasiadas esperas'],
-  [/^it runs an older version of Cardumen$/, 'ejecuta una versión anterior de Cardumen'],
 ]
 
 const stepsNamedMax = 12

@@ -30,7 +30,7 @@ import type { Result } from './routine-call.ts'
 import { UntracedPool } from './untraced.ts'
 
 /** Raise it with any change of a function or procedure. `postgres-schema.ts` installs each version beside the earlier ones. */
-export const routinesVersion = 8
+export const routinesVersion = 9
 export const requestTimeoutMs = 15_000
 /** Connections beyond the first are closed after this time without a statement. */
 const idleMs = 10_000

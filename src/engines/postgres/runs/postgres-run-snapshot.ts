@@ -1,6 +1,6 @@
 /** Reads all that the run store holds, inside the caller's read-only transaction. */
 import type { RunSnapshot, RunStoreItem } from '../../../platform/run-snapshot.ts'
-import type { QueueChange } from '../../../platform/run-store.ts'
+import type { QueueChange, RunEntry } from '../../../platform/run-store.ts'
 import { recordOf } from '../connection/binary-records.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './postgres-queue-rows.ts'
 import { indexedName } from './run-parameters.ts'
@@ -9,6 +9,10 @@ import { latestVersionSql, nameBytesMax } from './tables-sql.ts'
 
 const rowsPerPage = 256
 const allRunsSql = '(select * from @.live_runs union all select * from @.ended_runs) run'
+const partsSql = `
+  select record_send(row(${wholeKeySql}, ${packedPartSql})) as packed
+  from ${allRunsSql}
+  join @.run_parts part on part.run = run.id`
 
 /** A tally has only the indexed form of a long group, so its name is taken from a run or a limit. */
 const startsSql = `
@@ -44,6 +48,11 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
     await query(`close ${cursor}`, [])
   }
 
+  async function* runs(): AsyncGenerator<RunEntry> {
+    for await (const packed of rowsOf(`select ${packedRunSql('run.state')} as packed from ${allRunsSql}`))
+      yield* entriesOf(packed)
+  }
+
   async function* items(): AsyncGenerator<RunStoreItem> {
     for await (const packed of rowsOf(`select ${packedQueueSql} as packed from @.queues settings`)) {
       const queue = recordOf<PackedQueue>(packed)
@@ -55,12 +64,7 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
       const change = { kind: 'restore-starts', ...(group.length > 0 && { group: group.toString() }), starts } as const
       yield { kind: 'queue', id: id.toString(), change }
     }
-    for await (const packed of rowsOf(`select ${packedRunSql('run.state')} as packed from ${allRunsSql}`))
-      for (const run of entriesOf(packed)) yield { kind: 'run', ...run }
-    const partsSql = `
-      select record_send(row(${wholeKeySql}, ${packedPartSql})) as packed
-      from ${allRunsSql}
-      join @.run_parts part on part.run = run.id`
+    for await (const run of runs()) yield { kind: 'run', ...run }
     for await (const packed of rowsOf(partsSql))
       for (const part of namedPartsOf(packed)) yield { kind: 'part', ...part }
   }
@@ -74,12 +78,18 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
     return (await query(sql, names)).length > 0
   }
 
+  async function part(key: string, name: string): Promise<Uint8Array | undefined> {
+    const sql = `${partsSql} where run.key = $1 and part.name = $2`
+    const [packed] = await packedOf(sql, [Buffer.from(indexedName(key)), Buffer.from(indexedName(name))])
+    return packed && namedPartsOf(packed)[0]?.value
+  }
+
   const [totals] = await packedOf(`
     select record_send(row(
       ${latestVersionSql}, (select count(*) from @.run_inputs) + (select count(*) from @.run_parts)
     )) as packed`)
   const [latestVersion, itemCount] = recordOf<[number, number]>(totals)
-  return { latestVersion, itemCount, items, has }
+  return { latestVersion, itemCount, items, runs, has, part }
 }
 
 function changesOf(queue: PackedQueue): QueueChange[] {

@@ -10,6 +10,7 @@ import { messageOf } from '../../../base/thrown.ts'
 import { qualified } from '../../../platform/catalog-sql.ts'
 import { type Query, queryOf, sqlStateOf, transactOf } from '../../../platform/sql-libraries.ts'
 import { type Partitions, sqlPartitionPrefix, type StagedRow, type Staging } from '../../../platform/staging.ts'
+import { systemFormat } from '../../system-format.ts'
 import type { Database } from '../connection/database.ts'
 import { asOwner, callerSql } from '../system/commit-order-sql.ts'
 import { hasStandbySql } from '../system/settings-sql.ts'
@@ -24,9 +25,9 @@ const bytesPerRead = 8 * 1_048_576
 const conflicts: readonly unknown[] = ['40001', '40P01']
 
 /** A statement of PL/pgSQL. */
-export const refuseEarlierSql = `raise 'The system was converted for Cardumen 0.4.0, which works beside no earlier release. Upgrade this program.' using errcode = 'CD002';`
-/** Follows the system's identifier in a call of `stage`. Releases before 0.4.0 do not send it. */
-const formatMark = ' 2'
+export const refuseEarlierSql = `raise 'The system was converted for a newer release of Cardumen, which does not work beside this one. Upgrade this program.' using errcode = 'CD002';`
+/** Follows the system's identifier in a call of `stage`, which refuses a caller that sends another mark, or none. */
+const formatMark = ` ${systemFormat}`
 
 /** Names the schema whose `start` the current transaction has called last. */
 export const sqlStartSetting = 'cardumen_start.schema'
@@ -55,7 +56,9 @@ ${asOwner} as $$
 declare caller text := ${callerSql};
 begin
   if pg_current_xact_id()::text <> in_transaction then return 'outside'; end if;
-  if exists (select from @.system where id = system_id) then ${refuseEarlierSql} end if;
+  if exists (select from @.system where id = split_part(system_id, ' ', 1) and id || '${formatMark}' <> system_id) then
+    ${refuseEarlierSql}
+  end if;
   if not exists (select from @.system where id || '${formatMark}' = system_id and closed is null) then return 'elsewhere'; end if;
   if ${isReaderSql} then return 'reader'; end if;
   ${awaitStandbySql}

@@ -14,13 +14,6 @@ const sql = {
   tombstones: `SELECT -run FROM run_inputs WHERE run < 0 LIMIT ${pieceRowsMax}`,
   putTombstone: "INSERT INTO run_inputs VALUES (-?, 0, x'')",
   deleteTombstone: 'DELETE FROM run_inputs WHERE run = -?',
-  // A member of 0.4.0 knows no tombstones. If it reuses the id, its run must not inherit the parts.
-  guard: `
-    CREATE TRIGGER IF NOT EXISTS reused_run_id AFTER INSERT ON runs BEGIN
-      DELETE FROM run_parts WHERE run = new.id;
-      DELETE FROM run_inputs WHERE run = -new.id;
-    END`,
-  dropGuard: 'DROP TRIGGER IF EXISTS reused_run_id',
 }
 
 type SizedPart = readonly [rowId: number, sizeBytes: number]
@@ -49,7 +42,6 @@ export function removeParts(queries: Queries, id: number): void {
 
 export function leaveParts(queries: Queries, id: number): void {
   queries.run(sql.putTombstone, id)
-  queries.run(sql.guard)
 }
 
 /**
@@ -69,6 +61,5 @@ export function removeLeftParts(queries: Queries, partsMax: number): boolean {
     }
     queries.run(sql.deleteTombstone, id)
   }
-  if (tombstones.length === 0) queries.run(sql.dropGuard)
   return tombstones.length > 0
 }

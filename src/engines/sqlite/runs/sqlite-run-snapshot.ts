@@ -3,13 +3,13 @@ import type { StatementSync } from 'node:sqlite'
 import { changesOf } from '../../../platform/claims/queue-state.ts'
 import { onOtherClock } from '../../../platform/claims/rate.ts'
 import { wholeQueue } from '../../../platform/claims/source.ts'
-import type { RunSnapshot, RunStoreItem } from '../../../platform/run-snapshot.ts'
+import type { RunItem, RunSnapshot, RunStoreItem } from '../../../platform/run-snapshot.ts'
 import type { QueueChange } from '../../../platform/run-store.ts'
 import type { DatabaseSync } from '../node-sqlite.ts'
 import { Queries } from './run-queries.ts'
 import { readAllGroupLimits, readQueueState, readStarts } from './sqlite-queue-rows.ts'
 import { type ClockReading, readRateClock } from './rate-clock.ts'
-import { readAllParts, readEntry, readLatestVersion, readVersion } from './run-rows.ts'
+import { readAllParts, readEntry, readLatestVersion, readParts, readVersion } from './run-rows.ts'
 
 const partsPerPage = 64
 
@@ -40,11 +40,13 @@ export function runSnapshotOf(database: DatabaseSync): RunSnapshot {
       for (const id of queries.parsed<string>(sql.queues))
         for (const change of changesIn(queries, id, reading)) yield { kind: 'queue', id, change }
     },
+    runs: () => runsIn(queries),
+    part: (key, name) => readParts(queries, key, { names: [name] })[0]?.value,
     has: (key, part) => readVersion(queries, key, part) > 0,
   }
 }
 
-function* runsIn(queries: Queries): Generator<RunStoreItem, void> {
+function* runsIn(queries: Queries): Generator<RunItem, void> {
   let id = queries.value<number>(sql.nextId, 0)
   while (id !== undefined) {
     const entry = readEntry(queries, id)

@@ -6,7 +6,7 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
-import { convertingText } from '../../../engines/earlier-format.ts'
+import { convertingText, systemFormat } from '../../../engines/system-format.ts'
 import { isPostgresAddress } from '../../../engines/engine-address.ts'
 import type { EtcdAccess } from '../../../engines/etcd/etcd-address.ts'
 import { EtcdTransfer } from '../../../engines/etcd/etcd-transfer.ts'
@@ -86,7 +86,7 @@ export async function fillWith(
     for (const user of await namesOf(transfer.client, 'User'))
       if (user.startsWith(userOf(transfer.client, ''))) await deleteUser(transfer.client, user)
   await transfer.fill(withFormatRaised(snapshot), unfinished(command), [...hostsPrefixes, ...kept], options)
-  if (snapshot.isEarlier) options.onNote?.(convertingText)
+  if (snapshot.format < systemFormat) options.onNote?.(convertingText)
 }
 
 /** @throws CardumenError `state-in-use` */

@@ -63,7 +63,7 @@ function tried(row: ServiceRow, world: Known): ServiceRow {
   if (next === undefined) return row
   const copies = readyCopies(row, next, world)
   for (const copy of copies) {
-    const breach = breachOf(row.current, next, world.ready.get(copy.id)?.contracts)
+    const breach = breachOf(row.current, next, world.ready.get(copy.id)?.contracts ?? [])
     if (breach === undefined) continue
     if (breach.isFinal || trialLeftMs(next, world.nowMs) <= 0) {
       const flags = breach.names.map((name) => `--allow-removal ${name}`).join(' ')
@@ -82,13 +82,12 @@ function trialLeftMs(next: Version | undefined, nowMs: number): number {
   return next.launch.readyTimeoutMs - Math.abs(nowMs - next.awaitedSinceMs)
 }
 
-/** @param served - undefined if the copy runs an earlier release of Cardumen. */
 function breachOf(
   { contracts = [] }: Version,
   { upgrade }: Version,
-  served: readonly Contract[] | undefined,
+  served: readonly Contract[],
 ): { readonly how: string; readonly names: readonly string[]; readonly isFinal: boolean } | undefined {
-  if (upgrade === undefined || served === undefined) return undefined
+  if (upgrade === undefined) return undefined
   const isNeeded = (name: string): boolean => !upgrade.allowRemoval.includes(name)
   for (const { service, operations, hasPath } of contracts.filter((contract) => isNeeded(contract.service))) {
     const found = served.find((other) => (hasPath ? other.hasPath : other.service === service))

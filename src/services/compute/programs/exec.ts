@@ -190,7 +190,7 @@ async function exec(
   }
   const candidates = await candidatesOf(client, member, options.on, followed)
   for (const each of candidates) each.obstacle ??= build?.obstacleOf(each.site.memberId)
-  await askAll(candidates, queryFor, { ...options, isAttached }, member)
+  await askAll(candidates, queryFor, options, member)
   for (;;) {
     if (options.signal?.aborted === true) throw new CardumenError('cancelled', `The start of ${file} was cancelled.`)
     for (const { site, host, offer, obstacle } of candidates)
@@ -202,9 +202,7 @@ async function exec(
     try {
       const request = { ...rest, terms, query: queryFor(best) }
       const start = (callOptions: { timeoutMs: number }) =>
-        isAttached
-          ? best.site.run.execAttached(request, { timeoutMs: folderStartTimeoutMs })
-          : best.site.run.exec(request, callOptions)
+        best.site.run.exec(request, isAttached ? { timeoutMs: folderStartTimeoutMs } : callOptions)
       return await client.startOn(best.site, file, start, { ...options, isExecutable: true })
     } catch (error) {
       const isUnstarted = isCardumenError(error) && (error.executed === 'no' || error.code === 'process-failed')
@@ -242,21 +240,13 @@ async function candidatesOf(
 async function askAll(
   candidates: readonly Candidate[],
   queryFor: (candidate: Candidate) => Parameters<RunService['findExecutable']>[0],
-  {
-    arch,
-    signal,
-    isAttached,
-    awaitsAll = false,
-  }: ExecOptions & { readonly isAttached: boolean; readonly awaitsAll?: boolean },
+  { arch, signal, awaitsAll = false }: ExecOptions & { readonly awaitsAll?: boolean },
   { clock }: Member,
 ): Promise<void> {
   const callOptions = { timeoutMs: answerTimeoutMs, ...(signal !== undefined && { signal }) }
   const ask = async (candidate: Candidate): Promise<void> => {
     try {
-      const offer = await candidate.site.run[isAttached ? 'findAttached' : 'findExecutable'](
-        queryFor(candidate),
-        callOptions,
-      )
+      const offer = await candidate.site.run.findExecutable(queryFor(candidate), callOptions)
       const isWanted = arch === undefined || offer.arch === (nodeArchitectures[arch] ?? arch)
       candidate.obstacle = isWanted ? offer.obstacle : `its architecture is ${offer.arch}, not ${arch}`
       candidate.offer = offer

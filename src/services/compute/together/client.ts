@@ -33,7 +33,7 @@ const reasonsToldMax = 3
 const retryDelayMsMin = 50
 const retryDelayMsMax = 2_000
 /** A member that refuses a program for one of these reasons is not asked for it again. */
-const lastingRefusals: ReadonlySet<ErrorCode> = new Set(['operation-unknown', 'module-differs'])
+const lastingRefusals: ReadonlySet<ErrorCode> = new Set(['module-differs'])
 /** The member has withdrawn its offer, or has given up the reservation. */
 const withdrawals: ReadonlySet<ErrorCode> = new Set(['name-unknown', 'process-unknown', 'object-unknown', 'closed'])
 

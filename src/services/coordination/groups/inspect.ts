@@ -10,7 +10,7 @@ export interface InspectedMember extends GroupMember {
   readonly resilience: number
   /**
    * The last view that its handlers got; it has no members while the member is still joining. Undefined if the member
-   * was not asked, did not answer, or is of an earlier release.
+   * was not asked, or did not answer.
    */
   readonly view: { readonly number: number; readonly memberCount: number } | undefined
 }

@@ -19,7 +19,7 @@ export const GroupMemberService = defineService('group', {
   direct: { raw: true },
   /** Sends to all, for a process that is not a member. */
   relay: { raw: true },
-  /** The last view that was delivered, for tools. Earlier releases lack this. */
+  /** The last view that was delivered, for tools. */
   view: { output: objectOf({ number: wholeNumber(), memberCount: wholeNumber() }) },
 })
 

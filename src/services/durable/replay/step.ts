@@ -306,7 +306,7 @@ export interface Step {
   with(options: ChildOptions): Pick<Step, 'call' | 'start'>
 }
 
-/** The scope of a step's body. It converts to the step's name, because earlier releases store only the name. */
+/** The scope of a step's body. */
 export class BodyScope {
   readonly name: string
   readonly context: StepContext
@@ -318,16 +318,12 @@ export class BodyScope {
     this.name = name
     this.context = context
   }
-
-  toString(): string {
-    return this.name
-  }
 }
 
 /** An AsyncLocalStorage. It holds the steps of the current run or, within a step's body, that attempt. */
 export interface StepScope {
   run<Result>(value: Step | BodyScope, work: () => Result): Result
-  getStore(): Step | BodyScope | string | undefined
+  getStore(): Step | BodyScope | undefined
 }
 
 /** An AsyncLocalStorage for the system of a job without a thread of its own: a job of a work, or a simulated job. */
@@ -371,7 +367,7 @@ interface SharedRun extends HasOutput {
   onWrite?(name: string): void
 }
 
-/** Undefined if an earlier release executes the run. */
+/** Undefined for a stand-in, such as a `step` that a test has made. */
 export function runOf(step: Step): SharedRun | undefined {
   return (step as { readonly [stepOutputKey]?: SharedRun })[stepOutputKey]
 }

@@ -4,21 +4,12 @@ import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../.
 import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfNumber } from '../../../base/option-checks.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
-import { roleOf } from '../../../kernel/member-role.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
 import type { Discarded, Discarding } from '../../members/discard-report.ts'
 import { isWorkPaused, workPausedText } from '../../members/work-pause.ts'
-import {
-  type DurableClient,
-  isOlder,
-  olderMembersText,
-  type PlannedStart,
-  type RunCallOptions,
-  type RunHandle,
-  together,
-} from '../runs/client.ts'
+import { type DurableClient, type PlannedStart, type RunCallOptions, type RunHandle, together } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
 import { admit } from './backlog.ts'
@@ -315,22 +306,8 @@ export class ScheduleClient implements Schedules {
       return await this.#checkedTime(when, timeZone)
     }
     await this.#request(target, 'reschedule', options, async ({ id }, guard) => {
-      if (when !== 'declared') this.#refuseOlderPrograms()
       if (!(await storeChosenTime(this.#parts, guard, id, choose))) throw removedError()
     })
-  }
-
-  /** Fallback for level 8, whose declarations replace a chosen time. Any program may declare, even one that serves no work. */
-  #refuseOlderPrograms(): void {
-    const { member } = this.#parts
-    const programs = member.members().filter((entry) => roleOf(entry) === 'program')
-    const older = programs.filter(({ address }) => isOlder({ level: member.levelOf(address) ?? Infinity }, '0.7.0'))
-    if (older.length === 0) return
-    throw new CardumenError(
-      'release-mismatch',
-      `The time cannot be changed yet: ${olderMembersText(older, '0.7.0')}, whose declaration of the schedule would replace it.`,
-      { executed: 'no', hint: 'Finish the upgrade, and repeat the call.' },
-    )
   }
 
   async #checkedTime(written: string | ScheduleInterval, timeZone: string): Promise<ScheduleTime> {

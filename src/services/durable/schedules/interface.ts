@@ -77,7 +77,7 @@ export interface Schedule {
   /**
    * Changes when it fires, at once. That time belongs to no release: it stays through declarations, rollouts and rollbacks,
    * which still set the function, its arguments and the other options. `'declared'` returns to the declaration's time.
-   * @throws CardumenError `option-invalid`, also for a pattern that never fires; `release-mismatch` while a program of 0.6.0 is a member.
+   * @throws CardumenError `option-invalid`, also for a pattern that never fires.
    */
   reschedule(pattern: string | ScheduleInterval, options?: RescheduleOptions): Promise<void>
   /** Starts an extra run, also while paused. It follows `overlap`, except that it waits instead of being skipped. */

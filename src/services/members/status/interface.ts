@@ -119,8 +119,8 @@ export interface ProcessStatus extends MemberStatus, ProcessUse {
   readonly nodeVersion: string
   /** The path of its Node, if that has been uninstalled. */
   readonly removedNode?: string
-  /** The version of Cardumen. Missing in the first release, which also lacks `measure`. */
-  readonly version?: string
+  /** The version of Cardumen. */
+  readonly version: string
   /** The release of its own code that the program has stated. */
   readonly release?: string | undefined
   /** Set if the engine has a clock. */
@@ -136,11 +136,9 @@ export interface Measurements extends CallCounts, ProcessUse {
   /** The longest delay of the event loop in the last ten seconds. */
   readonly loopDelayMs: number
   readonly engineWrites: number
-  /** Not reported by 0.2.1. */
-  readonly backgroundErrors?: number | undefined
-  /** Earlier releases report neither `functions` nor `queues`. */
-  readonly functions?: RunCounts['functions'] | undefined
-  readonly queues?: RunCounts['queues'] | undefined
+  readonly backgroundErrors: number
+  readonly functions: RunCounts['functions']
+  readonly queues: RunCounts['queues']
 }
 
 const amount = finiteNumber()
@@ -166,9 +164,9 @@ const measurements: Schema<Measurements> = objectOf({
   latency: listOf(amount, latencyBoundsMs.length + 1),
   latencySumMs: amount,
   engineWrites: amount,
-  backgroundErrors: optional(amount),
-  functions: optional(listOf(functionCounts, meteredMax)),
-  queues: optional(listOf(objectOf({ id: name, served: amount, busyMs: amount }), meteredMax)),
+  backgroundErrors: amount,
+  functions: listOf(functionCounts, meteredMax),
+  queues: listOf(objectOf({ id: name, served: amount, busyMs: amount }), meteredMax),
 })
 
 /** Accepts any object: these values are only shown to people. */
@@ -182,7 +180,7 @@ export const MemberService = defineService('member', {
   measure: { right: 'read', input: objectOf({ isRecorded: truth() }), output: measurements, idempotent: true },
   /** Streams every step of the member's machines from now on. */
   trace: { right: 'read', output: report<TraceEvent>('a trace event'), stream: true, endless: true },
-  /** A sample of the member's calls, which it records only while it is asked. The first release lacks this. */
+  /** A sample of the member's calls, which it records only while it is asked. */
   calls: {
     right: 'read',
     input: objectOf({ after: wholeNumber(), perSecond: wholeNumber(recordsPerSecondMax) }),
@@ -197,7 +195,7 @@ export const MemberService = defineService('member', {
   },
   /** Sends SIGKILL to the member with this address, which must be on the same host. */
   kill: { right: 'admin', input: text(512) },
-  /** Whether this member can dial the caller. Earlier releases lack `dialBack` and `ensureServed`. */
+  /** Whether this member can dial the caller. */
   dialBack: { right: 'read', output: truth() },
   /** Makes sure that the object's server runs, if it is one that any member starts on demand. */
   ensureServed: { right: 'read', input: anyCapability() },

@@ -37,7 +37,7 @@ export interface ServeMemberOptions {
   measure(): Measurements
   ensureServed(capability: Capability): Promise<unknown>
   /** The part of the status that comes from the operating system. */
-  processStatus(): Omit<ProcessStatus, keyof ReturnType<Member['status']>>
+  processStatus(): Omit<ProcessStatus, keyof ReturnType<Member['status']> | 'version'>
   readonly killProcess: ((pid: number) => void) | undefined
   /** Called shortly after the answer to `stop` was sent. */
   onStop(options: CloseOptions): void

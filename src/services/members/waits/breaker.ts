@@ -34,7 +34,7 @@ export async function breakCycles(asker: Member, cycles: readonly Cycle[], timeo
 async function breakCycle(asker: Member, cycle: Cycle, timeoutMs: number): Promise<BreakOutcome> {
   const latestMs = Math.max(...cycle.flatMap(({ begunAtMs }) => begunAtMs ?? []))
   const index = cycle.findIndex(({ begunAtMs }) => begunAtMs === latestMs)
-  if (index === -1) return { kind: 'failed', reason: 'One of its members runs an older version of Cardumen.' }
+  if (index === -1) return { kind: 'failed', reason: 'None of its waits can be rejected.' }
   const victim = cycle[index] as WaitEdge
   const fromVictim = [...cycle.slice(index), ...cycle.slice(0, index)]
   const { member, node } = (cycle.at(index - 1) as WaitEdge).to

@@ -87,8 +87,7 @@ export async function findWaits(asker: Member, { members, timeoutMs, pause }: Wa
     } catch (error) {
       if (!isCardumenError(error)) throw error
       answering.delete(address)
-      const isOld = error.code === 'operation-unknown'
-      gaps.set(id, isOld ? 'it runs an older version of Cardumen' : `it does not answer (${error.code})`)
+      gaps.set(id, `it does not answer (${error.code})`)
       return undefined
     }
   }

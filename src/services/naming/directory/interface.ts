@@ -130,7 +130,7 @@ function isListOf(value: unknown, itemsMax: number, isItem: (item: unknown) => b
   return Array.isArray(value) && value.length <= itemsMax && value.every(isItem)
 }
 
-/** The answer to a change. A server of another kind, or before 0.6.0, tells no times. */
+/** The answer to a change. A server of another kind tells no times. */
 export interface Written {
   readonly on?: { readonly capability: Capability; readonly left: number } | undefined
   readonly version?: number | undefined
@@ -262,8 +262,8 @@ export const LeasingDirectoryService = defineService('directory', {
     output: objectOf({
       lease: wholeNumber(),
       recalls: listOf(objectOf({ directory: wholeNumber(), name }), rowsPerPageMax),
-      /** The directories that are recalled whole. Fallback for level 8: its server recalls none, and leaves this out. */
-      directories: optional(listOf(wholeNumber(), rowsPerPageMax)),
+      /** The directories that are recalled whole. */
+      directories: listOf(wholeNumber(), rowsPerPageMax),
     }),
     endless: true,
   },

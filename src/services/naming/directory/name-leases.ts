@@ -12,10 +12,8 @@
 import { ignoreStop, reportAs } from '../../../base/background-errors.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
-import type { Address } from '../../../base/identifiers.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
-import { levels } from '../../../base/version.ts'
 import { Wakeup } from '../../../base/wakeup.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -179,21 +177,17 @@ export async function recallListings(member: Member): Promise<void> {
   const recall = async (): Promise<void> => {
     const root = await readRoot(member)
     const port = Capability.portOf(root)
-    const server = member.ports.located(port)
-    if (server !== undefined && isOlder(member, server)) return
     // Without a server there are no leases.
-    if (server === undefined && (await member.engine.get(portKeyOf(port))) === undefined) return
+    if (member.ports.located(port) === undefined && (await member.engine.get(portKeyOf(port))) === undefined) return
     await member.open(LeasingDirectoryService, root).recallListings({}, { timeoutMs: leaseMs + renewalMs })
   }
-  // Fallback for level 8: its server lacks the operation.
-  await recall().catch(reportAs(member, 'recall the listings of mounts', [...leaseRefusals, 'operation-unknown']))
+  await recall().catch(reportAs(member, 'recall the listings of mounts', leaseRefusals))
 }
 
 interface Held {
   readonly id: number
   /** The capability that the server has last accepted for each directory. Undefined after a recall of the directory. */
   readonly directories: Map<number, Capability | undefined>
-  readonly recallsDirectories: boolean
   /** Counts the recalls of whole directories. */
   epoch: number
   untilMs: number
@@ -229,15 +223,9 @@ export class NameLease {
     return this.#held === undefined ? 0 : Math.max(0, this.#held.untilMs - this.#clock.now())
   }
 
-  /** Fallback for level 8: its server recalls only names. */
-  get recallsDirectories(): boolean {
-    return this.#held?.recallsDirectories === true
-  }
-
-  /** A listing may be used again while this stays as it was before the listing. Undefined if none may. */
-  get listingsEpoch(): number | undefined {
-    const member = this.#options.member()
-    return member.members().some(({ address }) => isOlder(member, address)) ? undefined : this.#listingsEpoch
+  /** A listing may be used again while this stays as it was before the listing. */
+  get listingsEpoch(): number {
+    return this.#listingsEpoch
   }
 
   /** Another capability of the same directory may show other rows, or be revoked, so it is not covered. */
@@ -283,11 +271,7 @@ export class NameLease {
     const { signal } = this.#closed
     while (!signal.aborted) {
       const member = this.#options.member()
-      const stopListening = member.joined.add(({ address }) => {
-        if (isOlder(member, address)) this.#listingsEpoch++
-      })
       await this.#hold().catch(reportAs(member, 'renew its lease of the directory', leaseRefusals))
-      stopListening()
       const wasHeld = this.#held !== undefined
       this.#held = undefined
       if (!wasHeld) await sleep(this.#clock, renewalMs, signal).catch(ignoreStop)
@@ -312,18 +296,13 @@ export class NameLease {
       const { lease: id, recalls, directories: whole } = await client.recalls({ lease: this.#held?.id }, options)
       // This fails once the holder's own root is revoked, or has expired.
       if (!isGrantor) await ownRoot.lease({ lease: id }, options)
-      this.#held ??= { id, directories, recallsDirectories: whole !== undefined, epoch: 0, untilMs }
+      this.#held ??= { id, directories, epoch: 0, untilMs }
       this.#held.untilMs = untilMs
-      if (whole?.includes(allListings) === true) this.#listingsEpoch++
-      const recalled = whole?.filter((directory) => directory !== allListings) ?? []
+      if (whole.includes(allListings)) this.#listingsEpoch++
+      const recalled = whole.filter((directory) => directory !== allListings)
       this.#held.epoch += recalled.length
       for (const directory of recalled) directories.set(directory, undefined)
       await drop([...recalls, ...recalled.map((directory) => ({ directory }))])
     }
   }
-}
-
-/** Fallback for level 8: its members set the times of files without a recall. */
-function isOlder(member: Member, other: Address): boolean {
-  return (member.levelOf(other) ?? Infinity) < levels['0.7.0']
 }

@@ -1,6 +1,6 @@
 /**
  * Lends the slot of a waiting job to the runs below it that lack the link to it (`../state/lenders.ts`). Nearly all get
- * that at their start. The others were last written by a release before 0.7.0, are below a shared child that had already
+ * that at their start. The others are older rows without that field, are below a shared child that had already
  * begun, or had a lender that has ended. Every write is conditional, so two members may do this at once.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
@@ -22,8 +22,6 @@ import { runsBelow } from '../wait/reached-runs.ts'
 const fewQueuesMax = 8
 /** With more waiting or ready runs than this, any queue may have some. */
 const countedRunsMax = 256
-/** Fallback for level 8: each child of its workers lacks the link, and may have to wait for a pass. */
-const passBesideOlderMs = 500
 /** A pause lasts at least this many times as long as the pass before it. */
 const pauseFactor = 20
 const pauseMsMax = 120_000
@@ -31,7 +29,6 @@ const pauseMsMax = 120_000
 /** Continues until the signal aborts. Does not keep the process alive. */
 export async function lendSlots(
   { engine, clock }: Pick<Member, 'engine' | 'clock'>,
-  hasOlderWorkers: () => boolean,
   signal: Signal,
   onPass: () => void,
 ): Promise<void> {
@@ -46,7 +43,7 @@ export async function lendSlots(
       reportAs(engine, 'lend kept slots', anyOutage)(error)
     }
     onPass()
-    const pauseMs = Math.ceil(Math.max(hasOlderWorkers() ? passBesideOlderMs : sweepEveryMs, restMs))
+    const pauseMs = Math.ceil(Math.max(sweepEveryMs, restMs))
     await sleep(clock, pauseMs, signal, { background: true }).catch(() => undefined)
   }
 }

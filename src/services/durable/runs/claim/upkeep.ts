@@ -16,7 +16,6 @@ import { atWallTime } from '../../../../store/wall-timer.ts'
 import { isMemberOfBackup } from '../../../members/backup-members.ts'
 import { dutySetter, oldestAmong } from '../code/duties.ts'
 import { resumeIncompatibleRuns } from '../code/incompatible-runs.ts'
-import { isOlder } from '../code/older-workers.ts'
 import { workerKeyOf } from '../code/live-workers.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
 import { removeExpiredRuns } from '../end/retention.ts'
@@ -54,15 +53,6 @@ export class RunUpkeep {
     const { member, retry } = this.#context
     retry(() => moveToQueues(this.#context, module, signal)).catch(reportAs(member, 'move runs to their queues'))
   })
-  readonly #setLending = dutySetter((_, signal) => {
-    const { member, workers } = this.#context
-    void lendSlots(
-      member,
-      () => workers.all().some((worker) => isOlder(worker, '0.7.0')),
-      signal,
-      this.#firstPass(signal),
-    )
-  })
 
   constructor(context: RunContext) {
     this.#context = context
@@ -74,9 +64,6 @@ export class RunUpkeep {
     const { member, workers } = this.#context
     this.#reviewHandlers()
     this.#setDividedWorks([...(workers.known(member.address)?.modules ?? [])].filter((each) => this.#isDivided(each)))
-    // Fallback for level 8: its workers do not lend slots, so this duty cannot go with those of the oldest.
-    const lending = oldestAmong(workers.all().filter((worker) => !isOlder(worker, '0.7.0')))
-    this.#setLending(lending === member.address ? ['slots'] : [])
     const isOldest = oldestAmong(workers.all()) === member.address
     this.#sharedOutcomes.setDuty(isOldest)
     if (!isOldest) return this.#resign()
@@ -103,7 +90,6 @@ export class RunUpkeep {
   close(): void {
     this.#setHandledWorks([])
     this.#setDividedWorks([])
-    this.#setLending([])
     this.#sharedOutcomes.setDuty(false)
     this.#resign()
   }
@@ -152,6 +138,7 @@ export class RunUpkeep {
     const { signal } = stopper
     const onCodeChanged = resumeIncompatibleRuns(member, workers, signal)
     takeOwedNotices(member, signal, ({ key, row }) => reports.onNotice(key, row), this.#firstPass(signal))
+    void lendSlots(member, signal, this.#firstPass(signal))
     let lastSetAside: RunPage['after']
     const beforeSweep = (): Promise<void> => this.#sharedOutcomes.deliverAll(signal)
     const afterSweep = async (): Promise<void> => {

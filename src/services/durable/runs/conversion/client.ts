@@ -1,5 +1,5 @@
 /**
- * The conversion: moves runs from rows of the engine into its run store. The rows are those of a release before 0.4.0, or
+ * The conversion: moves runs from rows of the engine into its run store. The rows are those of a system in the first format, or
  * those that a restore or a migration has carried here (`src/platform/carried-runs.ts`).
  *
  * Each commit deletes the rows that it has moved, so the rows that are left are the work that is left. After any
@@ -18,7 +18,6 @@ import { deletionOf, type Move, movesOfParts, movesOfRemainingRuns, movesOfRuns,
 import { adoptShares } from './stranded-shares.ts'
 
 export type { ConversionProgress } from './fence.ts'
-export { adoptShares }
 
 const pageRowsMin = 32
 const pageRowsMax = 1_024

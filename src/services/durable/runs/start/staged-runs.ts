@@ -40,7 +40,7 @@ export interface StagedStart extends StagedWrite {
 }
 
 interface StagedMessage extends StagedWrite, Message {
-  /** Fallback for level 8: it cannot apply a start from SQL, and would refuse a message to that run. It leaves an unknown kind. */
+  /** Only older rows have the kind `send-after-sql`, which means the same. */
   readonly kind: 'send' | 'send-after-sql'
   readonly run: string
 }
@@ -117,17 +117,15 @@ export async function stageMessage(
   checkValueSize(message.bytes)
   const writeTo = async (run: string): Promise<readonly [string, StagedMessage]> => {
     const partition = runPartitionOf(run)
-    let write = stagedMessageOf(run, message)
     if (!staged.isPending(partition) && !(await isOpen(await readRun(engine, run)))) {
       await staged.catchUpWithSql(partition)
       await checkOpen(run).catch(async (error: unknown) => {
         const isMissing = isCardumenError(error, 'run-unknown') || isCardumenError(error, 'run-ended')
         // A trigger may have started the run in this very transaction.
         if (!isMissing || (await engine.staging?.hasSqlStartIn(transaction)) !== true) throw error
-        write = { ...write, kind: 'send-after-sql' }
       })
     }
-    return [partition, write]
+    return [partition, stagedMessageOf(run, message)]
   }
   await staged.stage(transaction, () =>
     request(member, asked, (guard) => retryWhileCancelling(clock, guard, () => withStoredKey(engine, key, writeTo))),

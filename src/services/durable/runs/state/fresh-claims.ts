@@ -91,7 +91,7 @@ export async function withdrawJobs(
   reportUnanswered(
     member,
     withdrawn,
-    'They are not counted. Those that have not begun are cancelled when that worker answers or its lease ends, unless it has a Cardumen before 0.7.0.',
+    'They are not counted. Those that have not begun are cancelled when that worker answers or its lease ends.',
   )
   return await hasAnyChanged(member, claims)
 }
