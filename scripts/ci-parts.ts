@@ -36,6 +36,7 @@ const script = (name: string, ...options: readonly string[]): Stage => ({
 })
 const onNewerEtcd = 'build/newer-etcd/usr/bin'
 const faultTable = 'test/hosts/fault-table.test.ts'
+const anotherState = 'What another release has stored; the gate opens the states of the last and of 0.1.1.'
 
 /** The only files that the gate does not run. Each plants bugs to check other tests, mainly tries other software, or has further variants of a feature. */
 export const outsideGate: Readonly<Record<string, string>> = {
@@ -66,6 +67,7 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/course/solutions-mutated.test.ts': 'Bugs in the solutions, for the grader.',
   'test/course/stored-state.test.ts': 'Bugs in what the solutions store, for the grader.',
   'test/documents/learn/course.test.ts': "The course's experiments; the gate runs each algorithm of the lab.",
+  'test/documents/last-manual.test.ts': "The programs of the last manual; the gate runs those of today's.",
   'test/durable/sql-starts-in-operation.test.ts': 'Migration, failover and pg_cron; the gate has calls from SQL.',
   'test/durable/work-off-processes.test.ts': 'Frozen workers on each engine; the gate freezes those of an application.',
   'test/engines/postgres-run-bugs.test.ts': 'Bugs in the SQL, for the model of run stores.',
@@ -101,6 +103,13 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/package/sql-libraries.test.ts': "Each SQL library's transactions; the gate runs those of pg.",
   'test/package/ways-to-install.test.ts': 'The package from git and from a folder; the gate installs the tarball.',
   'test/platforms/first-minute.test.ts': 'Older Nodes, Bun and Deno.',
+  'test/stored-states/0.1.0/state.test.ts': anotherState,
+  'test/stored-states/0.2.0/state.test.ts': anotherState,
+  'test/stored-states/0.2.1/state.test.ts': anotherState,
+  'test/stored-states/0.3.0/state.test.ts': anotherState,
+  'test/stored-states/0.4.0/state.test.ts': anotherState,
+  'test/stored-states/0.5.0/state.test.ts': anotherState,
+  'test/stored-states/0.6.0/state.test.ts': anotherState,
   'test/threads/matrix-kills.test.ts': 'Random kills in further primitives; the gate has those of matrix-death.',
 }
 
@@ -362,6 +371,19 @@ export const parts: Readonly<Record<string, Part>> = {
       'package/release-workflow',
       'documents/snippets',
     ].map((name) => `test/${name}`),
+  },
+  'stored-states': {
+    about: 'what every release has stored, and the programs of the last manual',
+    areas: [
+      'test/stored-states/',
+      'src/base/codec/',
+      'src/engines/',
+      'src/store/',
+      'src/services/',
+      'src/node/',
+      'src/cardumen.ts',
+    ],
+    tests: ['test/stored-states/', 'test/documents/last-manual'],
   },
   'previous-release': {
     about: 'an upgrade from the previous release',

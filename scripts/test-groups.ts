@@ -78,6 +78,7 @@ export const stagedFolders: readonly string[] = [
     'durable',
   ],
   ...['engines', 'files', 'gateway', 'hosts', 'http', 'kernel', 'lab', 'members', 'naming', 'problems', 'threads'],
+  'stored-states',
 ]
   .map((name) => `test/${name}`)
   .concat('examples')

@@ -4,20 +4,17 @@
  * They import 'cardumen' as their reader would: a file inside this checkout reaches its own package by name.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import process from 'node:process'
 import { describe, it } from 'node:test'
 import { sourceFiles } from '../../scripts/source-files.ts'
 import { root } from '../../scripts/tools.ts'
-import { needsPostgres, TestPostgres } from '../support/postgres.ts'
-import { temporaryFolder } from '../support/temporary-folder.ts'
+import { needsPostgres } from '../support/postgres.ts'
 import { tableProgramOf } from './readme-table.ts'
-import { type Snippet, snippetsOf, writeSnippets } from './snippet-extraction.ts'
+import { assertRuns, compile } from './snippet-execution.ts'
+import { type Snippet, snippetsOf } from './snippet-extraction.ts'
 import { sample, slow } from '../support/effort.ts'
 
-const timeoutMs = 240_000
 const documents = sourceFiles(root, ['.'], ['.md'])
 const snippets = documents.flatMap(({ path, text }) => [
   ...snippetsOf(path, text),
@@ -54,22 +51,7 @@ describe('the programs in our documents', () => {
   })
 
   for (const snippet of sampled) {
-    it(`${snippet.source} runs`, snippet.usesPostgres ? needsPostgres : slow, async () => {
-      await using database = snippet.usesPostgres ? await TestPostgres.start() : undefined
-      const home = temporaryFolder().path
-      const env = { CARDUMEN_HOME: home, DATABASE_URL: database?.url, FORCE_COLOR: undefined }
-      try {
-        // Names outlive a program, which must run again all the same.
-        const runs = snippet.code.includes('directory') ? 2 : 1
-        for (let run = 1; run <= runs; run++) {
-          const { code, output, printed } = await execute([join(folder, snippet.path)], env)
-          assert.equal(code, 0, `run ${run}:\n${output}`)
-          if (snippet.printed !== undefined) assert.equal(printed, snippet.printed)
-        }
-      } finally {
-        rmSync(home, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 })
-      }
-    })
+    it(`${snippet.source} runs`, snippet.usesPostgres ? needsPostgres : slow, () => assertRuns(folder, snippet))
   }
 })
 
@@ -113,36 +95,3 @@ describe('the extraction of programs', () => {
     rmSync(planted, { recursive: true, force: true })
   })
 })
-
-/** Resolves to what the compiler has to say. */
-async function compile(target: string, all: readonly Snippet[]): Promise<string> {
-  writeSnippets(target, root, all)
-  const { output } = await execute(
-    [join(root, 'node_modules', 'typescript', 'bin', 'tsc'), '-p', target, '--pretty', 'false'],
-    {},
-  )
-  return output
-}
-
-/** `output` has both streams, and `printed` only the standard output. */
-function execute(
-  list: readonly string[],
-  extra: NodeJS.ProcessEnv,
-): Promise<{ code: number | null; output: string; printed: string }> {
-  return new Promise((resolve, reject) => {
-    const env = { ...process.env, NODE_TEST_CONTEXT: undefined, ...extra }
-    const child = spawn(process.execPath, list, {
-      cwd: root,
-      env,
-      timeout: timeoutMs,
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-    let output = ''
-    let printed = ''
-    child.stdout.on('data', (chunk: string) => (printed += chunk))
-    child.stdout.setEncoding('utf8').on('data', (chunk: string) => (output += chunk))
-    child.stderr.setEncoding('utf8').on('data', (chunk: string) => (output += chunk))
-    child.once('error', reject)
-    child.once('close', (code) => resolve({ code, output, printed }))
-  })
-}
