@@ -30,7 +30,7 @@ export async function startableNames(system: System): Promise<string[]> {
   return (await startableModules(system)).map((module) => workNameOf(module) ?? module)
 }
 
-/** The functions that a worker has last declared. Empty for a module, and for a work that only 0.4.0 has served. */
+/** The functions that a worker has last declared. Empty for a module, and for a work without a stored declaration. */
 export async function declaredFunctions({ internals }: System, work: string): Promise<string[]> {
   const { row } = await readDeclaration(internals.member.engine, workModuleOf(workNameOf(work) ?? work))
   return (row?.declaration.functions ?? []).map(([name]) => name).sort()

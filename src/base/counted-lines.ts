@@ -38,6 +38,6 @@ export function linesBetween(earlier: ReadLine | undefined, later: ReadLine, bas
   if (skipped === 0) return 0
   const startOf = ({ offset, linesBefore }: ReadLine): number => linesBefore ?? offset - 1 - base
   const count = startOf(later) - (earlier === undefined ? 0 : startOf(earlier) + weightOf(earlier))
-  // Releases before 0.5.0 store no counts, and one of them may have written the later line.
+  // Older lines have no counts, and the later line may be one of them.
   return count < 0 ? skipped : count
 }

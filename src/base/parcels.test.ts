@@ -14,7 +14,7 @@ describe('parcels', () => {
     assert.deepEqual(unpackParcels(packParcels(three)), three)
   })
 
-  it('have the bytes that members of earlier releases expect', () => {
+  it('have the bytes of their format', () => {
     assert.deepEqual([...packParcels(three.slice(0, 1))], [7, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 1, 2, 3])
   })
 

@@ -28,7 +28,7 @@ export interface TransferRecord {
   readonly stage?: 'frozen' | 'filling' | 'emptied' | undefined
   /** The id of the transfer that wrote the record, or that took the system away. */
   readonly transfer?: string | undefined
-  /** Where the system has gone. The previous release writes the id of a host, and does so when it freezes the system. */
+  /** Where the system has gone. In an older record it is the id of a host, and is set as soon as the system is frozen. */
   readonly taker?: string | undefined
 }
 

@@ -58,7 +58,7 @@ test('invalid settings are refused', () => {
   assert.throws(() => replaySchedule({ ...header, model: 'no-such-model' }), { code: 'option-invalid' })
 })
 
-test('a schedule that an earlier release saved, with a member called memory, still runs', () => {
+test('an older saved schedule, with a member called memory, still runs', () => {
   const delivery = { kind: 'deliver', to: 'memory#1', index: 0 }
   const choices = [
     { kind: 'call', member: 'm1', index: 0, what: 'enter' },

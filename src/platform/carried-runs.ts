@@ -1,6 +1,6 @@
 /**
  * Runs as rows of the engine. A backup or a migration carries a run store in this form, which every engine can take.
- * The conversion then moves the rows into the target's store, as it does those of releases before 0.4.0.
+ * The conversion then moves the rows into the target's store, as it does those of a system without a run store.
  *
  *     conversion                  present while there are such rows; no process uses the system meanwhile
  *     conversion/queue/REVISION.N a change of a queue
@@ -16,9 +16,9 @@ import { type RunEntry, rowNameOf } from './run-store.ts'
 
 export const conversionKey = 'conversion'
 export const carriedQueuePrefix = 'conversion/queue/'
-/** The conversion of 0.4.0 leaves these rows behind, so a system that is in use may have them too. */
+/** An older conversion may have left these rows behind, so a system that is in use may have them too. */
 export const strandedPrefix = 'durable/shared/'
-/** Releases before 0.4.0 have formats 1 and 2 under the same keys. */
+/** A system without a run store has formats 1 and 2 under the same keys. */
 const carriedFormat = 3
 
 type Row = Pick<Entry, 'key' | 'value'>

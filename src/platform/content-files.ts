@@ -71,7 +71,7 @@ export function digestInName(name: string): string | undefined {
 }
 
 /**
- * The subfolder in which confined programs cache pieces of files, as all members did up to 0.6.0. Each collection empties
+ * The subfolder in which confined programs cache pieces of files. Each collection empties
  * it, since none of those programs may be left to remove the pieces of purged files.
  */
 export const confinedCacheFolder = 'cache'

@@ -73,9 +73,7 @@ export interface Retries extends Required<Omit<Backoff, 'jitter'>>, Pick<Backoff
 
 /**
  * A priority as it stands in rows and index keys: one digit, or "A" and two hexadecimal digits. These sort like the numbers.
- *
- * Release 0.2.1 copies the value into the keys that it writes, but reads only its first character back. A second digit would
- * make it scan its queue without end. It reads a letter as "NaN", which sorts later, and so passes over these jobs.
+ * This is a stored format.
  */
 export type StoredPriority = number | `A${string}`
 

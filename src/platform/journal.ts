@@ -34,7 +34,7 @@ export interface StepIdentity {
   readonly repeats?: number
 }
 
-/** Where the function asked for a step. Entries of earlier releases have none of this. */
+/** Where the function asked for a step. Older entries have none of this. */
 export interface StepLocation {
   /** The id of the last outcome that the function had received. Empty at the function's start. */
   readonly after?: string
@@ -67,7 +67,7 @@ export interface StepLocation {
  * - `overdue`: its aborted body has outlived the grace, and so may take effect after an `undoUnknown`.
  * - `withdrawn`: it has had no effect after all.
  * - `voided`: the next retry begins the step again, because it has followed an undone step or was a cleanup.
- * - `renewed`: it is voided and repeatable, and gets a new key although it has no result. 0.4.0 ignores this note.
+ * - `renewed`: it is voided and repeatable, and gets a new key although it has no result.
  * - `stale`: it has followed an undone step after a swallowed cancellation, and cannot begin again. A retry must not ask for it.
  * - `delivered`: its cancelled branch gets its result instead of `abort`, so that the function can undo it.
  * - `open`: the step has an undo, although the entry of its success does not say so.
@@ -125,7 +125,7 @@ export interface EntryBase {
 export interface AttemptEnd {
   readonly attempt: number
   readonly value: Uint8Array
-  /** How long the body ran. Left out if that was under a millisecond, and by earlier releases. */
+  /** How long the body ran. Left out if that was under a millisecond, and in older entries. */
   readonly tookMs?: number
   /** The step has an undo, and may have taken effect although it has failed. */
   readonly isInDoubt?: true

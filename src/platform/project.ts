@@ -67,7 +67,7 @@ export interface ModuleVersion {
    * loaders of the process. The two are equal if they cover the same files.
    */
   readonly loadedDigest: string
-  /** Also true for a digest that an earlier release gave these files, with CRLF line ends. */
+  /** Also true for an older stored digest, which counts the CRLF line ends of these files. */
   hasDigest(digest: string): boolean
   /** The name of one of `files`, for people. */
   nameOf(index: number): string

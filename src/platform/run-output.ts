@@ -29,7 +29,7 @@ export interface LineItem extends CountedLine {
   readonly atMs: number
   readonly level: LogLevel
   readonly text: string
-  /** The text with the sequences of its colours, if it has any. Earlier releases would spell them out in `text`. */
+  /** The text with the sequences of its colours, if it has any. `text` never has them. */
   readonly coloured?: string
   /** Both are missing for the code between steps. */
   readonly step?: string

@@ -20,7 +20,7 @@ type Times = Readonly<Record<(typeof outcomes)[number], number>>
 
 export interface Retention {
   /**
-   * The retention in effect, and the only field that earlier releases read. Until the run ends it is the longest of the
+   * The retention in effect. Until the run ends it is the longest of the
    * three times, and then the time for the run's outcome (`writesOf`). May be Infinity.
    */
   readonly retentionMs: number

@@ -268,7 +268,7 @@ export interface Offer extends Scope {
   readonly others: readonly (Scope & { readonly slots: number; readonly workers?: readonly string[] })[]
   /** Stored in `RunEntry.claim`, with whether the run's function is one of `marked`. */
   readonly label: string
-  /** The functions that are declared to have steps. 0.6.0 marks none, but reads the marks. */
+  /** The functions that are declared to have steps. */
   readonly marked: readonly string[]
   /**
    * The worker has no slots for these runs yet. The claim ends before the first queue with limits that it comes to. Its
@@ -412,7 +412,7 @@ export function operationsOf({ ifVersion, put, parts, removes }: RunWrite): numb
 
 export const sharedStepsPart = 'shared/steps'
 /**
- * Earlier releases have stored rows and references of these parts as `durable/SECTION/"KEY"/REST`. The list is closed: any other
+ * The rows and references of these parts are stored as `durable/SECTION/"KEY"/REST`. The list is closed: any other
  * part is `durable/part/"KEY"/NAME`. The form alone cannot tell, since rows such as `durable/bundle/"MODULE"/…` have it too.
  */
 const earlierSections = ['journal', 'inbox', 'sent']

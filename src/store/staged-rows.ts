@@ -30,7 +30,7 @@ export interface StagedWrite {
 
 export interface RefusedWrite {
   readonly atMs: number
-  /** Unset before 0.7.0. */
+  /** Unset in older rows. */
   readonly kind?: string
   readonly subject: string
   readonly code: ErrorCode

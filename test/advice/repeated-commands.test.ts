@@ -123,7 +123,7 @@ describe('a repeated command', needsPostgres, () => {
     }
   })
 
-  it('treats a person and a host of 0.6.0, which have no record, alike', furtherVariant, async () => {
+  it('treats a person and a host that have no record alike', furtherVariant, async () => {
     for (const options of ['--no-start', host]) {
       await using account = await joined(options)
       rmSync(`${account.stateFolder}/members.json`)

@@ -168,7 +168,7 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
     },
   ],
   'lending-failed': noCommand,
-  'state-older': [{ reason: 'Only a release before 0.4.0 can create it.' }],
+  'state-older': [{ reason: 'Only an earlier release can create it.' }],
   'database-unconfirmed': [
     {
       cure: /--confirm$/,

@@ -122,7 +122,7 @@ describe('cardumen logs', slow, () => {
     assert.match(printed, /^\d+ lines were dropped/m)
   })
 
-  it('leaves no log behind when an earlier release removes the service', async () => {
+  it('leaves no log behind when only the rows of the service are removed', async () => {
     const { engine } = system.internals.member
     assert.notDeepEqual((await engine.list(logPrefix)).entries, [])
     for (const { key } of (await engine.list(rowPrefix)).entries) await engine.delete(key)

@@ -68,7 +68,7 @@ describe('programs that wait', () => {
     await submit('one', untilFile('go'))
     assert.match(await submit('two --after one -n 2', 'test -e go && touch two{}'), /waiting.*starts after one/)
     await submit('three --after two --after one --gang 2', 'test -e two1 -a -e two2')
-    // The names of these functions are stored, and the previous release must know them.
+    // The names of these functions are stored, so they must not change.
     for (const [name, functionName] of Object.entries({ two: 'sweepAfter', three: 'execAfter' }))
       assert.partialDeepStrictEqual(await system.runs.get(name).describe(), { continued: { functionName } })
     assert.deepEqual((await ledger()).reservations, [])

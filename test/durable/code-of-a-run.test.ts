@@ -238,7 +238,7 @@ for (const code of ['cancelled', 'timed-out'])
         },
       )
 
-    play('ends a pinned run that an earlier release has set aside', async (stage) => {
+    play('ends a pinned run whose older row is set aside', async (stage) => {
       const run = await orphaned(stage, 'fixed')
       if (code === 'cancelled') await run.cancel()
       await stage.world.on('m2', async ({ internals: { member } }) => {

@@ -205,7 +205,7 @@ describe('the runs of one key', () => {
   })
 })
 
-play('a run that an earlier release has begun keeps its short step keys', async (_, system, engine) => {
+play('a run with an older row keeps its short step keys', async (_, system, engine) => {
   const run = await system.open(work).leaf.with({ key: 'k', replace: 'ended' }).start()
   await engine.transact(updateOf(await existingRun(engine, 'k'), { hasSteps: true, hasShortKeys: true }))
   await system.serve(work)

@@ -60,7 +60,7 @@ it('a failure handler is erased by the tag of a run that is gone', slow, () =>
   }),
 )
 
-it('a new handler gets no failure from the time when 0.4.0 served the same functions', slow, () =>
+it('a new handler gets no failure from the time when the same functions were served without a declaration', slow, () =>
   simulated(async (system) => {
     const { member, versions } = system.internals
     await (await system.serve(defineWork('shop', functions))).close()

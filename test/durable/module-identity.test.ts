@@ -77,7 +77,7 @@ describe('the runs of a module', slow, () => {
     assert.match(await move('flows.js --forget'), /no longer leads to/)
   })
 
-  it('are taken over from the absolute URL that an earlier release has stored', async () => {
+  it('are taken over from the absolute URL of an older row', async () => {
     await using box = new Sandbox()
     for (const release of ['blue', 'green']) deploy(box, release)
     const words = 'main.js ../../packages/flows/index.js a'

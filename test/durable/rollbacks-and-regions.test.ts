@@ -363,7 +363,7 @@ describe('patterns', () => {
   })
 
   for (const declarer of [{ release: '1' }, undefined])
-    play(`a restart waits after a declaration by ${declarer ? '0.6.0' : '0.5.0'}`, async ({ web, start, restart }) => {
+    play(`a restart waits if a row lacks ${declarer ? 'repeats' : 'a declarer'}`, async ({ web, start, restart }) => {
       await (await start('m1', '1')).schedule('/s', daily)
       const { member, resources } = web.internals
       const stored = await readSchedule(member.engine, (await resources.existing('/s', ['schedule'])).id)

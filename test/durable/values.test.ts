@@ -1,4 +1,4 @@
-/** A Buffer, a URL and a RegExp on each route. Earlier releases stored a Buffer exactly as a Uint8Array, which stands for them here. */
+/** A Buffer, a URL and a RegExp on each route. Older rows have a Buffer exactly as a Uint8Array, which stands for those here. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { it } from 'node:test'

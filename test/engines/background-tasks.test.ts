@@ -412,7 +412,7 @@ for (const [name, options] of [
       await bed.isMarked(file)
       mock.restore()
       assert(await bed.isMarked(file))
-      // A worker of 0.4.0 adds a default tag without a change of this key.
+      // In an older system, a run may have a default tag that this key does not cover.
       await engine.put(runMentionsKey, new Uint8Array(0))
       assert.deepEqual([await bed.isMarked(file, true), await bed.isMarked(file)], [true, true])
       await remove('run')

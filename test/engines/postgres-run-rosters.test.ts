@@ -104,7 +104,7 @@ describe('the rosters', needsPostgres, () => {
     await bed.start({ first: {}, second: {} })
     assert.deepEqual([await bed.claim(), await bed.claim()], [['first'], []])
     await editRoutine(server, bed.engine, 'claim', /\+ 60000/, '')
-    // A claim of 0.4.0 then moves the starts back, and records no commit.
+    // The starts move back, and no commit records that.
     await bed.other.database.query(
       "update @.tallies set starts_ms = '{0}' where starts_ms is not null; update @.lanes set wake_ms = null",
     )

@@ -68,7 +68,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
   }
 
   for (const group of ['', 'ann'])
-    it(`a run${group && ' of a group'} loses the slot that an earlier release gave it for its key`, async () => {
+    it(`a run${group && ' of a group'} loses the slot that its older row has for its key`, async () => {
       await using bed = await PostgresRunBed.on(shared)
       await bed.limit({ concurrency: 1, keepSlot: true })
       await bed.start({ a: { state: 'waiting', keepsSlot: true } })

@@ -9,7 +9,7 @@ const lateHandlers = { file: `${runs}/end/late-handlers.test.ts` }
 export const guessMutants: readonly TestedMutant[] = [
   {
     name: 'guess-of-earlier-release-is-trusted',
-    breaks: 'A cancellation calls a job that 0.5.0 has marked by its guess.',
+    breaks: 'A cancellation calls a job whose older row is marked by a guess.',
     file: `${runs}/state/rows.ts`,
     find: 'row.hasSteps === true && hasFailedWithoutStep(row)',
     replace: 'false',

@@ -31,7 +31,7 @@ interface Case {
   readonly isQueued: boolean
   /** Its function has `declaresSteps`, although this job begins none. */
   readonly isDeclared?: boolean
-  /** Its row is as 0.5.0 leaves it. */
+  /** It has an older row, with a guessed `hasSteps`. */
   readonly isMarked?: boolean
 }
 
@@ -157,7 +157,7 @@ for (const wait of waits)
     await fc.assert(fc.property(cases.filter(isPlayable), play), { numRuns: isThorough ? 30 : 2 })
   })
 
-it('a job that 0.5.0 has marked by its guess is not called either', async () => {
+it('a job whose older row is marked by a guess is not called either', async () => {
   for (const wait of ['throws', 'postpones', 'is retried'] as const)
     for (const ending of isThorough ? (['cancel', 'deadline', 'empty'] as const) : (['cancel'] as const))
       await play({ wait, ending, isModule: false, isQueued: true, isMarked: true })

@@ -1,4 +1,4 @@
-/** A Buffer keeps its class, and without its marks has the bytes that earlier releases wrote. */
+/** A Buffer keeps its class, and without its marks has the bytes of a Uint8Array. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fc } from '../../../test/support/seeded-properties.ts'
@@ -46,7 +46,7 @@ test('large neighbours are Buffers if one of them is', () => {
   assert.deepEqual(decode(encode([Buffer.from(large), large])), [Buffer.from(large), Buffer.from(large)])
 })
 
-test('an error carries a Buffer, and no tag that earlier releases would refuse', () => {
+test('an error carries a Buffer, and no tag for a URL or a RegExp', () => {
   const error = Object.assign(new Error('failed'), { output: Buffer.of(1), url: new URL('a:b'), pattern: /a/ })
   assert.deepEqual(Object.entries(decode(encode(error)) as Error), [['output', Buffer.of(1)]])
 })

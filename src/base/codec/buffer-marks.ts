@@ -1,8 +1,8 @@
 /**
- * Tells a Buffer from a Uint8Array in encoded bytes, in a way that earlier releases read as plain bytes.
+ * Tells a Buffer from a Uint8Array in encoded bytes, without a tag or an extension. This is a stored format.
  *
- * Those releases refuse a new tag or extension. But they accept a size that is written with 32 bits where fewer would
- * do, and never write one. Such a *wide head* is the mark:
+ * MessagePack allows a size to be written with 32 bits where fewer would do. The encoder never does that otherwise, so
+ * older values have none. Such a *wide head* is the mark:
  *
  * - Bytes with a wide head are a Buffer.
  * - *Large* bytes, of 64 KiB or more, need the 32 bits. They are Buffers after an odd number of texts and arrays with a wide
@@ -96,7 +96,7 @@ function isRegisteredInstance(bytes: Uint8Array, at: number): boolean {
 }
 
 /**
- * The encoding of the same value with a Uint8Array for each Buffer, which is what earlier releases wrote for both. Compare
+ * The encoding of the same value with a Uint8Array for each Buffer, which is what older rows have for both. Compare
  * and hash this. It is `bytes` itself if there is no mark.
  */
 export function unmarked(bytes: Uint8Array): Uint8Array {

@@ -109,7 +109,7 @@ export function tagged(value: unknown, room?: Room): unknown {
     const kind = typedArrayClasses.findIndex((typedArray) => value instanceof typedArray)
     return [tagOf.typedArray, kind, bytesToSend(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))]
   }
-  // Errors leave these out: earlier releases must be able to read every error, and a URL may contain a password.
+  // Errors leave these out: their stored format has no such tags, and a URL may contain a password.
   if (room === undefined && isUrl(value)) return [tagOf.url, value.href]
   if (room === undefined && isRegExp(value)) return [tagOf.regExp, tagged(value.source), value.flags]
   const registered = registeredClassOf(value)
@@ -269,7 +269,7 @@ const sentApart: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cod
 const hiddenFields = ['errors', 'error', 'suppressed']
 
 /**
- * Errors can always be sent: `[3, name, message, stack, code, cause, fields, class, note]`. Earlier versions read only the
+ * Errors can always be sent: `[3, name, message, stack, code, cause, fields, class, note]`. Older rows have only the
  * first six or eight. Texts are cut where the room ends, a cause that cannot be sent becomes text, and of the error's own fields
  * those that cannot be sent are left out. The class is only named if `name` does not say it.
  */

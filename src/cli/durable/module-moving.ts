@@ -110,7 +110,7 @@ async function sourceOf(system: System, given: string): Promise<string> {
   const candidates = [given, await versions.idOf(urlOf(given), false), `./${given}`, workModuleOf(given)]
   const found = candidates.find((each) => known.includes(each))
   if (found !== undefined) return found
-  // A work that an earlier release served has no row of its own.
+  // In an older system, a work may have no row of its own.
   if (workNameOf(given) !== undefined)
     for await (const page of runsOfModule(member.engine, given)) if (page.length > 0) return given
   const shown = known.slice(0, modulesShownMax).join(', ') + (known.length > modulesShownMax ? ', …' : '')

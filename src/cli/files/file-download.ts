@@ -83,7 +83,7 @@ async function writeLink(files: Files, { file, target, isTargetNamed, signal }: 
   return false
 }
 
-/** The executable bit is never taken away, since files of earlier releases do not have it. */
+/** The executable bit is never taken away, since older records of files do not store it. */
 function permissionsFor({ isExecutable }: FileStat, mode: number): number {
   const isMissing = isExecutable === true && (mode & 0o100) === 0
   return (mode & 0o777) | (isMissing ? (mode & 0o444) >> 2 : 0)

@@ -58,7 +58,7 @@ export function rememberedSettings(folder: string): string {
   return JSON.stringify([settings, attempt(() => capacityOf(folder))])
 }
 
-/** False after `join --no-start` and `lend`. A host of 0.6.0 has no record, and counts if it has ever had members. */
+/** False after `join --no-start` and `lend`. A host without a record counts if it has ever had members. */
 export function startsMembers(folder: string): boolean {
   return readRecord(folder)?.startsMembers ?? hasHadDaemons(folder)
 }

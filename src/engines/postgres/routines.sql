@@ -2053,7 +2053,7 @@ begin
 end $$;
 
 -- Finds or begins the roster that serves the offer, if any. It ends the rosters if their time is up, or the clock was
--- set back: a claim of 0.4.0 may then have shortened the wait for a rate, without a commit.
+-- set back, since their times may then be too late.
 create function @.lane_roster(inout effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
 language plpgsql as $$
 begin

@@ -44,7 +44,7 @@ export async function unseal(path: string): Promise<void> {
 }
 
 /**
- * False if the file has no seal: an earlier release wrote it, or SQLite itself.
+ * False if the file has no seal, as in older backups and in those that SQLite itself has made.
  * @throws CardumenError `state-damaged`, `cancelled`.
  */
 export async function checkSeal(path: string, options: CopyOptions = {}): Promise<boolean> {

@@ -12,7 +12,7 @@ import { countersOf, Store } from './key-tables.ts'
 interface FileSpace {
   readonly usedBytes: number
   readonly freeBytes: number
-  /** 0 in a file of an earlier release. */
+  /** 0 in older files. */
   readonly autoVacuum: number
 }
 

@@ -26,7 +26,7 @@ export const shrunkPagesMax = 128
 /** Free pages are returned before the next round if they exceed both this size and this share of the used ones. */
 export const freeBytesKeptMin = 16 * mebibyte
 export const freeShareKeptMax = 1 / 4
-/** A file of an earlier release must be rewritten once before it can shrink. That blocks all writers, so it must be small. */
+/** An older file without `auto_vacuum` must be rewritten once before it can shrink. That blocks all writers, so it must be small. */
 export const rewrittenBytesMax = 16 * mebibyte
 
 /** How much a watch reads at once. A transaction is never split, so a large one may exceed this. */

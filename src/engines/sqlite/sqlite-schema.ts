@@ -78,7 +78,7 @@ export function openForWriting(path: string): DatabaseSync {
   }
 }
 
-/** A file that an earlier release has created lacks the later views. @throws CardumenError `state-newer`, `state-damaged`, `disk-full`. */
+/** An older file lacks some of the views. @throws CardumenError `state-newer`, `state-damaged`, `disk-full`. */
 export function addMissingViews(path: string): void {
   try {
     using database = openDatabase(path, { timeout: lockWaitMsMax })

@@ -4,7 +4,7 @@
  * It is a hash table of fixed size in the row of `counters`, whose page every commit writes anyway; an index on the log
  * would add a page for each topic to each commit. Topics that share a slot cost a needless search.
  *
- * Earlier releases neither create the column nor update it. So the table begins with the last change that it describes,
+ * An older file may lack the column, or have changes that it does not cover. So the table begins with the last change that it describes,
  * and if the log ends elsewhere, every topic counts as changed.
  */
 import { hashOf, segmentsLength } from '../key-hash.ts'

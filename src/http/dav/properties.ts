@@ -59,7 +59,7 @@ export async function onPropfind(exchange: Exchange, resource: Resource): Promis
     const propertiesOf = (each: Existing, at: number): readonly Property[] => [
       ...computedOf(each, exchange, locks),
       ...(typeof wanted === 'string' ? [] : namedOnlyOf(each, checksums[at])),
-      // Earlier versions stored times and checksums like any other property.
+      // Older rows store times and checksums like any other property.
       ...(stored[at] ?? []).filter(isStored),
     ]
     return resources.map((each, at) => responseOf(exchange, each, chosen(wanted, propertiesOf(each, at)))).join('')

@@ -104,7 +104,7 @@ export interface AuditRecord extends AuditNote {
   readonly failed?: string
 }
 
-/** Earlier releases read only the first name as a record, and pass `moreNames` on as a field of it. */
+/** A row is stored as the record of its first name, with the other names in `moreNames`. */
 interface AuditRow extends AuditRecord {
   readonly moreNames?: readonly string[]
 }

@@ -12,7 +12,7 @@ export interface BuiltInModel {
   readonly members: { readonly min: number; readonly usual: number; readonly max: number }
   readonly bounds: Bounds
   readonly make: (members: number, bounds: Bounds) => AnyModel
-  /** Translates a choice that an earlier release has saved. */
+  /** Translates a choice of an older saved schedule. */
   readonly upgrade?: (choice: unknown, members: number) => unknown
 }
 
@@ -54,7 +54,7 @@ function lock(name: string, algorithm: AnyAlgorithm, crashesMax = 0): BuiltInMod
   }
 }
 
-/** In schedules of earlier releases the memory is called `memory`, and ends a write by a message to itself. */
+/** In older saved schedules the memory is called `memory`, and ends a write by a message to itself. */
 function withMemoryAs(member: string, choice: unknown): unknown {
   const { from, to, member: called, ...rest } = { ...(choice as Record<string, unknown>) }
   if (called === 'memory') return { ...rest, member, what: 'peer down' }

@@ -101,7 +101,7 @@ export async function offerSupervision(system: System): Promise<void> {
   await member.serve(SupervisorService, { poll, stop, launches, offer, running }, options)
 }
 
-/** An earlier release has stored only the name of the submitter. */
+/** An older row has only the name of the submitter. */
 function withSubmitter(program: Program): Program {
   return { ...program, origin: { submitter: { person: personOf(program) }, ...program.origin } }
 }

@@ -132,7 +132,7 @@ export interface HostReport {
   readonly lending?: 'lent' | 'in-use' | undefined
   /** Where its agent listens, or last did, as `host:port`. */
   readonly agent?: string | undefined
-  /** When the certificate of an enrolled host expires. Its agent records that; one of an earlier release does not. */
+  /** When the certificate of an enrolled host expires. Its agent records that. Unset in older rows. */
   readonly certifiedUntilMs?: number | undefined
 }
 

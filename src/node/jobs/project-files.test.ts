@@ -1,4 +1,4 @@
-/** The version of a module does not depend on its line ends, and the versions that earlier releases stored still name it. */
+/** The version of a module does not depend on its line ends, and older stored versions still name it. */
 import assert from 'node:assert/strict'
 import * as nodeCrypto from 'node:crypto'
 import { writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ const lf: Texts = ["import './b.ts'\nexport const a = 1\n", 'export const b = 2\
 const crlf: Texts = [lf[0].replaceAll('\n', '\r\n'), lf[1].replaceAll('\n', '\r\n')]
 const mixed: Texts = [crlf[0], lf[1]]
 
-/** As earlier releases computed it: from the bytes. */
+/** An older stored digest is that of the bytes. */
 function storedDigest(texts: Texts): string {
   return nodeCrypto.hash('sha1', texts.map((text) => nodeCrypto.hash('sha1', text)).join(), 'base64url')
 }

@@ -25,11 +25,11 @@ export interface DaemonRecord {
   readonly holder: ProcessIdentity
   /** Only on a host of several. Absent while the process starts or waits for the engine. */
   readonly state?: DaemonState | undefined
-  /** Whether its state has ever been `serving`. Absent for a daemon of 0.5.0 or earlier. */
+  /** Whether its state has ever been `serving`. Absent in older records. */
   readonly hasServed?: boolean | undefined
-  /** Absent for the agent, and for a daemon of an earlier release. */
+  /** Absent for the agent, and in older records. */
   readonly environment?: RecordedEnvironment | undefined
-  /** The Node that it was started with. Absent for a daemon of 0.5.0 or earlier. */
+  /** The Node that it was started with. Absent in older records. */
   readonly nodePath?: string | undefined
   /** The path of its files, without their endings. It is not stored, since the state folder may be moved. */
   readonly stem: string

@@ -61,7 +61,7 @@ export function ownEnvironment(envFiles: readonly string[]): RecordedEnvironment
   return { envFiles, imports: valuesOfOption('--import'), checksums: Object.fromEntries(checksums) }
 }
 
-/** Says what a daemon has instead of `wanted`, without any value. A daemon of an earlier release has recorded nothing. */
+/** Says what a daemon has instead of `wanted`, without any value. An older record has no environment. */
 export function differenceFrom(wanted: MemberEnvironment, has: RecordedEnvironment | undefined): string | undefined {
   const { imports = [], envFiles = [], checksums = {} } = has ?? {}
   const names = Object.entries(wanted.variables).flatMap(([name, value]) =>

@@ -8,7 +8,7 @@ export interface RoleSwitches {
   readonly takesWork: boolean
   /** Whether the process that started it has already chosen the system, and printed the warnings about settings. */
   readonly isSupervised: boolean
-  /** False: it leaves a system of an earlier release as it is. */
+  /** False: it leaves a system in an earlier format as it is. */
   readonly raisesFormat: boolean
   /** Whether it joins beside any release, so that an operator can look at a system that programs cannot join. */
   readonly joinsAnyRelease: boolean

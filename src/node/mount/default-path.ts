@@ -81,7 +81,7 @@ export function holdFolder(folder: string): (() => void) | undefined {
   return () => attempt(() => fs.unlinkSync(join(folder, name)))
 }
 
-/** The mounts of 0.6.0 and the views of programs do not hold their folder, so the tables of all processes are read too. */
+/** The views of programs do not hold their folder, so the tables of all processes are read too. */
 function isInUse(folder: string): boolean {
   dropEndedHolds(folder)
   if (attempt(() => fs.readdirSync(folder))?.length !== 0) return true

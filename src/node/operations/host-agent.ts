@@ -77,7 +77,7 @@ export async function serveAgent(folder: string, signal: AbortSignal, events: Ag
   if (!signal.aborted) throw engine.failure ?? new CardumenError('lease-lost', 'Its lease has ended.')
 }
 
-/** For a host that an earlier release enrolled, or whose name did not resolve at that time. */
+/** For a host whose older file lacks `isAddressOwn`, or whose name did not resolve when it was enrolled. */
 async function noteOwnAddress(folder: string, { address, isAddressOwn }: HostFile): Promise<void> {
   if (isAddressOwn === true || (await leadsHere(address)) !== true) return
   try {

@@ -28,7 +28,7 @@ export interface QueueSource<Run extends Candidate> {
   keepsSlot(key: string): boolean
   /**
    * The due runs that have a slot, in the order of `compareRuns`. Of those not yet due, at least each lane's first.
-   * It may include runs to which a release before 0.7.0 has given a slot for their keys.
+   * It may include runs whose older rows have a slot only for their keys.
    */
   runsWithSlot(): Iterable<Run>
   /** The runs in the queue's lines that have this lender. */

@@ -180,7 +180,7 @@ export class OriginTable {
     if (entry === undefined && !(await this.#buckets.hasAny())) return new Origins([], anywhere)
     const here = await this.#identity()
     if (entry !== undefined) return new Origins(decodeOrigins(entry), here)
-    // An earlier release has chosen the bucket, and has recorded nothing that tells a restart from a copy.
+    // An older system has a bucket, but no record that tells a restart from a copy.
     const unknown = { prefix: '', start: 'unknown', label: '', places: [], sweeps: 0 }
     return new Origins([here.isFirstStart ? newOrigin('', here) : unknown], here)
   }
@@ -205,7 +205,7 @@ export function freshOrigins(crypto: Crypto): Origins {
 }
 
 export function inheritanceText({ inherited }: Origins): string {
-  const writer = inherited.at(-1)?.label || 'an earlier release'
+  const writer = inherited.at(-1)?.label || 'the original'
   return `This database may be a copy, so it removes none of the objects that ${writer} has put in the bucket. The original still removes those that it no longer needs, and a copy then loses these files and values.`
 }
 

@@ -124,7 +124,7 @@ async function runOnce(run: ProgramRun, program: Program, plan: Plan): Promise<P
   let received: Command | undefined
   const followAs = async (within: ProgramRun, name: 'follow' | 'stop'): Promise<Outcomes> => {
     const followed = { program, placed, commands: plan.commands, outcomes, deaths: plan.deaths, placedAtMs }
-    // Earlier releases have recorded one outcome instead of a list.
+    // An older journal has one outcome instead of a list.
     return [await within.builtInStep(name, (context) => follow(context, followed, name === 'stop'))].flat()
   }
   while (outcome === undefined) {

@@ -15,7 +15,7 @@ import type { System } from '../system.ts'
 
 export const reissuedPrefix = 'reissued/'
 
-/** No host can start the program. The keys were changed by an earlier release, or on a host that lacked its arguments. */
+/** No host can start the program. The keys were changed without reissuing its root, such as on a host that lacked its arguments. */
 export class ReplacedRootError extends Error {}
 
 export function reissuedKeyOf(capability: Capability): string {

@@ -7,7 +7,7 @@
  *
  *     program-trial/NAME     the trial of a program's attempt, or its conviction
  *
- * Trials have rows instead of steps, so that the previous release can continue the journal.
+ * Trials have rows instead of steps, so that the stored journals of programs still replay.
  */
 import { recoverWith } from '../../base/cardumen-error.ts'
 import { type Address, memberOf, type Revision } from '../../base/identifiers.ts'

@@ -397,7 +397,7 @@ describe('a name with accents', () => {
 })
 
 describe('a link to a folder', () => {
-  for (const origin of ['this release', 'an earlier release'])
+  for (const origin of ['a new system', 'an older system'])
     it(`only loses its name while the folder has another, if ${origin} stored them`, () =>
       playAlone(
         async ({
@@ -414,7 +414,7 @@ describe('a link to a folder', () => {
           const more = { '/scratch/4': '/scratch/own', '/kept': '/scratch/lent', '/link': '/archive' }
           for (const [path, to] of Object.entries({ ...links, ...more }))
             await directory.enter(path, (await files.stat(to)).capability)
-          if (origin === 'an earlier release')
+          if (origin === 'an older system')
             for (const { key } of (await member.engine.list('sole/')).entries) await member.engine.delete(key)
           const own = await files.stat('/scratch/own')
           await files.remove('/link')

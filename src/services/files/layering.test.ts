@@ -64,7 +64,7 @@ it('each layer is repaired, and outlives the version that wrote it', notQuick, (
   ),
 )
 
-it('a record with layers has a format that earlier releases refuse', () =>
+it('a record with layers has a format of its own', () =>
   play(async ({ files, internals }) => {
     const hole = new Assembly(undefined, [{ kind: 'zeros', sizeBytes: 2 ** 40 }])
     await files.withoutHashing().put('/f', hole, { mode: 0o700, lineage: 'a\0b' })

@@ -3,7 +3,7 @@
  *
  *     file/<object, 14 hex>    version, digest, size, created, modified, touched, copies, path, condemned, and if any: attributes
  *
- * A record with `Additions` has format 2, and has them as its last field. 0.3.0 wrote them in format 1, after the path, as
+ * A record with `Additions` has format 2, and has them as its last field. Older records have them in format 1, after the path, as
  * a NUL and JSON.
  */
 import { decode, encode } from '../../base/codec/codec.ts'

@@ -2,7 +2,7 @@
  * Tells the members of a backup from members that have crashed. After a restore both are gone and have left work behind, but the
  * former were alive at the backup, so their work must not pay for a crash.
  *
- * A backup lists them in one of its rows. That of an earlier release lists none, so all count as crashed.
+ * A backup lists them in one of its rows. An older backup lists none, so all count as crashed.
  */
 import { type Address, incarnationOf } from '../../base/identifiers.ts'
 import { attempt } from '../../base/thrown.ts'

@@ -37,7 +37,7 @@ export async function markDrained(
 ): Promise<void> {
   const key = drainedKeyOf(host)
   const flags = [untilRestart, awaitsPrograms]
-  // Earlier releases compare the whole value, so it ends with its last 1.
+  // The stored value ends with its last 1.
   const value = Uint8Array.from(flags.slice(0, flags.lastIndexOf(true) + 1), Number)
   await engine.transact({
     conditions: untilRestart ? [{ kind: 'absent', key }] : [],

@@ -17,14 +17,14 @@ const recentMarksMax = 256
 export interface PresenceRow {
   readonly host: string
   readonly sinceMs: number
-  /** Earlier releases leave it out. */
+  /** Unset in older rows. */
   readonly isDaemon?: boolean | undefined
-  /** The account that runs a daemon. Earlier releases leave it out. */
+  /** The account that runs a daemon. Unset in older rows. */
   readonly user?: string | undefined
 }
 
 export interface EndMark {
-  /** `gone`: a member of the first release, which does not say whether it leaves. Only daemons get `left`. */
+  /** `gone`: an older row, which does not say whether the member died or left. Only daemons get `left`. */
   readonly kind: 'died' | 'left' | 'gone'
   /** Milliseconds since 1970. */
   readonly atMs: number

@@ -3,8 +3,7 @@
  *
  *     folder-mode/<directory's number>    version, { mode, goneMs }
  *
- * The mode is not in the directory's own row, because an older server would drop it when it rewrites that row. The
- * mode's row outlives its folder by the grace period, for `undelete`.
+ * The mode is stored apart from the directory's own row. It outlives its folder by the grace period, for `undelete`.
  */
 import { entriesAt } from '../../kernel/engine-rows.ts'
 import type { Engine, Operation } from '../../platform/engine.ts'

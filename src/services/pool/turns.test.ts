@@ -139,7 +139,7 @@ describe('the next program', () => {
     assert.equal(model.programsOf('ana'), 2)
   })
 
-  it('is that of the person who holds least, also behind a ticket that 0.4.0 has stored', () => {
+  it('is that of the person who holds least, also behind an older ticket without capacities', () => {
     const model = new Model([2])
     model.ask({ user: 'ana', seconds: Infinity })
     model.tickets = [{ id: 'old', user: 'ana', group: 'ana', reason: '', needs: { cores: 1 }, hosts: [['h0']] }]

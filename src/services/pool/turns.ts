@@ -17,7 +17,7 @@ export interface Turn extends Demand {
   readonly user: string
   readonly group: string
   readonly reason: string
-  /** What its hosts offer. A ticket that 0.4.0 has stored lacks this until its request asks again. */
+  /** What its hosts offer. An older ticket lacks this until its request asks again. */
   readonly capacities?: readonly (readonly [host: string, Amounts])[]
   /** How often a smaller, later request has started before it. */
   readonly passes?: number
@@ -26,7 +26,7 @@ export interface Turn extends Demand {
 }
 
 export interface Holding extends Allocation {
-  /** Unset if 0.4.0 has stored the reservation. */
+  /** Unset in older reservations. */
   readonly user?: string
 }
 

@@ -102,7 +102,7 @@ test('the more queues are busy, the longer are the steps that have their flows',
   }
 })
 
-test('loads expire also after an earlier release has deleted the other rows of their steps', async (context) => {
+test('loads expire also if the other rows of their steps are gone', async (context) => {
   const { engine } = await open(context)
   await fill(engine, 1, 0, minuteMs)
   for (const { key } of (await engine.list('metrics/total/')).entries) await engine.delete(key)

@@ -212,8 +212,8 @@ function tlsOf(
 }
 
 /**
- * Anyone can get a certificate from a public authority, so libpq refuses `sslrootcert=system` without `verify-full`. Earlier
- * releases accepted such URLs. Raising their mode keeps them working with a genuine server.
+ * Anyone can get a certificate from a public authority, so libpq refuses `sslrootcert=system` without `verify-full`. A host
+ * may have stored such a URL. Raising its mode keeps it working with a genuine server.
  */
 function sslModeOf(get: Parameters, given: ReadonlyMap<string, string>): SslMode {
   const usualMode = isTlsSwitchedOn(given) ? 'require' : 'prefer'

@@ -210,7 +210,7 @@ const checkGroup = `
 
 /**
  * Counts an own run. If it gives a slot to borrowers, they change their lanes, and the choice must begin again. So it must
- * if the run is in the wrong lane, where a release before 0.7.0 has put it for its key.
+ * if the run is in the wrong lane, because an older row has a slot only for its key.
  */
 const countRun = `
   interrupted := 0;

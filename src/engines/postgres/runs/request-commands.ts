@@ -32,12 +32,12 @@ export function packOffer(packer: Packer, { offer, id, listener, sentAtMs }: Cla
   packer.bigint(listener)
   packer.float(offer.nowMs)
   packer.composed(offer.nowMs, packTurnTime)
-  // Earlier releases share this type, so the sign says whether the worker has more room.
+  // The stored type has no field for it, so the sign says whether the worker has more room.
   packer.int(offer.hasMoreRoom === true ? -offer.runsMax : offer.runsMax)
   packer.bytes(offer.afterQueue)
   packer.bytes(offer.label)
   packer.array(offer.marked, packBytes)
-  // Other workers matter only under limits, so a claim ahead is told by their absence. Earlier releases share this type.
+  // Other workers matter only under limits, so a claim ahead is told by their absence.
   packer.bytes(offer.isAhead === true ? null : othersOf(offer))
   packer.bigint(id)
   packer.record(scopeFieldCount, offer, packScope)

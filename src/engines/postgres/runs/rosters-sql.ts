@@ -6,10 +6,10 @@
  * which runs a claim takes.
  *
  * A claim begins a roster when it meets many dead rows. Until then, no job writes one. A commit that keeps all rosters
- * complete has the *rosters' wake hash* as its first wake hash, which it takes over from the commit before. So a commit of 0.4.0
+ * complete has the *rosters' wake hash* as its first wake hash, which it takes over from the commit before. So any other commit
  * ends them. So does the first claim after `lifeMs`, since only a search shows that the snapshot is gone.
  *
- * A roster is a row of `tallies`, so that 0.4.0 tidies it away too, and no role needs a new right:
+ * A roster is a row of `tallies`, so that it is tidied away with those, and no role needs a new right:
  * - `turns` has the entries, and is null if they became too large;
  * - `forget_ms` is when the rosters began, and the other times count from it;
  * - `start_counts` has the time of each lane, or null if that is due;
@@ -162,7 +162,7 @@ begin
 end $$;
 
 -- Finds or begins the roster that serves the offer, if any. It ends the rosters if their time is up, or the clock was
--- set back: a claim of 0.4.0 may then have shortened the wait for a rate, without a commit.
+-- set back, since their times may then be too late.
 create function @.lane_roster(inout effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
 language plpgsql as $$
 begin

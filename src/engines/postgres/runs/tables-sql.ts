@@ -15,8 +15,7 @@ export const nameBytesMax = 1_024
 export const searchedBytesMax = 256
 
 /**
- * A lender is kept in the column `flag`, as this prefix and its key in hexadecimal. That column has an index, earlier
- * releases ignore its unknown values, and a new column would break the rows that their live members send.
+ * A lender is kept in the column `flag`, as this prefix and its key in hexadecimal. That column already has an index.
  */
 export const lenderPrefix = 'lender-hex '
 

@@ -26,7 +26,7 @@ const versionsKeptMin = 1_000
 export const waitsRenewedMs = 120_000
 const tidiedRowsMax = 1_000
 /**
- * The ids of 0.4.0 are about 1,024 times a version, and so stay below this. A JavaScript number cannot hold an id, so
+ * The ids of older rows are about 1,024 times a version, and so stay below this. A JavaScript number cannot hold an id, so
  * one leaves the server only as text.
  */
 const runIdMin = 2n ** 62n
@@ -35,7 +35,7 @@ const trimmedRowsMax = 5_000
 /** No index has the empty lines, so each turn of tidying reads this many blocks of their table. */
 const headBlocksPerTurn = 128
 
-/** A copy of the tables alone has an unused sequence. If 0.4.0 writes there first, no other sign of the copy is left. */
+/** A copy of the tables alone has an unused sequence. That may be the only sign of the copy. */
 export const areIdsUnsetSql = `pg_sequence_last_value('@.run_ids'::regclass) is null`
 
 /** What a request takes over from the wake hashes of the `latest` commit. */

@@ -45,7 +45,7 @@ export const columnOf: Readonly<Record<Exclude<keyof RunFacts, 'lender'>, string
   tags: 'tags',
 }
 
-/** A lender is kept in the column `flag`, which has an index, and whose unknown values earlier releases ignore. */
+/** A lender is kept in the column `flag`, which already has an index. */
 const lenderPrefix = 'lender '
 
 const exactFacts = Object.keys(exactColumns) as (keyof typeof exactColumns)[]

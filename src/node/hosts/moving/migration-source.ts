@@ -49,7 +49,7 @@ export async function serverSource(from: string | HostFile, options: TransferOpt
   if (host !== undefined) checkSameSystem(transfer, host.systemId)
   const refusal = (): CardumenError =>
     new CardumenError('state-in-use', closed, { hint: 'It cannot be moved to a second place.' })
-  // The previous release opens the SQLite file while etcd is only frozen.
+  // An older record names its taker at this stage, whose SQLite file may be in use already.
   if (stage === 'frozen' && taker !== undefined && taker !== host?.id) throw refusal()
   stack.move()
   return {

@@ -50,7 +50,7 @@ export async function readServingCopies({ engine }: Member): Promise<readonly Se
 
 export interface ServiceTimes {
   readonly failedAtMs: number | undefined
-  /** The first failure after a whole window without one. Undefined under a keeper of an earlier release. */
+  /** The first failure after a whole window without one. Undefined in older rows. */
   readonly failingSinceMs: number | undefined
   /** Since when it has had its number of ready copies. */
   readonly changedAtMs: number | undefined

@@ -32,7 +32,7 @@ test('a new keeper dates an outage by what it saw, or else by the last sign of t
   assert.deepEqual([downMsOf(down, 57), downMsOf(down), downMsOf(up)], [43, 50, 0])
 })
 
-test('the time under a keeper of an earlier release is unobserved, if it has changed the copies', () => {
+test('the time under a keeper that has recorded nothing is unobserved, if it has changed the copies', () => {
   const record = resumed(first, { ...up, copiesMade: 3 }, { watchedMs: 50, nowMs: 80 }) ?? assert.fail()
   assert.partialDeepStrictEqual(uptimeSince(record, 0, 100), { upMs: 70, downMs: 0, unobservedMs: 30, outages: 0 })
 })

@@ -73,7 +73,7 @@ export function recorded(record: UptimeRecord | undefined, now: Standing, atMs: 
  *
  * Without a keeper no copy starts, so the copies that are missing have ended since: at `changedMs` if the caller saw that,
  * and otherwise right away, which is what happens when all daemons end. If copies were started or counted as failed, a
- * keeper of an earlier release was at work, and the time is unobserved.
+ * keeper was at work without recording it, and the time is unobserved.
  */
 export function resumed(
   record: UptimeRecord | undefined,

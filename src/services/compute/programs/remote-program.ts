@@ -410,7 +410,7 @@ export interface PortableExec {
   readonly origin: {
     readonly host: string | undefined
     readonly folder: Omit<SystemFolder, 'callerMs'> | undefined
-    /** Unset in what earlier releases have stored. */
+    /** Unset in older rows. */
     readonly submitter?: Submitter
     /** The paths in the caller's project, for other hosts. */
     readonly places: ProjectLocations | undefined

@@ -59,7 +59,7 @@ export interface Assignment {
   readonly timeLimitMs: number
   readonly attemptsMax: number
   readonly numbers: readonly number[]
-  /** When the time limit began, by another member's clock, so it never ends a hold. Earlier releases leave it out. */
+  /** When the time limit began, by another member's clock, so it never ends a hold. Unset in older rows. */
   readonly atMs?: number
 }
 

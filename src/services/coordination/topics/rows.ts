@@ -33,7 +33,6 @@ export interface Head {
   /** The time of the last segment. Times never decrease along the log, whatever the publishers' clocks say. */
   readonly atMs: number
   readonly retentionMs: number
-  /** Members of earlier releases preserve this field, but write their batches themselves. */
   readonly combiner?: Combiner | undefined
 }
 
@@ -63,8 +62,7 @@ type StoredOpen = readonly [number, number, number?, number?, Open['state']?, st
 interface StoredCursor extends Omit<Cursor, 'open'> {
   readonly open: readonly StoredOpen[]
   /**
-   * Stands for `next` while lanes are parked, and `next` is then beyond every message. So an earlier version, which
-   * does not know parked lanes, opens no message that would overtake them.
+   * Stands for `next` while lanes are parked, and the stored `next` is then beyond every message.
    */
   readonly parkedNext?: number
 }

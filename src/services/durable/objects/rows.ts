@@ -55,7 +55,7 @@ export interface AnswerRow {
   readonly operation: string
   /** CRC-32 of the argument, to notice a key that is used for another call by mistake. */
   readonly checksum: number
-  /** The same of its `comparableForm`, if that differs. Releases before 0.6.0 store none. */
+  /** The same of its `comparableForm`, if that differs. Unset in older rows. */
   readonly sortedChecksum?: number
   readonly result: StoredValue
   readonly atMs: number

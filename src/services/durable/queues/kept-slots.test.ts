@@ -140,7 +140,7 @@ describe('a job that keeps its slot', () => {
   })
 
   for (const others of [0, 10])
-    play(`shares it with children of an earlier release, beside ${others} queues`, { concurrency: 1 }, async (bed) => {
+    play(`shares it with children in older rows, beside ${others} queues`, { concurrency: 1 }, async (bed) => {
       const { system, notes, add } = bed
       for (let index = 0; index < others; index++) await system.queue(`/queues/${index}`, { concurrency: 1 }).describe()
       const { engine } = system.internals.member

@@ -1,7 +1,7 @@
 /** The answers of `step.patched`, and the first of `step.now`.
  *
- * An answer has no entry of its own: it is a field of the next entry, which code without the call and earlier releases
- * ignore. No body of a new path begins before that entry is durable.
+ * An answer has no entry of its own: it is a field of the next entry, which code without the call
+ * ignores. No body of a new path begins before that entry is durable.
  */
 import type { Entry, Patch } from '../../../platform/journal.ts'
 import type { JournalWriter } from './journal-writer.ts'

@@ -193,7 +193,7 @@ export class RecordMatch {
       return { step: { ...namesake, occurrence: 0 }, doubt: 'the function now asks for more steps of this name' }
     const mayFollow =
       unasked.after === undefined
-        ? // Earlier releases did not mark an inserted step, so a wait that they recorded last may be one.
+        ? // Older journals do not mark an inserted step, so a wait that they have last may be one.
           records.endsWithOpenStep && !records.hasTakenRepeatedAfter(position)
         : // The run has gone on with this code already. Unless that has replaced the step, it may only have moved it.
           this.#insertedAt.size > 0 && !this.#insertedAt.has(this.#anchorOf(unasked.after))

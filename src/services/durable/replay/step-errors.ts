@@ -40,7 +40,7 @@ interface Mark {
   readonly classes: readonly string[]
   readonly hidden: readonly string[]
   readonly isHeaders: boolean
-  /** Missing in the records of releases before 0.3.0. */
+  /** Missing in older records. */
   readonly brands?: readonly Brand[]
 }
 

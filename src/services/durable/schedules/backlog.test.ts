@@ -144,7 +144,7 @@ describe('the queue of a schedule', () => {
     await system.standard('/queues/sync').destroy()
   })
 
-  play('is missed if an earlier release has destroyed it', async ({ system, declare }) => {
+  play('is missed if it was destroyed without its schedule', async ({ system, declare }) => {
     const schedule = await declare(0, undefined, { queue: '/queues/sync' })
     await schedule.pause()
     await system.internals.queues.remove((await system.internals.resources.existing('/queues/sync', ['queue'])).id)

@@ -37,7 +37,7 @@ export interface Calendar {
   readonly offsetMsAt?: ((atMs: number) => number) | undefined
 }
 
-/** The offset with which an instant was planned. 0.5.0 advances a schedule without it, so it names its instant. */
+/** The offset with which an instant was planned. It names that instant, since an older row may have advanced without it. */
 export interface ZoneOffset {
   readonly atMs: number
   readonly offsetMs: number

@@ -319,7 +319,7 @@ export class ScheduleClient implements Schedules {
     return { timing: plainPattern(written), written, timeZone }
   }
 
-  /** An ambiguous pattern that an earlier release has stored gets only a warning, so that its program still starts. */
+  /** An ambiguous pattern that is already stored gets only a warning, so that its program still starts. */
   async #refuseAmbiguous(
     target: ResourceTarget,
     pattern: string,

@@ -22,7 +22,7 @@ export interface Judgement {
   readonly repeats: readonly Repeat[]
 }
 
-/** @param standbys - the declarations of other releases. With the row's own, they are all that 0.6.0 has recorded. */
+/** @param standbys - the declarations of other releases. With the row's own, they stand in for the `repeats` that an older row lacks. */
 export function judgeDeclaration(
   crypto: Crypto,
   declaration: ScheduleDeclaration,
@@ -36,7 +36,7 @@ export function judgeDeclaration(
   const { declarer } = own
   if (declarer === undefined) return { isRepeat: false, repeats: known }
   const ofRelease = known.find((each) => isSameRelease(declarer, each.declarer ?? {}))
-  // A row of 0.5.0 does not say which release has declared it.
+  // An older row does not say which release has declared it.
   const earlier = ofRelease ?? known.find((each) => each.declarer === undefined)
   const isRepeat = history !== 'applied' && earlier?.digest === own.digest
   if (history !== 'none' || ofRelease?.digest === own.digest) return { isRepeat, repeats: known }

@@ -36,7 +36,7 @@ import { patternInWords } from './pattern-words.ts'
 
 export const schedulePrefix = 'schedule/row/'
 export const duePrefix = 'schedule/due/'
-/** An earlier release cannot parse this, so it never fires a schedule whose interval or end it would ignore. */
+/** The stored `pattern` of a schedule with an interval or an end, which has its timing in other fields. */
 export const newerPattern = 'needs a newer release'
 
 export interface ScheduleRow {
@@ -55,13 +55,13 @@ export interface ScheduleRow {
   readonly overlap?: Overlap | undefined
   /** It has the defaults that the declaring process has imported. They hold while no stored declaration names the function. */
   readonly template: RunTemplate
-  /** Set if `template` includes defaults: the template with the given options alone. A schedule that 0.4.0 has stored lacks it. */
+  /** Set if `template` includes defaults: the template with the given options alone. Older rows lack it. */
   readonly asGiven?: Omit<RunTemplate, 'module' | 'input'> | undefined
-  /** The release whose declaration this is. Unset if that is unknown, as before 0.6.0. */
+  /** The release whose declaration this is. Unset if that is unknown, as in older rows. */
   readonly declarer?: Declarer | undefined
   /** Set while `reschedule` has chosen the time above: the time of the declaration. */
   readonly declaredTime?: ScheduleTime | undefined
-  /** What a restart of each release would declare (`repeats.ts`). Unset if a release before 0.7.0 has declared it last. */
+  /** What a restart of each release would declare (`repeats.ts`). Unset in older rows. */
   readonly repeats?: readonly Repeat[] | undefined
   /** Undefined while it is paused, and Infinity after its end. */
   readonly nextAtMs: number | undefined
@@ -162,7 +162,7 @@ export function chosenTimeOf(row: ScheduleRow | undefined): ScheduleTime | undef
   return row?.declaredTime && timeOf(row)
 }
 
-/** The declaration with a chosen time in place of its own, or with its own again. 0.6.0 fires by the same fields. */
+/** The declaration with a chosen time in place of its own, or with its own again. */
 export function withChosenTime(
   declaration: ScheduleDeclaration,
   chosen: ScheduleTime | undefined,

@@ -63,7 +63,7 @@ async function rowsOf(system: System): Promise<number> {
   return (await keysOf(system, 'schedule/')).length
 }
 
-/** Changes the row as an earlier release, or another host, could have written it. */
+/** Changes the row to an older one, or to one that another host could have written. */
 async function rewrite({ internals: { member, resources } }: System, fields: Partial<ScheduleRow>): Promise<void> {
   const stored = await readSchedule(member.engine, (await resources.existing(path, ['schedule'])).id)
   await member.engine.transact(replacementOf(stored, stored.row && { ...stored.row, ...fields }))
@@ -95,7 +95,7 @@ describe('a schedule', () => {
     for (const every of [999, NaN, '5s' as never]) await assert.rejects(declare({ every }), { code: 'option-invalid' })
   })
 
-  play('ends at its date, and has a pattern that earlier releases refuse', async ({ system, declare, until }) => {
+  play('ends at its date, and stores a placeholder for its pattern', async ({ system, declare, until }) => {
     const end = { endAtMs: midnightMs + 2_000 }
     await declare(everySecond, end)
     assert.deepEqual(await until(4), [1, 2])

@@ -352,7 +352,7 @@ function isOf(code: Declarer, { declaration }: Standby): boolean {
   return isSameRelease(code, declaration.declarer ?? {})
 }
 
-/** They are void if a release before 0.6.0 has declared or removed the schedule since, or if they cannot be read. */
+/** They are void if the schedule's row is gone or names no declarer, or if they cannot be read. */
 function standbysIn(entry: Entry | undefined, row: ScheduleRow | undefined): readonly Standby[] {
   const standbys =
     entry && row?.declarer && attempt(() => (decodeRow(entry) as { readonly standbys?: Standby[] }).standbys)

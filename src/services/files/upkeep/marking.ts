@@ -181,7 +181,7 @@ export class Marking {
     // A store on ordered keys need not write that key.
     const keepsNote = engine.runs.searchBytes !== undefined
     const isNoted = keepsNote && note?.value.length === 0
-    // 0.4.0 did not fill it for the tags that a worker adds to a run, so those are searched before a deletion.
+    // An older note does not cover the tags that a worker adds to a run, so those are searched before a deletion.
     if (isNoted && !mayDelete) return
     let hasFound = false
     for await (const { key, value } of this.#scanner.runsWith(

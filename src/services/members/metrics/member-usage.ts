@@ -9,7 +9,7 @@ export interface Usage {
   readonly cpuMs: number
   /** The largest reading. */
   readonly residentBytes: number
-  /** Undefined in stored samples of members of 0.1.0. */
+  /** Undefined in older stored samples. */
   readonly work: Work | undefined
 }
 

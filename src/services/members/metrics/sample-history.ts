@@ -1,8 +1,8 @@
 /**
  * The stored samples: a week of them, coarser with age.
  *
- * Each tier has three rows for each of its steps: the system's total, the detail by member, and the load, which earlier
- * releases neither write nor read. Rows are written once and kept small, because both engines keep a log of recent
+ * Each tier has three rows for each of its steps: the system's total, the detail by member, and the load, which older
+ * steps lack. Rows are written once and kept small, because both engines keep a log of recent
  * writes, and SQLite's holds several days of these. So the detail, or the flows of the load, are left out of a step where
  * they are too large: the more members or queues a system has, the coarser is the history of each.
  */
@@ -36,7 +36,7 @@ export interface Sample {
   readonly total: Usage
   /** By the member's name, so that a member that starts again continues its history. */
   readonly members: ReadonlyMap<string, Usage>
-  /** Missing where an earlier release has sampled. */
+  /** Missing in older samples. */
   readonly load?: Load | undefined
 }
 
@@ -163,7 +163,7 @@ export async function lastSampledMs(engine: Engine): Promise<number> {
 
 /** Deletes the steps that their tiers no longer keep. */
 export async function expireSamples(engine: Engine, nowMs: number): Promise<void> {
-  // A sampler of an earlier release deletes no loads, so those are listed by themselves.
+  // An older system may have loads whose other rows are gone, so loads are listed by themselves.
   for (const tier of tiers)
     for (const parts of [['total', 'detail'], ['load']] as const)
       for await (const page of pagesFrom(engine, parts[0], tier, 0)) {

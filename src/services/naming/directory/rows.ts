@@ -81,7 +81,7 @@ export function headKeyOf(directory: number): string {
   return headsPrefix + digitsOf(directory)
 }
 
-/** A directory without this key may have several names. Earlier releases did not write it. */
+/** A directory without this key may have several names. Older directories lack it. */
 export function soleKeyOf(directory: number): string {
   return `sole/${digitsOf(directory)}`
 }

@@ -111,7 +111,7 @@ describe('the former path of a moved resource', () => {
     assert.ok(refusals > 0)
   })
 
-  it('is refused for each kind with state, also if an earlier release has created it', () =>
+  it('is refused for each kind with state, also if it has older rows', () =>
     play(async (system) => {
       const { directory, internals } = system
       const uses: Record<string, (path: string) => Promise<unknown>> = {

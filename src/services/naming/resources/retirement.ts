@@ -142,7 +142,7 @@ export function forgetRetired(member: Member, signal: Signal): void {
     const key = nameKeyIn(pointer)
     const entry = key === undefined ? undefined : await engine.get(key)
     const retired = entry && attempt(() => decodeRow(entry) as RetiredName)
-    // The name may have been retired again since, with this object or with one that 0.6.0 has created.
+    // The name may have been retired again since, with this object or, in older rows, with another.
     const isOfOther = retired !== undefined && retired.object !== Number(object)
     const isRenewed = !isOfOther && (retired?.untilMs ?? 0) > atMs
     const keys = isRenewed ? [] : [objectKey, ...(entry === undefined || isOfOther ? [] : [entry.key])]

@@ -55,7 +55,7 @@ export function isDeclaredWithSteps({ functionName, continuation }: RunRow, code
 
 /** @param isOlder - the code comes before the run's latest version in the order of releases. */
 export function compareCode(row: RunRow, code: Code, isOlder: boolean): Pick<RunHistory, 'code' | 'wasCutOff'> {
-  // Earlier releases count a loss, but do not write `cutOffAt`.
+  // An older row counts a loss, but has no `cutOffAt`.
   const wasCutOff = !isUntouched(row) && (row.losses > 0 || row.cutOffAt === journalEndOf(row))
   if (!hasRecords(row)) return { code: wasCutOff ? 'unknown' : 'same', wasCutOff }
   if (row.versions.some((version) => version !== code.version))

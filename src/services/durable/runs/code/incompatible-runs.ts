@@ -77,7 +77,7 @@ export function resumeIncompatibleRuns(
   return note
 }
 
-/** Whether an earlier release has set a pinned run aside without regard to its deadline or its cancellation. */
+/** Whether the older row of a pinned run is set aside without regard to its deadline or its cancellation. */
 async function isStranded(engine: Engine, { key, row: { pin, state, deadlineAtMs } }: StoredRun): Promise<boolean> {
   if (pin === undefined || state.kind !== 'waiting' || state.wakeAtMs !== undefined) return false
   return deadlineAtMs !== undefined || (await isCancelAsked(engine, key))

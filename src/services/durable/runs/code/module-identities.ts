@@ -94,8 +94,8 @@ export class ModuleIdentities {
   }
 
   /**
-   * The identifier that a module of an earlier release has now, if that is another. That release stored an absolute URL
-   * for a module outside the project, and a path that depended on the working folder or the package manager.
+   * The identifier that the module of an older row has now, if that is another. Such a row has an absolute URL
+   * for a module outside the project, and a path that depends on the working folder or the package manager.
    */
   async successorOf(id: string, imported: readonly string[]): Promise<string | undefined> {
     const last = id.startsWith(packageScheme) ? undefined : await this.#lastUseOf(id)

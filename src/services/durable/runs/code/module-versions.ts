@@ -31,7 +31,7 @@ interface ModuleRow {
   /** The digest of its files. It is empty in a simulation, where modules are not files. */
   readonly digest: string
   readonly release?: string | undefined
-  /** The module's name by its package. Earlier releases leave it out. */
+  /** The module's name by its package. Unset in older rows. */
   readonly name?: string | undefined
 }
 

@@ -142,7 +142,7 @@ export class OwnCode {
     return await readMoves(member.engine)
   }
 
-  /** Records a move for each module whose identifier has changed since an earlier release stored it. */
+  /** Records a move for each module that older rows know by another identifier. */
   async takeOver(modules: readonly string[], importedUrls: readonly string[]): Promise<void> {
     const { engine } = this.#parts.member
     for (const module of modules) {

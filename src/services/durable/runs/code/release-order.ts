@@ -25,7 +25,7 @@ export interface KnownVersion {
   readonly release: string | undefined
   readonly rank: number
   readonly appearedAtMs: number
-  /** Set on the first version of a work, unless a worker that stores no declaration, as in 0.4.0, has added it. */
+  /** Set on the first version of a work. Unset in older rows, where a version may have no stored declaration. */
   readonly isFirstDeclared?: true
 }
 

@@ -137,7 +137,7 @@ it('a cleanup may call a child but start none, and a filter must select', slow, 
   })
 })
 
-it('the descendants of any link are found across removed links, and across links of an earlier release', () => {
+it('the descendants of any link are found across removed links, and across links in older rows', () => {
   for (let seed = 1; seed <= (isThorough ? 500 : 12); seed++) {
     const random = seededRandom(seed)
     const isMixed = seed % 3 === 0

@@ -1,5 +1,5 @@
 /**
- * Reads the settings that releases before 0.4.0 have stored for their queues.
+ * Reads the settings of the queues of a system without a run store.
  *
  *     queue/ID/limits              its limits
  *     queue/ID/paused              empty, or with the end of the pause
@@ -44,7 +44,7 @@ export async function* earlierSettings(
     if (Array.isArray(content)) yield { kind: 'restore-starts', group, starts: content }
 }
 
-/** The keys of those runs that keep a slot. Before 0.3.0, a run's own row does not tell. */
+/** The keys of those runs that keep a slot. The oldest rows of runs do not tell. */
 export async function slotKeepersAmong(engine: Engine, runs: readonly EarlierRun[]): Promise<Set<string>> {
   const jobs = runs.flatMap(({ key, row }) => {
     const job = row.job ?? row.formerJob

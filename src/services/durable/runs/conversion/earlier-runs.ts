@@ -1,8 +1,8 @@
 /**
- * Reads the runs that releases before 0.4.0 have stored as rows of the engine. No other code knows these formats.
+ * Reads the runs that a system without a run store keeps as rows of the engine. No other code knows these formats.
  *
  *     durable/run/KEY          format 1: a run, with the end of its journal
- *     durable/run/ID-COUNT/    format 2: a *segment* of 0.2.0 or 0.2.1, whose jobs have the keys ID-COUNT.INDEX
+ *     durable/run/ID-COUNT/    format 2: a *segment*, whose jobs have the keys ID-COUNT.INDEX
  *     durable/run/ID+COUNT/    format 2: a segment that lists the keys of its jobs
  *     durable/run/KEY          format 2: a *pointer* to such a segment, which reserves the key of a job
  */
@@ -98,7 +98,7 @@ function rowOf(packed: PackedRun): RunRow {
     ...others,
     deadlineAtMs: callDeadlineAtMs ?? others.deadlineAtMs,
   }
-  // Since 0.2.1, a run that has begun under its instance is stored as if it had continued.
+  // A run that has begun under its instance may be stored as if it had continued.
   if (row.continuation !== undefined)
     return row.continuation.generation === row.instance ? { ...row, continuation: undefined } : row
   const hasBegun = !isUntouched(row) || row.hasOutput === true

@@ -1,7 +1,7 @@
 /**
  * Moves what forks share (`../undos/shared-steps.ts`) from rows into the run store.
  *
- * The conversion of 0.4.0 left these rows behind, and its runs went on without them. So a row may be much older than its
+ * An older conversion may have left these rows behind, while the runs went on without them. So a row may be much older than its
  * run, which may since have been removed, replaced, retried or forked again. A row that a copy has just carried here looks
  * the same, and takes the same way.
  *

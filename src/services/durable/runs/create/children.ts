@@ -343,7 +343,7 @@ async function isReplaced(
   return !(isRetried && (await mayHaveUndone(engine, key, child)))
 }
 
-/** Whether the child was started by an earlier run with the key of `parent`. Earlier releases stored no `id`. */
+/** Whether the child was started by an earlier run with the key of `parent`. Older links have no `id`. */
 function isOfEarlierParent({ parent: link, startedAtMs }: RunRow, { key, row }: StoredRun): boolean {
   return (
     link?.key === key &&

@@ -50,7 +50,7 @@ export interface Claim {
   /** Lets a retried start recognise its own run, even after the run has expired. Undefined if the key is generated. */
   readonly startId?: string | undefined
   readonly replace?: readonly Replaceable[] | undefined
-  /** `as-declared`: the caller only names the work, so its stored declaration decides. 0.5.0 takes that for `fail`. */
+  /** `as-declared`: the caller only names the work, so its stored declaration decides. */
   readonly onConflict?: StartOptions['onConflict'] | 'as-declared'
   /** Default: now. */
   readonly startedAtMs?: number

@@ -16,7 +16,7 @@ export interface LiveCode {
   readonly release?: string | undefined
   /** The id of a work's declaration (`../code/declarations.ts`). Unset for a module. */
   readonly declaration?: string | undefined
-  /** The defaults of that declaration, each with the functions that have them. Unset before 0.6.0, and if they are large. */
+  /** The defaults of that declaration, each with the functions that have them. Unset in older rows, and if they are large. */
   readonly defaults?: readonly (readonly [defaults: RunDeclaration, functions: readonly string[]])[] | undefined
   /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined

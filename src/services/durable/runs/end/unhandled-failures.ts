@@ -1,6 +1,6 @@
 /**
- * Starts the handlers of failures that were stored without them: by a worker whose code declares none yet, by a release
- * before 0.5.0, or by a caller that has enforced a deadline before the work was first served.
+ * Starts the handlers of failures that were stored without them: by a worker whose code declares none yet, or by a caller
+ * that has enforced a deadline before the work was first served. Older rows lack them too.
  *
  * One worker of each work that has handlers reads its recent failures. `durable/handled/MODULE` has the time from which the
  * next such worker continues.

@@ -12,7 +12,7 @@ import { notesOf, openUndosOf } from '../undos/owed-undos.ts'
 import { changeWithNotes } from '../control/retry-and-waive.ts'
 import { sharingOf } from '../undos/shared-steps.ts'
 
-/** Other code may give a step an undo, and records from before 0.4.0 name none. So this many further steps are shared. */
+/** Other code may give a step an undo, and older records name none. So this many further steps are shared. */
 const unmarkedStepsMax = 256
 
 export interface KeptUndos {

@@ -19,7 +19,7 @@ export function crashesOf(row: RunRow): number {
   return Math.min(row.losses, memberLossesOf(row))
 }
 
-/** Returns at least 1: a run from an earlier release, which allowed more crashes, may be over the limit already. */
+/** Returns at least 1: an older row may be over the limit already. */
 export function crashesLeftOf(row: RunRow): number {
   return Math.max(1, (row.crashes ?? crashesDefault) - crashesOf(row))
 }

@@ -131,13 +131,13 @@ export interface RunSpec extends Retention {
         readonly deadlineAtMs?: number
       }
     | undefined
-  /** Unset without a parent, and for the children of releases before 0.5.0. */
+  /** Unset without a parent, and in older rows. */
   readonly lineage?: Lineage
   /** The runs whose kept slots this one may use, at most one for each queue (`lenders.ts`). */
   readonly lenders?: readonly Lender[] | undefined
   /** The run is a failure handler or descends from one, so its own failure starts none. */
   readonly isOfHandler?: true
-  /** The run is a failure handler. Those that 0.5.0 has started lack this, and so keep the branches that they took. */
+  /** The run is a failure handler. Those in older rows lack this, and so keep the branches that they took. */
   readonly isHandler?: true
   /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
@@ -241,7 +241,7 @@ export interface RunRow extends RunSpec {
   readonly hasOutput?: true | undefined
   /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
   readonly continuation?: Continuation | undefined
-  /** A member of an earlier release began the run, so its step keys lack the `instance`. */
+  /** Set in older rows, whose step keys lack the `instance`. */
   readonly hasShortKeys?: true
   /** A sentence that names the steps that were unfinished when the function returned. */
   readonly unfinished?: string | undefined
@@ -513,7 +513,7 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
 }
 
 /**
- * Releases up to 0.5.0 have kept `hasSteps` in the rows of jobs whose function had steps only in other jobs. A step
+ * Older rows have `hasSteps` also for a job whose function had steps only in other jobs. A step
  * that has begun leaves a record or a cut-off by the time its attempt has failed, so a row without either has none.
  */
 function hasFailedWithoutStep(row: RunRow): boolean {

@@ -20,7 +20,7 @@ export function digestOfRun(run: Run): string {
   return digestOf(firstKeyOf(run), runIdOf(run.row))
 }
 
-/** Without an id, as in the links that earlier releases stored, it is the part that all runs with this key share. */
+/** Without an id, as in older links, it is the part that all runs with this key share. */
 export function digestOf(key: string, id?: string): string {
   return hashOf(key, keyBytes) + (id === undefined ? '' : hashOf(id, idBytes))
 }
@@ -39,13 +39,13 @@ export function allAncestorsOf(row: RunRow): string[] {
   return [...ancestorsOf(row), ...(row.lineage?.tags ?? []).map(([, digest]) => digest)]
 }
 
-/** Whether a run with this key may be an ancestor. Of runs from before 0.5.0, only the parent is known. */
+/** Whether a run with this key may be an ancestor. An older row names only the parent. */
 export function mayDescendFrom(row: RunRow, key: string): boolean {
   const wanted = digestOf(key)
   return lacksRoot(row) || allAncestorsOf(row).some((digest) => keyPartOf(digest) === wanted)
 }
 
-/** Whether a release before 0.5.0 has started the run or an ancestor as a child, so that the first ancestors are unknown. */
+/** Whether the run or an ancestor is a child with an older row, so that the first ancestors are unknown. */
 export function lacksRoot({ parent, lineage }: RunRow): boolean {
   return lineage === undefined ? parent !== undefined : lineage.lacksRoot === true
 }

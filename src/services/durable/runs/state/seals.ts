@@ -56,7 +56,7 @@ export async function readSeal(
   return { isSealed: allAncestorsOf(row).some((digest) => sealed.has(digest)), check }
 }
 
-/** A run that 0.4.0 has retried still has its seal. Unlike the entry of an automatic attempt, that of a retry has `skipsUnasked`. */
+/** In older rows, a retried run still has its seal. Unlike the entry of an automatic attempt, that of a retry has `skipsUnasked`. */
 async function wasRetriedSince(engine: Engine, run: StoredRun, { atMs }: Seal): Promise<boolean> {
   if (atMs === undefined || (await isCancelAsked(engine, run.key))) return false
   const journal = await readableJournal(engine, run)

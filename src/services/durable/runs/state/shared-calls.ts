@@ -4,7 +4,7 @@
  *     durable/shared-call/CHILD/CALL    one for each `step.call` that has no outcome yet; both parts are hashes
  *
  * A shared child has no parent in its row, so nothing that acts on a parent's children reaches it. Nor does it know who
- * awaits it: there may be more parents than fit into the commit of its end, and an earlier release may end it. Instead
+ * awaits it: there may be more parents than fit into the commit of its end. Instead
  * `../claim/shared-outcomes.ts` delivers its outcome, and deletes each row in the commit of that delivery.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
