@@ -186,7 +186,7 @@ export class StoredState {
 
   async restoreDump(archive: string): Promise<void> {
     const server = (this.#postgres = this.#resources.use(await TestPostgres.start()))
-    // A dump has no roles. The first owns all its objects, and that of 0.4.0 grants its views to the second.
+    // The first role owns the objects of every dump. The second may read the views in that of 0.4.0.
     await server.sql("create role postgres superuser login password 'dump'; create role support login password 'dump'")
     await server.run('psql', '--quiet', '--set=ON_ERROR_STOP=1', `--file=${this.decompress(archive)}`, `${this.engine}`)
   }

@@ -46,9 +46,14 @@ inside "node test/stored-states/$version/write.ts || [ \$? = 137 ]"
 if [[ -z $url ]]; then
   tar -cf - -C home . | gzip -9 >"$target/sqlite.tar.gz"
 else
-  if [[ -f $target/after-kill.sql ]]; then psql --quiet --set=ON_ERROR_STOP=1 --file="$target/after-kill.sql" "$url"; fi
+  touch roles.sql
+  if [[ -f $target/after-kill.sql ]]; then
+    psql --quiet --set=ON_ERROR_STOP=1 --file="$target/after-kill.sql" "$url"
+    # A dump has the rights of roles, but not the roles.
+    sed -n '/^create role /p' "$target/after-kill.sql" >roles.sql
+  fi
   # Older versions of psql do not know the lines \restrict and \unrestrict.
-  pg_dump "$url" | grep -v '^\\\(un\)\?restrict ' | gzip -9 >"$target/postgres.sql.gz"
+  pg_dump "$url" | grep -v '^\\\(un\)\?restrict ' | cat roles.sql - | gzip -9 >"$target/postgres.sql.gz"
   inside 'cardumen backup backup.db'
   gzip -9 <backup.db >"$target/backup.db.gz"
 fi
